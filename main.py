@@ -15,14 +15,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, NoReturn, Protocol, cast
 
 from engine.cli import CommandError
-from engine.cli.program import INSTALLED, NAME, VERSION, rename_output, unsuitable
+from engine.cli.program import INSTALLED, NAME, VERSION, platform_error, rename_output
 from engine.core.net.url_passwords import mask_url_passwords
 
 if TYPE_CHECKING:
-    from engine.core.paths import RunPaths
+    from engine.core.paths import DataPaths
     from engine.stream.deploy_commands import Deployer
-    from engine.stream.drill_commands import Drills
-    from engine.stream.remote import Afar
+    from engine.stream.drill_commands import DrillController
+    from engine.stream.remote import RemoteEngine
 
 FAILED = 1
 MISUSED = 2
@@ -470,7 +470,9 @@ def open_past(place: Path) -> object:
     return past.Past(past.ledger_at(place))
 
 
-def answer_question(place: "Path | Afar", text: str, width: int) -> Generator[str, None, object]:
+def answer_question(
+    place: "Path | RemoteEngine", text: str, width: int
+) -> Generator[str, None, object]:
     """Yield answers to the question ``text`` for the console. Each answer replaces the previous one.
 
     ``place`` is a data directory, a ledger or a remote engine. If an LLM wrote the answer, the
@@ -504,12 +506,12 @@ def ensure_extras(extras: Sequence[str], packages: Sequence[str], *, install: bo
 def measure_deploy(told: Callable[[str], None]) -> object:
     """Measure a full deployment on the AWS emulator. It is injected into the benchmark command."""
     ensure_extras(("aws", "deploy"), ("boto3", "aws_cdk", "ministack"), install=True)
-    from lab.bench.aws import BenchBroken
+    from lab.bench.aws import BenchmarkStepError
     from lab.bench.aws.figures import figures
 
     try:
         return figures(told)
-    except BenchBroken as error:
+    except BenchmarkStepError as error:
         raise CommandError(str(error)) from None
 
 
@@ -598,11 +600,11 @@ def make_deployer() -> "Deployer":
     return LocalDeployer()
 
 
-def make_drills(paths: "RunPaths") -> "Drills":
+def make_drills(paths: "DataPaths") -> "DrillController":
     """Create the drill runner that is injected into the engine, which starts drills for operators."""
-    from chaos.drill.engine_drills import Drills
+    from chaos.drill.engine_drills import DrillLauncher
 
-    return Drills(paths)
+    return DrillLauncher(paths)
 
 
 def complain(chosen: str | None, message: str) -> None:
@@ -626,7 +628,7 @@ def main(arguments: list[str]) -> int:
     """Run the command that ``arguments`` name and return its exit code."""
     arguments = without_alias(arguments)
     chosen = chosen_command(arguments)
-    why_not = unsuitable(sys.platform, sys.version_info[:2], chosen)
+    why_not = platform_error(sys.platform, sys.version_info[:2], chosen)
     if why_not and chosen != "doctor":
         complain(chosen, why_not)
         return FAILED
@@ -645,7 +647,7 @@ def main(arguments: list[str]) -> int:
         complain(chosen, str(error))
         return error.exit_code
     except ModuleNotFoundError as error:
-        if why_not := unsuitable(sys.platform, sys.version_info[:2], "engine"):
+        if why_not := platform_error(sys.platform, sys.version_info[:2], "engine"):
             complain(chosen, f"{error.name} is missing: {why_not}")
             return FAILED
         mend = "make venv, then .venv/bin/python"

@@ -13,10 +13,10 @@ from pathlib import Path
 from msgspec import structs
 
 from engine.core.codec import Malformed
-from engine.llm.settings import read_models
-from infra.environments import WATCHED, Environment, environment
-from infra.findings import read_findings
-from infra.tools import use_our_node
+from engine.llm.settings import read_llm_config
+from infra.environments import SWARM_SETTINGS_DIR, Environment, load_environment
+from infra.findings import read_rule_violations
+from infra.tools import use_bundled_node
 
 __all__ = ["SynthesisFailed", "main", "synthesise"]
 
@@ -44,23 +44,25 @@ def synthesise(place: Environment, build: str, out: Path, *, unhealthy: bool = F
     if unhealthy and not place.emulated:
         raise ValueError(f"{place.name}: a bad update is rehearsed on the emulator, nowhere else")
     if place.scribe is None:
-        place = replace(place, scribe=read_models(WATCHED / place.name / "swarm.toml"))
-    use_our_node()
-    from infra.cdk_app import blueprint
+        place = replace(
+            place, scribe=read_llm_config(SWARM_SETTINGS_DIR / place.name / "swarm.toml")
+        )
+    use_bundled_node()
+    from infra.cdk_app import build_cdk_app
 
     try:
         with tempfile.TemporaryDirectory() as scratch:
-            blueprint(place, build, out, Path(scratch), unhealthy=unhealthy).synth()
+            build_cdk_app(place, build, out, Path(scratch), unhealthy=unhealthy).synth()
     except RuntimeError as error:
         # The CDK reports a JavaScript error whose message includes the stack trace.
-        raise SynthesisFailed(_objections(out) or str(error).partition("\n")[0]) from error
+        raise SynthesisFailed(_rule_violations(out) or str(error).partition("\n")[0]) from error
     return out
 
 
-def _objections(out: Path) -> str:
+def _rule_violations(out: Path) -> str:
     """Return the cdk-nag violations on one line, or ``""`` if the failure had another cause."""
     try:
-        found = read_findings(out)
+        found = read_rule_violations(out)
     except Malformed:
         return ""
     return "; ".join(f"{finding.construct}: {finding.rule}: {finding.what}" for finding in found)
@@ -81,7 +83,7 @@ def main(arguments: list[str]) -> int:
     parser.add_argument("folder", type=Path)
     args = parser.parse_args(arguments)
     try:
-        place = environment(args.environment)
+        place = load_environment(args.environment)
         if args.operator and not place.owner.operators:
             owner = structs.replace(place.owner, operators=dict([args.operator]))
             place = replace(place, owner=owner)

@@ -9,20 +9,20 @@ from infra.environments import Environment
 from infra.stacks.api import build_api
 from infra.stacks.bedrock import build_bedrock
 from infra.stacks.compute import build_compute
-from infra.stacks.context import Part
+from infra.stacks.context import StackContext
 from infra.stacks.documents import build_documents
 from infra.stacks.monitoring import build_monitoring
 from infra.stacks.networking import build_networking
-from infra.stacks.sample_service import build_watched
+from infra.stacks.sample_service import build_sample_service
 from infra.stacks.security import build_security
 from infra.stacks.storage import build_storage
 from infra.stacks.streams import build_streams
 from infra.stacks.tunnel import build_tunnel
 from infra.staging import stage_functions, stage_image
 
-__all__ = ["blueprint"]
+__all__ = ["build_cdk_app"]
 
-NEW_WAYS = (
+CDK_FEATURE_FLAGS = (
     "@aws-cdk/aws-ecs:arnFormatIncludesClusterName",
     "@aws-cdk/aws-iam:minimizePolicies",
     "@aws-cdk/aws-iam:standardizedServicePrincipals",
@@ -36,7 +36,7 @@ NEW_WAYS = (
 """CDK feature flags for improved behaviour that is off by default and that a new app can adopt."""
 
 
-def blueprint(
+def build_cdk_app(
     environment: Environment, build: str, out: Path, scratch: Path, *, unhealthy: bool = False
 ) -> cdk.App:
     """Return the CDK app, not yet synthesised.
@@ -54,7 +54,7 @@ def blueprint(
         # plans.
         analytics_reporting=False,
         context={
-            **dict.fromkeys(NEW_WAYS, True),
+            **dict.fromkeys(CDK_FEATURE_FLAGS, True),
             # The few exports (KMS key, network) never change. A strong reference protects an export
             # in use.
             "@aws-cdk/core:defaultCrossStackReferences": "strong",
@@ -65,7 +65,9 @@ def blueprint(
             ),
         },
     )
-    part = Part(app, environment, build, stage_functions(scratch), stage_image(scratch), unhealthy)
+    part = StackContext(
+        app, environment, build, stage_functions(scratch), stage_image(scratch), unhealthy
+    )
     security = build_security(part)
     storage = build_storage(part, security)
     streams = build_streams(part, security)
@@ -77,7 +79,7 @@ def blueprint(
     )
     build_tunnel(part, security, networking, compute.stack)
     if environment.emulated:
-        build_watched(part, security, networking, streams)
+        build_sample_service(part, security, networking, streams)
     build_documents(part, monitoring)
     build_api(part, security, storage, streams, monitoring)
     # A rule violation fails the synthesis, so no assembly can have an unresolved finding.

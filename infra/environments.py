@@ -14,28 +14,28 @@ from typing import Literal
 import msgspec
 
 from engine.core.codec import Malformed
-from engine.core.io.toml_files import tables_in
-from engine.llm.settings import Models as ScribeModels
-from infra.models import MODELS, Models
-from infra.placement import Placement, Sizes, fargate_memory_mib, place
+from engine.core.io.toml_files import read_toml
+from engine.llm.settings import LlmConfig as ScribeModels
+from infra.models import DEFAULT_MODELS, BedrockModelIds
+from infra.placement import Placement, ResourceSizes, fargate_memory_mib, place_agents
 
 __all__ = [
     "ACCOUNTS_FILE",
     "LOCAL_ACCOUNT",
     "NAMES",
-    "WATCHED",
-    "Approval",
+    "SWARM_SETTINGS_DIR",
+    "AccountSettings",
+    "DataRemovalPolicy",
+    "DeployApprovalPolicy",
     "Environment",
-    "Owner",
-    "Removal",
-    "Sizes",
-    "environment",
+    "ResourceSizes",
     "fargate_memory_mib",
-    "read_owners",
+    "load_environment",
+    "read_account_settings",
 ]
 
 ACCOUNTS_FILE = Path(__file__).with_name("accounts.toml")
-WATCHED = Path(__file__).resolve().parents[1] / "assets" / "watched"
+SWARM_SETTINGS_DIR = Path(__file__).resolve().parents[1] / "assets" / "watched"
 """Has a directory per environment with the swarm's settings: monitored services, actions and LLMs."""
 LOCAL_ACCOUNT = "123456789012"
 """The emulator's account ID. AWS reserves this number for documentation."""
@@ -46,13 +46,13 @@ _REGION = re.compile(r"[a-z]{2}(-[a-z]+)+-[0-9]")
 _REPOSITORY = re.compile(
     r"[A-Za-z0-9-]{1,39}/[A-Za-z0-9._-]{1,100}|[A-Za-z0-9-]{1,39}@[0-9]+/[A-Za-z0-9._-]{1,100}@[0-9]+"
 )
-_ADDRESS = re.compile(r"[^@\s]+@[^@\s]+\.[^@\s]+")
-_PERSON = re.compile(r"(?!actuator$|probe$)[a-z][a-z0-9_]{0,31}")
+_EMAIL_ADDRESS = re.compile(r"[^@\s]+@[^@\s]+\.[^@\s]+")
+_OPERATOR_NAME = re.compile(r"(?!actuator$|probe$)[a-z][a-z0-9_]{0,31}")
 """Operator names have no hyphen, because agent names contain one."""
 _KEY = re.compile(r"[0-9a-f]{64}")
 
 
-class Approval(StrEnum):
+class DeployApprovalPolicy(StrEnum):
     """The approval required before a plan is applied."""
 
     NONE = "none"
@@ -63,14 +63,14 @@ class Approval(StrEnum):
     """A user must give the plan's digest and also type the environment's name."""
 
 
-class Removal(StrEnum):
+class DataRemovalPolicy(StrEnum):
     """What happens to a resource's data when the resource is removed from its stack."""
 
     DESTROY = "destroy"
     RETAIN = "retain"
 
 
-class Owner(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class AccountSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The account settings of one environment: one table in ``accounts.toml``."""
 
     account: str = ""
@@ -105,7 +105,7 @@ class Owner(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     There is one such setting per account and region. If None, the first environment there sets it.
     """
-    models: Models = MODELS
+    models: BedrockModelIds = DEFAULT_MODELS
     operators: dict[str, str] = {}
     """The initial operators of the swarm: each name with its public key in hexadecimal."""
 
@@ -115,12 +115,12 @@ class Owner(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             ("account", self.account, _ACCOUNT, "twelve digits"),
             ("region", self.region, _REGION, "a region such as us-east-1"),
             ("repository", self.repository, _REPOSITORY, "owner/name"),
-            ("alarm_address", self.alarm_address, _ADDRESS, "an e-mail address"),
+            ("alarm_address", self.alarm_address, _EMAIL_ADDRESS, "an e-mail address"),
         ):
             if value and not pattern.fullmatch(value):
                 return f"{name}: {value!r} is not {wanted}"
         for name, key in self.operators.items():
-            if not _PERSON.fullmatch(name) or not _KEY.fullmatch(key):
+            if not _OPERATOR_NAME.fullmatch(name) or not _KEY.fullmatch(key):
                 return (
                     f"operators: {name} = {key!r} is no name of a person with the 64 hexadecimal digits "
                     "of his public key"
@@ -133,21 +133,21 @@ class Environment:
     """A target environment to which the swarm can be deployed."""
 
     name: str
-    owner: Owner
+    owner: AccountSettings
     emulated: bool
     """Whether the environment runs only in the local AWS emulator."""
     agents: int
     zone_letters: str
     """The letters of the region's availability zones to use, such as ``abc``."""
     must_survive_zone_loss: bool
-    sizes: Sizes
+    sizes: ResourceSizes
     budget_usd_per_month: int
-    approval: Approval
+    approval: DeployApprovalPolicy
     bake_s: int
     """How long alarms are watched after a deployment before it counts as good."""
     protected: bool
     """Whether stacks and tables have deletion protection."""
-    removal: Removal
+    removal: DataRemovalPolicy
     clean_tree_only: bool
     """Whether a deployment requires a working tree without uncommitted changes."""
     scribe: ScribeModels | None = None
@@ -162,7 +162,7 @@ class Environment:
         """
         if objection := self._objection():
             raise ValueError(f"environment {self.name}: {objection}")
-        object.__setattr__(self, "placement", place(self.agents, self.traitors, self.zones))
+        object.__setattr__(self, "placement", place_agents(self.agents, self.traitors, self.zones))
         if self.must_survive_zone_loss and not self.placement.survives_zone_loss:
             raise ValueError(
                 f"environment {self.name}: {self.agents} agents in {len(self.zones)} zones are no "
@@ -180,9 +180,9 @@ class Environment:
             return f"it cannot bake for {self.bake_s} s"
         if self.budget_usd_per_month < 1:
             return "its budget is at least one dollar"
-        if self.protected and self.removal is Removal.DESTROY:
+        if self.protected and self.removal is DataRemovalPolicy.DESTROY:
             return "what is protected cannot be destroyed with its stack"
-        if self.protected and self.approval is Approval.NONE:
+        if self.protected and self.approval is DeployApprovalPolicy.NONE:
             return "what is protected is not changed without approval"
         return self.owner.objection()
 
@@ -221,7 +221,7 @@ class Environment:
         return (self.agents - 1) // 3
 
 
-_SMALL = Sizes(
+_SMALL = ResourceSizes(
     engine_cpu=512,
     engine_memory_mib=1024,
     agent_cpu=256,
@@ -230,7 +230,7 @@ _SMALL = Sizes(
     nat_gateways=1,
     log_days=7,
 )
-_LARGE = Sizes(
+_LARGE = ResourceSizes(
     engine_cpu=1024,
     engine_memory_mib=2048,
     agent_cpu=512,
@@ -243,7 +243,7 @@ _LARGE = Sizes(
 NAMES = ("local", "dev", "staging", "prod")
 
 
-def environment(name: str, owners: dict[str, Owner] | None = None) -> Environment:
+def load_environment(name: str, owners: dict[str, AccountSettings] | None = None) -> Environment:
     """Return the environment called ``name``.
 
     Args:
@@ -256,24 +256,24 @@ def environment(name: str, owners: dict[str, Owner] | None = None) -> Environmen
     if name not in NAMES:
         raise Malformed(f"{name}: no such environment; there are {', '.join(NAMES)}")
     if name == "local":
-        return _local()
+        return _local_environment()
     if owners is None:
-        owners = read_owners(ACCOUNTS_FILE)
-    owner = _settled(name, owners)
+        owners = read_account_settings(ACCOUNTS_FILE)
+    owner = _resolve_account_settings(name, owners)
     if not owner.account:
         raise Malformed(f"{ACCOUNTS_FILE}: [{name}] account: whose is it? Write its twelve digits")
     try:
-        return _in_the_cloud(name, owner)
+        return _aws_environment(name, owner)
     except ValueError as error:
         raise Malformed(f"{ACCOUNTS_FILE}: {error}") from None
 
 
-def _settled(name: str, owners: dict[str, Owner]) -> Owner:
+def _resolve_account_settings(name: str, owners: dict[str, AccountSettings]) -> AccountSettings:
     """Return the account settings for ``name``, with the defaults resolved.
 
     Resources that exist once per account are assigned to the account's first environment.
     """
-    owner = owners.get(name, Owner())
+    owner = owners.get(name, AccountSettings())
     earlier = [owners[it] for it in NAMES[: NAMES.index(name)] if it in owners]
     there = [it for it in earlier if it.account == owner.account]
     provider, log_role = owner.github_provider, owner.api_log_role
@@ -286,14 +286,14 @@ def _settled(name: str, owners: dict[str, Owner]) -> Owner:
     return msgspec.structs.replace(owner, github_provider=provider, api_log_role=log_role)
 
 
-def read_owners(path: Path) -> dict[str, Owner]:
+def read_account_settings(path: Path) -> dict[str, AccountSettings]:
     """Read each environment's account settings from a TOML file.
 
     Raises:
         Malformed: The file is unreadable or has an invalid value. The message gives the location.
     """
     try:
-        owners = msgspec.convert(tables_in(path), dict[str, Owner])
+        owners = msgspec.convert(read_toml(path), dict[str, AccountSettings])
     except OSError as error:
         raise Malformed(f"{path}: {error.strerror}; put it back from the repository") from None
     except msgspec.ValidationError as error:
@@ -306,10 +306,10 @@ def read_owners(path: Path) -> dict[str, Owner]:
     return owners
 
 
-def _local() -> Environment:
+def _local_environment() -> Environment:
     return Environment(
         name="local",
-        owner=Owner(
+        owner=AccountSettings(
             account=LOCAL_ACCOUNT,
             region="us-east-1",
             repository="example/local",
@@ -323,16 +323,16 @@ def _local() -> Environment:
         must_survive_zone_loss=False,
         sizes=_SMALL,
         budget_usd_per_month=1,
-        approval=Approval.NONE,
+        approval=DeployApprovalPolicy.NONE,
         # Allows two polls. The emulator evaluates an alarm only when a metric arrives.
         bake_s=2,
         protected=False,
-        removal=Removal.DESTROY,
+        removal=DataRemovalPolicy.DESTROY,
         clean_tree_only=False,
     )
 
 
-def _in_the_cloud(name: str, owner: Owner) -> Environment:
+def _aws_environment(name: str, owner: AccountSettings) -> Environment:
     if name == "dev":
         return Environment(
             name=name,
@@ -345,10 +345,10 @@ def _in_the_cloud(name: str, owner: Owner) -> Environment:
             must_survive_zone_loss=False,
             sizes=_SMALL,
             budget_usd_per_month=400,
-            approval=Approval.PLAN,
+            approval=DeployApprovalPolicy.PLAN,
             bake_s=5 * 60,
             protected=False,
-            removal=Removal.DESTROY,
+            removal=DataRemovalPolicy.DESTROY,
             clean_tree_only=False,
         )
     prod = name == "prod"
@@ -362,9 +362,9 @@ def _in_the_cloud(name: str, owner: Owner) -> Environment:
         must_survive_zone_loss=True,
         sizes=_LARGE,
         budget_usd_per_month=1500 if prod else 1200,
-        approval=Approval.TYPED_NAME if prod else Approval.PLAN,
+        approval=DeployApprovalPolicy.TYPED_NAME if prod else DeployApprovalPolicy.PLAN,
         bake_s=(30 if prod else 15) * 60,
         protected=prod,
-        removal=Removal.RETAIN if prod else Removal.DESTROY,
+        removal=DataRemovalPolicy.RETAIN if prod else DataRemovalPolicy.DESTROY,
         clean_tree_only=True,
     )

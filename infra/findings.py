@@ -5,12 +5,12 @@ from pathlib import Path
 import msgspec
 
 from engine.core.codec import Malformed
-from engine.core.io.bounded_files import STATE_BYTES, bytes_in
+from engine.core.io.bounded_files import STATE_BYTES, read_bounded_bytes
 
-__all__ = ["Finding", "read_findings"]
+__all__ = ["CdkRuleViolation", "read_rule_violations"]
 
 
-class Finding(msgspec.Struct, frozen=True):
+class CdkRuleViolation(msgspec.Struct, frozen=True):
     """A violation of one rule by one construct."""
 
     rule: str
@@ -39,7 +39,7 @@ class _Report(msgspec.Struct, rename="camel"):
     plugin_reports: list[_Plugin] = []
 
 
-def read_findings(assembly: Path) -> list[Finding]:
+def read_rule_violations(assembly: Path) -> list[CdkRuleViolation]:
     """Return all unsuppressed rule violations in ``assembly``.
 
     Raises:
@@ -47,13 +47,15 @@ def read_findings(assembly: Path) -> list[Finding]:
     """
     path = assembly / "validation-report.json"
     try:
-        report = msgspec.json.decode(bytes_in(path, STATE_BYTES, "synthesise again"), type=_Report)
+        report = msgspec.json.decode(
+            read_bounded_bytes(path, STATE_BYTES, "synthesise again"), type=_Report
+        )
     except OSError as error:
         raise Malformed(f"{path}: {error.strerror}; synthesise again") from None
     except msgspec.DecodeError as error:
         raise Malformed(f"{path}: {error}; synthesise again") from None
     return [
-        Finding(
+        CdkRuleViolation(
             violation.rule_name, violation.severity, place.construct_path, violation.description
         )
         for plugin in report.plugin_reports

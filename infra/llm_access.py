@@ -7,9 +7,9 @@ therefore allowed in all regions, but only for calls that come through the profi
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from infra.models import Place
+from infra.models import AccountRegion
 
-__all__ = ["Access", "access_to", "geography_objection"]
+__all__ = ["BedrockModelAccess", "geography_problem", "required_model_access"]
 
 _GEOGRAPHIES = {
     "us": ("us-",),
@@ -24,7 +24,7 @@ _GEOGRAPHIES = {
 """The prefixes of system-defined inference profiles, each with the regions that may call them."""
 
 
-class Access(NamedTuple):
+class BedrockModelAccess(NamedTuple):
     """The Bedrock ARNs that an IAM policy must allow."""
 
     called: tuple[str, ...]
@@ -35,7 +35,7 @@ class Access(NamedTuple):
     """The only inference profiles through which the models in ``behind`` may be called."""
 
 
-def access_to(models: Iterable[str], place: Place) -> Access:
+def required_model_access(models: Iterable[str], place: AccountRegion) -> BedrockModelAccess:
     """Return the ARNs needed to call ``models`` from ``place``.
 
     Each model is given as a model ID, an inference profile ID or an ARN.
@@ -54,10 +54,10 @@ def access_to(models: Iterable[str], place: Place) -> Access:
         if answers and "inference-profile/" in arn:
             profiles.append(arn)
             behind.append(f"arn:aws:bedrock:*::foundation-model/{answers}")
-    return Access(tuple(called), tuple(dict.fromkeys(behind)), tuple(profiles))
+    return BedrockModelAccess(tuple(called), tuple(dict.fromkeys(behind)), tuple(profiles))
 
 
-def geography_objection(models: Iterable[str], region: str) -> str:
+def geography_problem(models: Iterable[str], region: str) -> str:
     """Describe the first of ``models`` that cannot be called from ``region``, or return ``""``."""
     for model in models:
         regions = _GEOGRAPHIES.get(model.partition(".")[0])

@@ -11,7 +11,7 @@ from typing import Protocol
 
 import msgspec
 
-__all__ = ["EMBEDDING_DIMENSIONS", "MODELS", "Models", "Place"]
+__all__ = ["DEFAULT_MODELS", "EMBEDDING_DIMENSIONS", "AccountRegion", "BedrockModelIds"]
 
 EMBEDDING_DIMENSIONS = 1536
 """Vector size of Titan Text Embeddings v1. Its successor has at most 1024."""
@@ -22,7 +22,7 @@ All other regions use the global one.
 """
 
 
-class Place(Protocol):
+class AccountRegion(Protocol):
     """The AWS account and region from which a model is called. An environment implements this."""
 
     @property
@@ -36,7 +36,7 @@ class Place(Protocol):
         ...
 
 
-class Models(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class BedrockModelIds(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The Bedrock model IDs of an environment."""
 
     reasoning: str = "anthropic.claude-sonnet-5-5"
@@ -51,7 +51,7 @@ class Models(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     seen: str = "2026-12-20"
     """The date on which these models were last confirmed to be active."""
 
-    def profile(self, model: str, environment: Place) -> str:
+    def profile(self, model: str, environment: AccountRegion) -> str:
         """Return the ARN of the cross-region inference profile through which a newer model is called."""
         geography = _GEOGRAPHIES.get(environment.region.partition("-")[0], "global")
         return (
@@ -59,7 +59,7 @@ class Models(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             f"inference-profile/{geography}.{model}"
         )
 
-    def arns(self, environment: Place) -> tuple[str, ...]:
+    def arns(self, environment: AccountRegion) -> tuple[str, ...]:
         """Return the ARNs that a caller must be allowed to invoke: the profiles and their models.
 
         A profile can route a call to any region of its geography, so the models' region is a wildcard.
@@ -71,10 +71,10 @@ class Models(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             self.embedding_arn(environment),
         )
 
-    def embedding_arn(self, environment: Place) -> str:
+    def embedding_arn(self, environment: AccountRegion) -> str:
         """Return the ARN of the knowledge base's embedding model."""
         return f"arn:aws:bedrock:{environment.region}::foundation-model/{self.embedding}"
 
 
-MODELS = Models()
+DEFAULT_MODELS = BedrockModelIds()
 """The models of an environment that configures none."""

@@ -10,22 +10,28 @@ from dataclasses import dataclass
 from engine.core.types import AgentId
 from infra.environments import Environment
 
-__all__ = ["FORWARDING", "RUNBOOKS", "SCRIBE", "STREAM_PORT", "Names"]
+__all__ = [
+    "LLM_METADATA_KEY",
+    "PORT_FORWARDING_DOCUMENT",
+    "RUNBOOKS_PREFIX",
+    "STREAM_PORT",
+    "ResourceNames",
+]
 
 PREFIX = "ic"
-RUNBOOKS = "runbooks/"
+RUNBOOKS_PREFIX = "runbooks/"
 """The key prefix in the archive bucket from which the knowledge base reads."""
-SCRIBE = "IncidentCommanderScribe"
+LLM_METADATA_KEY = "IncidentCommanderScribe"
 """The template metadata key that lists the LLM worker's models and its spending limit."""
 
-FORWARDING = "AWS-StartPortForwardingSessionToRemoteHost"
+PORT_FORWARDING_DOCUMENT = "AWS-StartPortForwardingSessionToRemoteHost"
 """The only Systems Manager document that UI clients may use to connect."""
 STREAM_PORT = 8700
 """The engine's TLS port for UI clients. It admits only users whose key is in the ledger."""
 
 
 @dataclass(frozen=True)
-class Names:
+class ResourceNames:
     """The names and ARNs of one environment."""
 
     environment: Environment

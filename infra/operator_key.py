@@ -4,16 +4,16 @@ import getpass
 import re
 
 from engine.core.signing import Ed25519Signer
-from engine.stream.saved_engines import Engines
+from engine.stream.saved_engines import SavedEngines
 from infra.environments import Environment
-from infra.names import Names
+from infra.names import ResourceNames
 
-__all__ = ["own_entry"]
+__all__ = ["local_operator_entry"]
 
 
-def own_entry(place: Environment, engines: Engines) -> tuple[str, str]:
+def local_operator_entry(place: Environment, engines: SavedEngines) -> tuple[str, str]:
     """Return the user's operator name and public key for ``place``. Create the key on first use."""
-    name = Names(place).prefix
+    name = ResourceNames(place).prefix
     engines.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     signer = Ed25519Signer.load_or_create(engines.key_file(name))
     user = re.sub(r"[^a-z0-9_]", "_", getpass.getuser().lower())[:32].lstrip("_0123456789")

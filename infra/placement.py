@@ -7,11 +7,11 @@ depend on which replicas respond, but liveness does).
 
 from dataclasses import dataclass
 
-from engine.consensus.cluster.bootstrap import swarm_of
+from engine.consensus.cluster.bootstrap import agent_roster
 from engine.consensus.cluster.quorum import quorum_of
 from engine.core.types import AgentId
 
-__all__ = ["Placement", "Sizes", "fargate_memory_mib", "place", "zones_to_survive"]
+__all__ = ["Placement", "ResourceSizes", "fargate_memory_mib", "place_agents", "zones_to_survive"]
 
 
 @dataclass(frozen=True)
@@ -38,7 +38,7 @@ class Placement:
         return [agent for agent, place in self.zone_of.items() if place == zone]
 
 
-def place(agents: int, traitors: int, zones: tuple[str, ...]) -> Placement:
+def place_agents(agents: int, traitors: int, zones: tuple[str, ...]) -> Placement:
     """Assign ``agents`` to ``zones`` round-robin, so that they are spread as evenly as possible.
 
     The five roles also rotate, so agents with the same role are in different zones unless the
@@ -52,7 +52,7 @@ def place(agents: int, traitors: int, zones: tuple[str, ...]) -> Placement:
         raise ValueError(f"zones {', '.join(zones) or '(none)'}: name each zone once")
     quorum = quorum_of(agents, traitors)
     zone_of = {
-        agent: zones[number % len(zones)] for number, (agent, _) in enumerate(swarm_of(agents))
+        agent: zones[number % len(zones)] for number, (agent, _) in enumerate(agent_roster(agents))
     }
     fullest = -(-agents // len(zones))
     return Placement(zone_of, quorum, agents - fullest - quorum)
@@ -71,7 +71,7 @@ def zones_to_survive(agents: int, traitors: int) -> int:
 
 
 @dataclass(frozen=True)
-class Sizes:
+class ResourceSizes:
     """The resource sizes of the swarm's components. For CPU, 1024 Fargate units are one vCPU."""
 
     engine_cpu: int

@@ -22,7 +22,7 @@ IMAGE_PARTS = (
 
 They cover the headless engine, the agents and the actuator, plus ``evaluate`` for their recordings.
 """
-_NEVER = shutil.ignore_patterns("__pycache__", "*.pyc")
+_IGNORED_FILES = shutil.ignore_patterns("__pycache__", "*.pyc")
 
 
 def stage_functions(scratch: Path) -> Path:
@@ -33,7 +33,7 @@ def stage_functions(scratch: Path) -> Path:
     # not have it.
     (folder / "infra" / "__init__.py").touch()
     shutil.copytree(
-        REPOSITORY / "infra" / "functions", folder / "infra" / "functions", ignore=_NEVER
+        REPOSITORY / "infra" / "functions", folder / "infra" / "functions", ignore=_IGNORED_FILES
     )
     return folder
 
@@ -45,7 +45,7 @@ def stage_image(scratch: Path) -> Path:
     for name in IMAGE_PARTS:
         source = REPOSITORY / name
         if source.is_dir():
-            shutil.copytree(source, folder / name, ignore=_NEVER)
+            shutil.copytree(source, folder / name, ignore=_IGNORED_FILES)
         else:
             (folder / name).parent.mkdir(exist_ok=True)
             shutil.copy(source, folder / name)

@@ -17,18 +17,18 @@ if TYPE_CHECKING:
 
 __all__ = [
     "AwsClient",
-    "Target",
+    "AwsTarget",
     "WrongTarget",
-    "banner",
     "check_account",
-    "check_addresses",
+    "check_region_and_endpoints",
     "confirm_target",
+    "describe_target",
 ]
 
 AwsClient: TypeAlias = Any
 """A boto3 service client. Its methods are generated at run time, so there is no static type."""
 
-ASKED_SERVICES = ("cloudformation", "s3", "sts", "dynamodb", "iam", "ecs", "ssm")
+CHECKED_SERVICES = ("cloudformation", "s3", "sts", "dynamodb", "iam", "ecs", "ssm")
 """The services whose endpoints are checked.
 
 An environment variable can redirect each one separately.
@@ -40,7 +40,7 @@ class WrongTarget(Exception):
 
 
 @dataclass(frozen=True)
-class Target:
+class AwsTarget:
     """The account, region and endpoints to which AWS calls go."""
 
     account: str
@@ -49,7 +49,9 @@ class Target:
     """The endpoint URL of each checked service."""
 
 
-def check_addresses(environment: Environment, region: str, endpoints: Mapping[str, str]) -> None:
+def check_region_and_endpoints(
+    environment: Environment, region: str, endpoints: Mapping[str, str]
+) -> None:
     """Check that the region and endpoints match the environment, without any network call.
 
     Raises:
@@ -66,7 +68,7 @@ def check_addresses(environment: Environment, region: str, endpoints: Mapping[st
                 f"{environment.name} lives on loopback, but {service} would go to {endpoint}: "
                 "start it with main.py deploy apply local, which sets its own addresses"
             )
-        if not environment.emulated and not is_amazon(endpoint):
+        if not environment.emulated and not is_aws_endpoint(endpoint):
             raise WrongTarget(
                 f"{environment.name} lies in the cloud, but {service} would go to {endpoint}: "
                 "unset AWS_ENDPOINT_URL and endpoint_url of the profile"
@@ -98,20 +100,20 @@ def is_loopback(endpoint: str) -> bool:
         return host == "localhost"
 
 
-def is_amazon(endpoint: str) -> bool:
+def is_aws_endpoint(endpoint: str) -> bool:
     """Check whether an endpoint is an HTTPS address in an AWS domain."""
     parts = urlsplit(endpoint)
     host = parts.hostname or ""
     return parts.scheme == "https" and host.endswith((".amazonaws.com", ".amazonaws.com.cn"))
 
 
-def banner(environment: Environment) -> str:
+def describe_target(environment: Environment) -> str:
     """Return a one-line description of the target, which is shown before each operation."""
     where = "emulator on loopback" if environment.emulated else "AWS"
     return f"{environment.name}: {where}, account {environment.account}, {environment.region}"
 
 
-def confirm_target(environment: Environment, session: "boto3.Session") -> Target:
+def confirm_target(environment: Environment, session: "boto3.Session") -> AwsTarget:
     """Verify that ``session`` points at the environment, and return the target.
 
     STS is queried for the credentials' account only after the region and endpoints are verified.
@@ -123,9 +125,9 @@ def confirm_target(environment: Environment, session: "boto3.Session") -> Target
     """
     region = str(session.region_name or "")
     if not region:
-        check_addresses(environment, region, {})
-    endpoints = {name: str(session.client(name).meta.endpoint_url) for name in ASKED_SERVICES}
-    check_addresses(environment, region, endpoints)
+        check_region_and_endpoints(environment, region, {})
+    endpoints = {name: str(session.client(name).meta.endpoint_url) for name in CHECKED_SERVICES}
+    check_region_and_endpoints(environment, region, endpoints)
     account = str(session.client("sts").get_caller_identity()["Account"])
     check_account(environment, account)
-    return Target(account, region, endpoints)
+    return AwsTarget(account, region, endpoints)

@@ -6,67 +6,73 @@ from pathlib import Path
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.certificate import certificate_digest, plan_digest, sign_body
 from engine.consensus.cluster.effective_policy import Amendments
-from engine.consensus.cluster.epoch_changes import Charter, claim
-from engine.consensus.cluster.epoch_config import Enacted
+from engine.consensus.cluster.epoch_changes import EpochConfig, claim
+from engine.consensus.cluster.epoch_config import AmendedEpochStart
 from engine.consensus.cluster.fleet_edits import Edits, edits_between
 from engine.consensus.cluster.fleet_manifest import Manifest, read_manifest
 from engine.consensus.cluster.genesis import (
     ACTUATOR,
     PROBE,
+    AgentMember,
     Genesis,
-    Member,
 )
 from engine.consensus.cluster.policy import DRILL_RULES, Rules
-from engine.consensus.state_machine import Attempt, Council, Happening, Incident, IncidentStatus
-from engine.consensus.state_machine.machine_state import Convict
-from engine.consensus.state_machine.state import Proposal
+from engine.consensus.state_machine import (
+    Attempt,
+    IncidentLifecycleState,
+    IncidentStateMachine,
+    IncidentStatus,
+    StateEvent,
+)
+from engine.consensus.state_machine.machine_state import EvidenceChecker
+from engine.consensus.state_machine.state import ProposalState
 from engine.core.codec import encode
 from engine.core.signing import Domain, Ed25519Signer, Ed25519Verifier
 from engine.core.types import (
-    Acted,
     AgentId,
+    AgentKeyReplaced,
+    AgentRole,
     Anomaly,
-    Appointed,
-    Approved,
-    Assessed,
+    AssessmentVerdict,
     AuthorId,
-    Certified,
+    CertificateSigned,
     CommandId,
-    Configured,
-    Corroborated,
     Digest,
-    Duty,
-    Edited,
-    Elapsed,
     FaultKind,
-    Generation,
+    FleetEdited,
     Hypothesis,
+    IncidentCorroborated,
     IncidentKey,
-    Opened,
+    IncidentOpened,
+    IncidentRecovered,
+    IncidentStep,
+    IncidentWorsened,
+    InstanceId,
     Operation,
+    OperatorRole,
     OutcomeKind,
-    Plan,
-    Probed,
-    Proposed,
-    Recovered,
+    PlanApproved,
+    PlanAssessed,
+    PlanProposed,
+    PolicyChanged,
+    RemediationPlan,
     Repair,
-    Replaced,
     RestartService,
-    Role,
+    RoleGranted,
     RollBack,
     ServiceName,
-    Signal,
+    SignalId,
     SignalKind,
     Signed,
-    Step,
+    SloProbeReported,
+    StepExecuted,
+    StepTimedOut,
     Submission,
-    Verdict,
-    Worse,
 )
 
 SHOP = Path(__file__).resolve().parents[1] / "assets" / "fleets" / "shop.toml"
 MANIFEST = read_manifest(SHOP)
-ROLES = tuple(Role)
+ROLES = tuple(AgentRole)
 AGENTS = tuple(AgentId(AuthorId(f"{role}-1")) for role in ROLES)
 DETECTION, DIAGNOSIS, PREDICTION, RESOLUTION, COMMUNICATION = AGENTS
 OPERATOR = AuthorId("alice")
@@ -76,10 +82,10 @@ CHECKOUT = IncidentKey("shop/checkout#1")
 PAYMENTS = ServiceName("payments")
 CATALOG = ServiceName("catalog")
 NOT_AFTER_MS = 1_000_000
-GENERATION = Generation(4711, 1_000, "1.1.0")
+GENERATION = InstanceId(4711, 1_000, "1.1.0")
 VERIFIER = Ed25519Verifier()
 
-ANOMALY = Anomaly(Signal(PAYMENTS, SignalKind.ERRORS, "orders"), 900, 10, 200, 990)
+ANOMALY = Anomaly(SignalId(PAYMENTS, SignalKind.ERRORS, "orders"), 900, 10, 200, 990)
 
 
 def signer_of(author: AuthorId, cluster: str = "test") -> Ed25519Signer:
@@ -102,7 +108,7 @@ def make_genesis(
         n=5,
         f=1,
         agents=tuple(
-            Member(agent, role, signer_of(agent, name).public_key)
+            AgentMember(agent, role, signer_of(agent, name).public_key)
             for agent, role in zip(AGENTS, ROLES, strict=True)
         ),
         operators={
@@ -117,23 +123,25 @@ def make_genesis(
     )
 
 
-def plan_of(*actions: Repair, service: ServiceName, not_after_ms: int = NOT_AFTER_MS) -> Plan:
+def plan_of(
+    *actions: Repair, service: ServiceName, not_after_ms: int = NOT_AFTER_MS
+) -> RemediationPlan:
     """A plan that the catalogue has nothing against."""
     return action_catalogue.plan(
         actions, Hypothesis(service, FaultKind.CRASH, 900), MANIFEST, not_after_ms
     )
 
 
-def restart(service: str = "payments", pid: int = 4711) -> Plan:
+def restart(service: str = "payments", pid: int = 4711) -> RemediationPlan:
     """A plan of low risk, or high for a database; without undo."""
     name = ServiceName(service)
-    return plan_of(RestartService(name, Generation(pid, 1_000, "1.0.0")), service=name)
+    return plan_of(RestartService(name, InstanceId(pid, 1_000, "1.0.0")), service=name)
 
 
-def roll_back(service: str = "payments", pid: int = 4711) -> Plan:
+def roll_back(service: str = "payments", pid: int = 4711) -> RemediationPlan:
     """A plan of medium risk, which a deployment undoes."""
     name = ServiceName(service)
-    return plan_of(RollBack(name, Generation(pid, 1_000, "1.1.0"), "1.0.0"), service=name)
+    return plan_of(RollBack(name, InstanceId(pid, 1_000, "1.1.0"), "1.0.0"), service=name)
 
 
 @dataclass
@@ -142,7 +150,7 @@ class Court:
 
     rules: Rules = DRILL_RULES
     probe: bool = False
-    convict: Convict | None = None
+    convict: EvidenceChecker | None = None
     name: str = "test"
     log: list[tuple[int, Submission, bytes]] = field(default_factory=list)
     key: IncidentKey = CHECKOUT
@@ -154,11 +162,11 @@ class Court:
         self._counter = 0
         self._command = 0
 
-    def new_council(self) -> Council:
+    def new_council(self) -> IncidentStateMachine:
         """Another council at genesis, to apply the same log to."""
         if self.convict is None:
-            return Council(self.genesis, self.rules, MANIFEST, VERIFIER)
-        return Council(self.genesis, self.rules, MANIFEST, VERIFIER, self.convict)
+            return IncidentStateMachine(self.genesis, self.rules, MANIFEST, VERIFIER)
+        return IncidentStateMachine(self.genesis, self.rules, MANIFEST, VERIFIER, self.convict)
 
     # --- speaking -------------------------------------------------------------------------------
 
@@ -172,15 +180,15 @@ class Court:
         signature = signer_of(author, self.name).sign(Domain.SUBMISSION, payload)
         return submission, encode(Signed(payload, signature))
 
-    def say(self, author: AuthorId, *operations: Operation) -> list[Happening]:
+    def say(self, author: AuthorId, *operations: Operation) -> list[StateEvent]:
         """Have the operations ordered and applied."""
         submission, signed = self.sign(author, *operations)
         self.log.append((len(self.log) + 1, submission, signed))
         return self.council.apply(*self.log[-1])
 
-    def all_say(self, authors: tuple[AgentId, ...], operation: Operation) -> list[Happening]:
+    def all_say(self, authors: tuple[AgentId, ...], operation: Operation) -> list[StateEvent]:
         """Have each of ``authors`` say the same; what came of the last one."""
-        happenings: list[Happening] = []
+        happenings: list[StateEvent] = []
         for author in authors:
             happenings = self.say(author, operation)
         return happenings
@@ -203,44 +211,46 @@ class Court:
         self._command += 1
         return CommandId(f"command-{self._command}")
 
-    def replaced(self, agent: AgentId, key: str = "successor") -> Replaced:
+    def replaced(self, agent: AgentId, key: str = "successor") -> AgentKeyReplaced:
         """An order to put a new key, made of ``key``, in an agent's place."""
         signer = signer_of(AuthorId(f"{agent} {key}"), self.name)
         constitution = self.council.genesis
         signature = claim(agent, constitution, signer)
-        return Replaced(self.command(), agent, signer.public_key, signature)
+        return AgentKeyReplaced(self.command(), agent, signer.public_key, signature)
 
-    def appointed(self, name: AuthorId, duty: Duty | None = Duty.RESPOND) -> Appointed:
+    def appointed(
+        self, name: AuthorId, duty: OperatorRole | None = OperatorRole.RESPOND
+    ) -> RoleGranted:
         """An order that gives ``name`` a key."""
         signer = signer_of(name)
         held = claim(AgentId(name), self.council.genesis, signer)
-        return Appointed(self.command(), name, signer.public_key, held, duty)
+        return RoleGranted(self.command(), name, signer.public_key, held, duty)
 
     def key_of(self, name: AuthorId, held_by: str = "") -> tuple[bytes, bytes]:
         """The key that ``name`` would have, and its claim to that name."""
         signer = signer_of(AuthorId(held_by or name))
         return signer.public_key, claim(AgentId(name), self.council.genesis, signer)
 
-    def edited(self, wanted: Manifest) -> Edited:
+    def edited(self, wanted: Manifest) -> FleetEdited:
         """An order that makes ``wanted`` of the fleet in force."""
         edits = Edits(edits_between(self.council.manifest, wanted), encode(MANIFEST))
-        return Edited(self.command(), encode(edits))
+        return FleetEdited(self.command(), encode(edits))
 
-    def begin_epoch(self) -> Charter:
+    def begin_epoch(self) -> EpochConfig:
         """Have what was ordered take effect."""
         charter = self.council.changes.charter(bytes(32))
         self.council.begin(charter)
         self.genesis = charter
         return charter
 
-    def configured(self, rules: Rules) -> Configured:
+    def configured(self, rules: Rules) -> PolicyChanged:
         """An order to go on by ``rules``."""
-        return Configured(self.command(), encode(rules))
+        return PolicyChanged(self.command(), encode(rules))
 
     # --- asking ---------------------------------------------------------------------------------
 
     @property
-    def incident(self) -> Incident:
+    def incident(self) -> IncidentLifecycleState:
         """The incident that is spoken of."""
         return self.council.incidents[self.key]
 
@@ -254,7 +264,7 @@ class Court:
         return self.incident.attempt
 
     @property
-    def proposal(self) -> Proposal:
+    def proposal(self) -> ProposalState:
         """The proposal of the attempt under way that is chosen or newest."""
         live = self.attempt.live
         assert live is not None
@@ -264,25 +274,25 @@ class Court:
 
     def open(self) -> None:
         """Two agents see an incident at the checkout."""
-        self.say(DETECTION, Opened(self.key, (ANOMALY,)))
-        self.say(PREDICTION, Corroborated(self.key, (ANOMALY,)))
+        self.say(DETECTION, IncidentOpened(self.key, (ANOMALY,)))
+        self.say(PREDICTION, IncidentCorroborated(self.key, (ANOMALY,)))
 
-    def propose(self, plan: Plan, author: AuthorId = RESOLUTION) -> Proposal:
+    def propose(self, plan: RemediationPlan, author: AuthorId = RESOLUTION) -> ProposalState:
         """Have a plan put to the council in the attempt under way."""
-        self.say(author, Proposed(self.key, self.attempt.number, plan))
+        self.say(author, PlanProposed(self.key, self.attempt.number, plan))
         (proposal,) = (p for p in self.attempt.proposals.values() if p.plan == plan)
         return proposal
 
     def assess(
         self,
         author: AuthorId,
-        verdict: Verdict = Verdict.ACCEPT,
+        verdict: AssessmentVerdict = AssessmentVerdict.ACCEPT,
         score: int = 800,
         proposal: Digest | None = None,
-    ) -> list[Happening]:
+    ) -> list[StateEvent]:
         """Have an agent answer."""
         digest = self.proposal.digest if proposal is None else proposal
-        return self.say(author, Assessed(self.key, digest, verdict, score))
+        return self.say(author, PlanAssessed(self.key, digest, verdict, score))
 
     def accept(self, *authors: AuthorId) -> None:
         """Have each of ``authors`` accept the live proposal."""
@@ -290,12 +300,12 @@ class Court:
         for author in authors:
             self.assess(author, proposal=digest)
 
-    def approve(self, author: AuthorId = OPERATOR) -> list[Happening]:
+    def approve(self, author: AuthorId = OPERATOR) -> list[StateEvent]:
         """Have an operator approve what he sees."""
         plan = self.proposal.plan
         return self.say(
             author,
-            Approved(
+            PlanApproved(
                 self.command(),
                 self.key,
                 self.incident.version,
@@ -304,17 +314,19 @@ class Court:
             ),
         )
 
-    def decide(self, plan: Plan) -> None:
+    def decide(self, plan: RemediationPlan) -> None:
         """Carry ``plan`` from an open incident to a decision."""
         self.propose(plan)
         self.accept(*AGENTS[:4])
 
-    def certification(self, agent: AgentId) -> Certified:
+    def certification(self, agent: AgentId) -> CertificateSigned:
         """An agent's signature over what was decided."""
         body = self.attempt.body
         assert body is not None
         signature = sign_body(body, signer_of(agent, self.name))
-        return Certified(self.key, self.proposal.digest, certificate_digest(body), signature)
+        return CertificateSigned(
+            self.key, self.proposal.digest, certificate_digest(body), signature
+        )
 
     def certify(self, *agents: AgentId) -> None:
         """Have agents sign what was decided: a quorum unless told whom."""
@@ -326,10 +338,10 @@ class Court:
         outcome: OutcomeKind = OutcomeKind.DONE,
         step: int = 0,
         certificate: Digest | None = None,
-    ) -> list[Happening]:
+    ) -> list[StateEvent]:
         """Have the actuator report."""
         name = self.certificate_name if certificate is None else certificate
-        return self.say(ACTUATOR, Acted(name, step, outcome))
+        return self.say(ACTUATOR, StepExecuted(name, step, outcome))
 
     @property
     def certificate_name(self) -> Digest:
@@ -338,7 +350,7 @@ class Court:
         assert body is not None
         return certificate_digest(body)
 
-    def run_to_acted(self, plan: Plan) -> None:
+    def run_to_acted(self, plan: RemediationPlan) -> None:
         """From nothing to a plan that was carried out."""
         if not self.council.open_incidents:
             self.open()
@@ -346,28 +358,28 @@ class Court:
         self.certify()
         self.act()
 
-    def elapse(self, step: Step, *authors: AgentId) -> list[Happening]:
+    def elapse(self, step: IncidentStep, *authors: AgentId) -> list[StateEvent]:
         """Have two agents, or those named, say that a step has had its time."""
         return self.all_say(
-            authors or (DETECTION, PREDICTION), Elapsed(self.key, self.attempt.number, step)
+            authors or (DETECTION, PREDICTION), StepTimedOut(self.key, self.attempt.number, step)
         )
 
-    def recover(self, *authors: AgentId) -> list[Happening]:
+    def recover(self, *authors: AgentId) -> list[StateEvent]:
         """Have three agents, or those named, say that it is over."""
-        return self.all_say(authors or AGENTS[:3], Recovered(self.key, self.attempt.number))
+        return self.all_say(authors or AGENTS[:3], IncidentRecovered(self.key, self.attempt.number))
 
-    def worsen(self, *authors: AgentId) -> list[Happening]:
+    def worsen(self, *authors: AgentId) -> list[StateEvent]:
         """Have two agents, or those named, say that it is worse."""
-        return self.all_say(authors or AGENTS[:2], Worse(self.key, self.attempt.number))
+        return self.all_say(authors or AGENTS[:2], IncidentWorsened(self.key, self.attempt.number))
 
-    def probe_says(self, *, green: bool, held_ms: int) -> list[Happening]:
+    def probe_says(self, *, green: bool, held_ms: int) -> list[StateEvent]:
         """Have the SLO probe speak."""
-        return self.say(PROBE, Probed("checkout", len(self.log), green, held_ms))
+        return self.say(PROBE, SloProbeReported("checkout", len(self.log), green, held_ms))
 
 
-def charter_with(amendments: Amendments) -> Charter:
+def charter_with(amendments: Amendments) -> EpochConfig:
     """The constitution of an epoch in which ``amendments`` count."""
     genesis = make_genesis()
     fields = {name: getattr(genesis, name) for name in genesis.__struct_fields__}
-    begins = Enacted(genesis.cluster, amendments)
-    return Charter(**fields | {"epoch": 1}, founded=genesis.cluster, after=8, begins=begins)
+    begins = AmendedEpochStart(genesis.cluster, amendments)
+    return EpochConfig(**fields | {"epoch": 1}, founded=genesis.cluster, after=8, begins=begins)

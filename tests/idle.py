@@ -13,7 +13,7 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
-from engine.core.process.parent_watch import dying_with
+from engine.core.process.parent_watch import die_with_parent_hook
 
 LAST = 19
 
@@ -26,7 +26,7 @@ def come_last(tie: Callable[[], None]) -> None:
 
 
 if __name__ == "__main__":
-    first = partial(come_last, dying_with(os.getpid()))
+    first = partial(come_last, die_with_parent_hook(os.getpid()))
     command = subprocess.Popen(sys.argv[1:], start_new_session=True, preexec_fn=first)
     for ending in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(ending, lambda number, _: os.killpg(command.pid, number))

@@ -8,7 +8,7 @@ import random
 from collections.abc import Callable, Iterator, Mapping
 
 from engine.telemetry.history import History
-from engine.telemetry.records import LogRecord, Point, Span
+from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
 
 SERVICES: tuple[str, ...] = ("front", "shop", "search", "pay", "store")
 CALLS: tuple[tuple[str, str], ...] = (
@@ -24,7 +24,7 @@ ONSET_S = ONSET_STEP * STEP_S
 END_S = STEPS * STEP_S
 WORK_MS = {"front": 4.0, "shop": 9.0, "search": 30.0, "pay": 14.0, "store": 3.0}
 
-Record = Point | LogRecord | Span
+Record = MetricPoint | LogRecord | TraceSpan
 
 
 class Trouble:
@@ -73,9 +73,9 @@ def records(
         kept = [
             r
             for r in came
-            if (spans or not isinstance(r, Span)) and (logs or not isinstance(r, LogRecord))
+            if (spans or not isinstance(r, TraceSpan)) and (logs or not isinstance(r, LogRecord))
         ]
-        kept.sort(key=lambda r: r.end_s if isinstance(r, Span) else r.t)
+        kept.sort(key=lambda r: r.end_s if isinstance(r, TraceSpan) else r.t)
         yield from kept
         yield from metrics
 
@@ -109,11 +109,13 @@ def _request(
             below, bad = visit(callee, call_id, at_s + spent / 1_000)
             begun = at_s + spent / 1_000
             came.append(
-                Span(begun, service, f"call {callee}", trace, call_id, span_id, below + way, bad)
+                TraceSpan(
+                    begun, service, f"call {callee}", trace, call_id, span_id, below + way, bad
+                )
             )
             spent += below + way
             failed |= bad
-        came.append(Span(at_s, service, "serve", trace, span_id, parent, spent, failed))
+        came.append(TraceSpan(at_s, service, "serve", trace, span_id, parent, spent, failed))
         return spent, failed
 
     visit("front", "", begin_s)
@@ -121,19 +123,23 @@ def _request(
 
 def _metrics(
     rng: random.Random, trouble: Trouble, step: int, came: list[Record]
-) -> Iterator[Point]:
+) -> Iterator[MetricPoint]:
     at_s = (step + 1) * STEP_S - 0.01
     for service in SERVICES:
         served = [
-            r for r in came if isinstance(r, Span) and r.service == service and r.name == "serve"
+            r
+            for r in came
+            if isinstance(r, TraceSpan) and r.service == service and r.name == "serve"
         ]
         took = [span.duration_ms for span in served] or [0.0]
         failed = sum(span.error for span in served)
-        yield Point(at_s, service, "request_latency_ms", sum(took) / len(took))
-        yield Point(at_s, service, "requests_total", float(len(served)) + rng.uniform(0, 0.1))
-        yield Point(at_s, service, "error_ratio", failed / max(1, len(served)))
+        yield MetricPoint(at_s, service, "request_latency_ms", sum(took) / len(took))
+        yield MetricPoint(at_s, service, "requests_total", float(len(served)) + rng.uniform(0, 0.1))
+        yield MetricPoint(at_s, service, "error_ratio", failed / max(1, len(served)))
         hot = trouble.kind == "hot" and trouble.service == service and step >= ONSET_STEP
-        yield Point(at_s, service, "cpu_pct", (92.0 if hot else 20.0) * rng.uniform(0.95, 1.05))
+        yield MetricPoint(
+            at_s, service, "cpu_pct", (92.0 if hot else 20.0) * rng.uniform(0.95, 1.05)
+        )
 
 
 def history(

@@ -9,14 +9,14 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.agents.detecting_window import window_of
-from engine.agents.detection import alarmed, anomalies
+from engine.agents.detecting_window import create_window
+from engine.agents.detection import anomalies, incident_subject
 from engine.agents.diagnosis import rank
 from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
 from engine.core.types import Anomaly, ServiceName
-from engine.telemetry.buffer import Tape, reach
+from engine.telemetry.buffer import TelemetryBuffer, buffer_time_range
 from engine.telemetry.ingest import Ingest, Sinks
-from engine.telemetry.recorder import cut
+from engine.telemetry.recorder import export_recording
 from engine.telemetry.recording import known_at_s
 from engine.telemetry.samples import Observation
 from tests.little_system import CALLS, SERVICES, Record
@@ -37,9 +37,9 @@ class LivedRun:
     """What one agent saw and would have said."""
 
     def __init__(self, folder: Path) -> None:
-        self._tape = Tape(folder / "tape.sqlite", is_rehearsal=False)
+        self._tape = TelemetryBuffer(folder / "tape.sqlite", is_rehearsal=False)
         self._folder = folder
-        self.window = window_of(FLEET, awaits_all=False)
+        self.window = create_window(FLEET, awaits_all=False)
         sinks = Sinks(self._see, self._tape.take, self.window.remember)
         self._hearing = Ingest({}, FLEET, sinks)
         self.now_s = self._loud_s = BEGIN_S
@@ -66,7 +66,9 @@ class LivedRun:
         """The run as a recording."""
         self._tape.close()
         path = self._folder / "tape.sqlite"
-        return cut(path, FLEET, *reach(path), self._folder / "recording").folder
+        return export_recording(
+            path, FLEET, *buffer_time_range(path), self._folder / "recording"
+        ).folder
 
     @property
     def seen(self) -> tuple[Anomaly, ...]:
@@ -82,7 +84,7 @@ class LivedRun:
         now_ms = round(1_000 * self.now_s)
         self._hearing.hear(records, now_ms)
         seen = self.seen
-        if alarmed(seen, FLEET) is not None:
+        if incident_subject(seen, FLEET) is not None:
             if not self.opened or self.now_s - self._loud_s > QUIET_S:
                 self.opened.append(self.now_s - BEGIN_S)
             self._loud_s = self.now_s

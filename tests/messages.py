@@ -14,32 +14,32 @@ from msgspec.structs import replace
 from engine.agents.sources import sources_of
 from engine.consensus.cluster.policy import Automation, Rules
 from engine.core.types import (
-    Alteration,
-    Altered,
     Anomaly,
-    Cited,
-    Corroborated,
-    Diagnosed,
-    Doer,
-    Evidence,
+    ChangeInitiator,
     FaultKind,
     Hypothesis,
-    Noted,
-    Opened,
+    HypothesisEvidence,
+    IncidentCorroborated,
+    IncidentDiagnosed,
+    IncidentOpened,
+    IncidentStep,
+    NoteAdded,
     Policy,
-    Signal,
+    ServiceChangeKind,
+    ServiceChangeObserved,
+    SignalId,
     SignalKind,
-    Step,
+    SymptomSourcesCited,
 )
-from engine.incidents.postmortem.ledger_reader import LedgerFold
-from engine.incidents.views.situation import ended, troubles
-from engine.incidents.views.timelines import Story
-from engine.notify.engine_status import Situation
-from engine.notify.grouping import Board
-from engine.notify.message import Message, lines_of
-from engine.notify.summary.impact import Feelings
+from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer
+from engine.incidents.views.situation import closed_incident_summaries, troubles
+from engine.incidents.views.timelines import IncidentTimelines
+from engine.notify.engine_status import EngineStatusReport
+from engine.notify.grouping import NotificationGrouper
+from engine.notify.message import NotificationMessage, lines_of
+from engine.notify.summary.impact import ImpactTracker
 from engine.stream.state import ScreenState, SloRow
-from engine.telemetry.samples import AlertSeen, LogSeen
+from engine.telemetry.samples import AlertObservation, LogObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.court import (
     AGENTS,
@@ -66,18 +66,18 @@ class Scene:
         """All was well."""
         self.court = Court(rules) if rules is not None else Court()
         self.window = SlidingWindow(MANIFEST, awaits_all=False)
-        self.feelings = Feelings()
-        self.board = Board()
+        self.feelings = ImpactTracker()
+        self.board = NotificationGrouper()
 
     def breaks(self, kind: FaultKind, permille: int, line: str = "", cause: str = "") -> None:
         """Payments fails its callers, and the agents suspect why."""
         self.court.open()
-        evidence = [Evidence(Signal(PAYMENTS, SignalKind.ERRORS, "orders"), 6_000)]
+        evidence = [HypothesisEvidence(SignalId(PAYMENTS, SignalKind.ERRORS, "orders"), 6_000)]
         if line:
-            self.window.add(LogSeen(BEGAN_MS, PAYMENTS, "error", line, 5, cause))
-            evidence.insert(0, Evidence(Signal(PAYMENTS, SignalKind.LOGS), 8_000, line))
+            self.window.add(LogObservation(BEGAN_MS, PAYMENTS, "error", line, 5, cause))
+            evidence.insert(0, HypothesisEvidence(SignalId(PAYMENTS, SignalKind.LOGS), 8_000, line))
         suspect = Hypothesis(PAYMENTS, kind, permille, tuple(evidence))
-        self.court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, (suspect,)))
+        self.court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (suspect,)))
 
     def users_feel(self, failing: float) -> None:
         """Measure what users of the checkout get, for ten seconds."""
@@ -86,39 +86,39 @@ class Scene:
             state = ScreenState(at_ms=BEGAN_MS + 1_000 * second, slo=slo)
             self.feelings.see(state, [CHECKOUT])
 
-    def told(self, after_s: int = 20) -> Message:
+    def told(self, after_s: int = 20) -> NotificationMessage:
         """The message that stands there then."""
         council, now_ms = self.court.council, BEGAN_MS + 1_000 * after_s
         found, _ = troubles(
             council, self.window, {CHECKOUT: BEGAN_MS}, now_ms=now_ms, feelings=self.feelings
         )
-        over = ended(council, self._timelines(), self.feelings)
-        situation = Situation(now_ms, "shop", "00", 0, troubles=found, ended=over)
+        over = closed_incident_summaries(council, self._timelines(), self.feelings)
+        situation = EngineStatusReport(now_ms, "shop", "00", 0, troubles=found, ended=over)
         (message,) = self.board.step(situation, (), now_ms)
         return message
 
-    def _timelines(self) -> Story:
+    def _timelines(self) -> IncidentTimelines:
         """What the engine would have read in the log, an entry a second."""
         with TemporaryDirectory() as folder:
-            fold = LedgerFold(write_down(self.court, Path(folder)))
+            fold = LedgerFileReplayer(write_down(self.court, Path(folder)))
             replay = fold.replay()
-            story = Story(replay.council, after=replay.epochs)
+            story = IncidentTimelines(replay.council, after=replay.epochs)
             for step in fold.follow(replay):
                 story.ordered(*step)
             return story
 
 
-def refused() -> Message:
+def refused() -> NotificationMessage:
     """A password has expired."""
     scene = Scene()
     scene.breaks(FaultKind.REFUSED, 950, REFUSED, "credential-refused")
     scene.users_feel(0.4)
     for _ in range(scene.court.rules.limits.attempts):
-        scene.court.elapse(Step.PLAN)
+        scene.court.elapse(IncidentStep.PLAN)
     return scene.told()
 
 
-def asks() -> Message:
+def asks() -> NotificationMessage:
     """A repair waits for a person's yes."""
     scene = Scene(Rules(automation=Automation(low=Policy.ASK)))
     scene.breaks(FaultKind.CRASH, 970)
@@ -128,22 +128,22 @@ def asks() -> Message:
     return scene.told()
 
 
-def unsure() -> Message:
+def unsure() -> NotificationMessage:
     """Somebody else's alert fires, and no agent knows why."""
     scene = Scene()
-    scene.window.add(AlertSeen(BEGAN_MS, PAYMENTS, "b5", firing=True, name="HighErrorRate"))
-    seen = (Anomaly(Signal(PAYMENTS, SignalKind.ALERT), 0, 1_000, 1, 970),)
-    scene.court.say(DETECTION, Opened(CHECKOUT, seen))
-    scene.court.say(PREDICTION, Corroborated(CHECKOUT, seen))
-    scene.court.all_say(AGENTS[:2], Cited(CHECKOUT, sources_of(scene.window, seen)))
+    scene.window.add(AlertObservation(BEGAN_MS, PAYMENTS, "b5", firing=True, name="HighErrorRate"))
+    seen = (Anomaly(SignalId(PAYMENTS, SignalKind.ALERT), 0, 1_000, 1, 970),)
+    scene.court.say(DETECTION, IncidentOpened(CHECKOUT, seen))
+    scene.court.say(PREDICTION, IncidentCorroborated(CHECKOUT, seen))
+    scene.court.all_say(AGENTS[:2], SymptomSourcesCited(CHECKOUT, sources_of(scene.window, seen)))
     guess = Hypothesis(PAYMENTS, FaultKind.HANG, 300)
-    scene.court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, (guess,)))
+    scene.court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (guess,)))
     for _ in range(scene.court.rules.limits.attempts):
-        scene.court.elapse(Step.PLAN)
+        scene.court.elapse(IncidentStep.PLAN)
     return scene.told()
 
 
-def mended() -> Message:
+def mended() -> NotificationMessage:
     """The swarm repairs it alone."""
     scene = Scene()
     scene.breaks(FaultKind.CRASH, 970)
@@ -154,16 +154,18 @@ def mended() -> Message:
     return scene.told(31)
 
 
-def in_vain() -> Message:
+def in_vain() -> NotificationMessage:
     """A repair does not help, and a person does."""
     scene = Scene()
     scene.breaks(FaultKind.HANG, 850)
     scene.told()
     scene.court.run_to_acted(restart())
-    scene.court.elapse(Step.RECOVER)
-    by_hand = Altered("postgres", Alteration.RESTARTED, Doer.PERSON, BEGAN_MS + 12_000)
+    scene.court.elapse(IncidentStep.RECOVER)
+    by_hand = ServiceChangeObserved(
+        "postgres", ServiceChangeKind.RESTARTED, ChangeInitiator.PERSON, BEGAN_MS + 12_000
+    )
     scene.court.all_say(AGENTS[:2], by_hand)
-    scene.court.say(OPERATOR, Noted(scene.court.command(), CHECKOUT, "postgres was stuck"))
+    scene.court.say(OPERATOR, NoteAdded(scene.court.command(), CHECKOUT, "postgres was stuck"))
     scene.court.recover()
     return scene.told(30)
 

@@ -5,7 +5,7 @@ import os
 import sys
 from pathlib import Path
 
-from engine.core.process.fork_server import CODE
+from engine.core.process.fork_server import CODE_ROOT
 from tests.until import until
 
 
@@ -52,7 +52,7 @@ def read(path: Path) -> bytes:
 async def assert_its_child_dies_with(program: str, *arguments: str) -> None:
     """Kill ``program``, which prints the id of a child of its own, and wait until that is gone."""
     parent = await asyncio.create_subprocess_exec(
-        sys.executable, "-c", program, *arguments, cwd=CODE, stdout=asyncio.subprocess.PIPE
+        sys.executable, "-c", program, *arguments, cwd=CODE_ROOT, stdout=asyncio.subprocess.PIPE
     )
     assert parent.stdout is not None
     child = int(await parent.stdout.readline())

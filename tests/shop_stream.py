@@ -3,23 +3,23 @@
 from lab.bench.simulated_shop import (
     CATALOG,
     GATEWAY,
-    MOST_FILES,
+    MAX_FILES,
     SHOP,
     START_MS,
-    Harm,
-    Ill,
-    ShopStream,
-    renamed,
+    LinkImpairment,
+    ServiceImpairment,
+    SimulatedShop,
+    rename_services,
 )
 
 __all__ = [
     "CATALOG",
     "GATEWAY",
-    "MOST_FILES",
+    "MAX_FILES",
     "SHOP",
     "START_MS",
-    "Harm",
-    "Ill",
-    "ShopStream",
-    "renamed",
+    "LinkImpairment",
+    "ServiceImpairment",
+    "SimulatedShop",
+    "rename_services",
 ]

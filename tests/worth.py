@@ -16,14 +16,14 @@ TROUBLES = {"way": "store", "hot": "pay", "slow": "pay", "failing": "pay", "mute
 
 def log_lines() -> Cases:
     """Lines as programs of many kinds print them: how bad each is, and which cause it tells, if any."""
-    from engine.telemetry.adapters.log_lines import Format, read
+    from engine.telemetry.adapters.log_lines import LogFormat, read
     from engine.telemetry.known_causes import cause_in, dependency_in
     from engine.telemetry.logs import TemplateCounter
     from tests.unit.telemetry.adapters.test_everyday_lines import LINES
     from tests.unit.telemetry.test_known_causes import BLAMED, QUIET, TELLING
 
     def as_printed(severity: str, cause: str, line: str) -> float:
-        record = read(line.encode(), Format.PLAIN, "orders", 1_766_387_521.0)
+        record = read(line.encode(), LogFormat.PLAIN, "orders", 1_766_387_521.0)
         assert record is not None
         counter = TemplateCounter()
         counter.add(record.severity, record.body)
@@ -85,7 +85,7 @@ def healthy_clusters() -> Cases:
 
 def rare_clusters() -> Cases:
     """Made up for one rule each, where no other cluster asks for it: what is said first, and since when."""
-    from engine.consensus.cluster.findings import ComplaintKind
+    from engine.consensus.cluster.findings import OrchestratorFindingKind
     from tests.reported_clusters.objects import LATER, container, pod, said, waits, workload
     from tests.unit.remediation.kubernetes import test_complaints as judged
 
@@ -95,7 +95,8 @@ def rare_clusters() -> Cases:
     def is_missing(*pods: dict[str, object]) -> float:
         """Else a restart is tried in vain, or people wait for it to pass."""
         return float(
-            judged.told(workload("orders", *pods))["orders"][0].kind is ComplaintKind.MISSING
+            judged.told(workload("orders", *pods))["orders"][0].kind
+            is OrchestratorFindingKind.MISSING
         )
 
     def is_given_its_time() -> float:
@@ -144,9 +145,9 @@ def little_system() -> Cases:
 
 def one_source() -> Cases:
     """That little system with traces, metrics or logs alone: the right service is named first, once somebody asks."""
-    from engine.analysis.diagnosis.finding import find
+    from engine.analysis.diagnosis.finding import find_root_cause
     from engine.telemetry.history import History
-    from engine.telemetry.records import LogRecord, Point, Span
+    from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
     from tests.little_system import CALLS, END_S, ONSET_S, SERVICES, Trouble, records
     from tests.unit.analysis.detection.test_kinds_of_fault import crying, killed, noticed
 
@@ -155,17 +156,17 @@ def one_source() -> Cases:
         for it in make():
             if isinstance(it, source):
                 history.add(it)
-        found = find(history, ONSET_S, END_S, None, told=True)
+        found = find_root_cause(history, ONSET_S, END_S, None, told=True)
         return float(found.conclusive and found.ranking.suspects[0].service == service)
 
-    for source in (Span, Point, LogRecord):
+    for source in (TraceSpan, MetricPoint, LogRecord):
         for kind, service in TROUBLES.items():
             make = partial(records, Trouble(service, kind))
             yield f"{source.__name__} {kind}", partial(is_first, service, source, make)
         yield f"{source.__name__} killed", partial(is_first, "pay", source, partial(killed, "pay"))
 
     def is_noticed(kind: str) -> float:
-        traces = (it for it in records(Trouble(TROUBLES[kind], kind)) if isinstance(it, Span))
+        traces = (it for it in records(Trouble(TROUBLES[kind], kind)) if isinstance(it, TraceSpan))
         return float(bool(noticed(traces)[0]))
 
     yield from ((f"traces, {kind}, noticed", partial(is_noticed, kind)) for kind in TROUBLES)
@@ -190,13 +191,13 @@ def counted_alarms() -> Cases:
     """The little system's metrics: one alarm for one fault, two for two that are far apart, and soon."""
     from msgspec.structs import replace
 
-    from engine.telemetry.records import Point
+    from engine.telemetry.records import MetricPoint
     from tests.little_system import ONSET_S, Record, Trouble, records
     from tests.unit.analysis.detection.test_kinds_of_fault import noticed
 
     def half_each(trouble: Trouble, *busy: str) -> float:
         def told(it: Record) -> Record:
-            is_hit = isinstance(it, Point) and it.service in busy and it.metric == "cpu_pct"
+            is_hit = isinstance(it, MetricPoint) and it.service in busy and it.metric == "cpu_pct"
             return replace(it, value=4 * it.value) if is_hit and it.t >= ONSET_S else it
 
         alarms, _ = noticed(map(told, records(trouble, spans=False, logs=False)))
@@ -225,26 +226,26 @@ def shop_faults(*, counts_calls: bool = True) -> Cases:
     """
     from engine.agents.diagnosis import rank
     from engine.core.types import FaultKind
-    from engine.telemetry.samples import LinkSeen, Observation, ServiceSeen
+    from engine.telemetry.samples import LinkObservation, Observation, ServiceMetricsObservation
     from engine.telemetry.sliding_window import SlidingWindow
-    from lab.bench.simulated_shop import SHOP, ShopStream
-    from lab.bench.wrong_plans import KINDS, broken
+    from lab.bench.simulated_shop import SHOP, SimulatedShop
+    from lab.bench.wrong_plans import KINDS, inject_random_fault
 
     class Seeing(SlidingWindow):
         def add(self, seen: Observation) -> None:
-            if counts_calls or not isinstance(seen, LinkSeen | ServiceSeen):
+            if counts_calls or not isinstance(seen, LinkObservation | ServiceMetricsObservation):
                 super().add(seen)
 
     def half_each(seed: int) -> float:
         chance, stream, window = (
             random.Random(f"worth:{seed}"),
-            ShopStream(seed=seed),
+            SimulatedShop(seed=seed),
             Seeing(SHOP, awaits_all=counts_calls),
         )
         stream.live(30, window)
         is_calm = not rank(window, SHOP, stream.now_ms).hypotheses
         kinds = KINDS if counts_calls else (FaultKind.CRASH, FaultKind.HANG)
-        truth = broken(stream, chance, kinds)
+        truth = inject_random_fault(stream, chance, kinds)
         stream.live(8, window)
         first = next(iter(rank(window, SHOP, stream.now_ms).hypotheses), None)
         is_named = first is not None and (first.service, first.kind) == tuple(truth)
@@ -255,10 +256,10 @@ def shop_faults(*, counts_calls: bool = True) -> Cases:
 
 def wrong_plans() -> Cases:
     """Plans for that shop, right ones and ones that only sound right: how many agents see which they are."""
-    from lab.bench.plan_assessment import judged
+    from lab.bench.plan_assessment import assess_plans
 
     def share(seed: int) -> float:
-        seen = [not case.errs(agent) for case in judged(seed) for agent in case.verdicts]
+        seen = [not case.errs(agent) for case in assess_plans(seed) for agent in case.verdicts]
         return sum(seen) / len(seen)
 
     yield from ((f"seed {seed}", partial(share, seed)) for seed in range(SEEDS))
@@ -268,22 +269,21 @@ def guards() -> Cases:
     """What would be done in vain, in ways that ``wrong_plans`` never draws: how many agents refuse it."""
     from engine.consensus.cluster import action_catalogue
     from engine.core.types import (
-        Adjust,
-        Evidence,
+        AssessmentVerdict,
         FaultKind,
         Hypothesis,
-        Knob,
+        HypothesisEvidence,
         Repair,
         RestartService,
         RollBack,
-        Signal,
+        RuntimeParameterKind,
+        SetParameter,
+        SignalId,
         SignalKind,
-        Verdict,
     )
-    from lab.bench.plan_assessment import BRAINS
-    from lab.bench.simulated_shop import SHOP, Harm
-    from tests.unit.agents import test_detection, test_repair_planning
-    from tests.unit.agents import test_planner as test_mind
+    from lab.bench.plan_assessment import ASSESSORS
+    from lab.bench.simulated_shop import SHOP, ServiceImpairment
+    from tests.unit.agents import test_detection, test_planner, test_repair_planning
     from tests.unit.agents.test_unpunctual import (
         CATALOG,
         PUNCTUAL_MS,
@@ -298,15 +298,15 @@ def guards() -> Cases:
         repairs: dict[str, Repair] = {
             "restart": RestartService(CATALOG, run),
             "back": RollBack(CATALOG, run, "1.0.0"),
-            "way": Adjust(CATALOG, Knob.ROUTE, "first", "standby", "gateway"),
+            "way": SetParameter(CATALOG, RuntimeParameterKind.ROUTE, "first", "standby", "gateway"),
         }
-        why = Evidence(Signal(CATALOG, SignalKind.ERRORS, "gateway"), 4_000, quote)
+        why = HypothesisEvidence(SignalId(CATALOG, SignalKind.ERRORS, "gateway"), 4_000, quote)
         claim = Hypothesis(CATALOG, kind, 900, (why,))
         plan = action_catalogue.plan((repairs[repair],), claim, SHOP, now_ms + 9_000)
-        said = [assess(it.window, SHOP, plan, now_ms).verdict for assess in BRAINS.values()]
-        return said.count(Verdict.REJECT) / len(said)
+        said = [assess(it.window, SHOP, plan, now_ms).verdict for assess in ASSESSORS.values()]
+        return said.count(AssessmentVerdict.REJECT) / len(said)
 
-    def broken(harm: Harm, released_s: int | None = None) -> Machine:
+    def broken(harm: ServiceImpairment, released_s: int | None = None) -> Machine:
         it = Machine()
         if released_s is not None:
             it.stream.release(CATALOG, "1.1.0")
@@ -317,7 +317,7 @@ def guards() -> Cases:
         it.live(6, PUNCTUAL_MS)
         return it
 
-    dead, fails = Harm(dead=True), Harm(error_share=0.6)
+    dead, fails = ServiceImpairment(dead=True), ServiceImpairment(error_share=0.6)
     yield "late with everybody", lambda: refused(overloaded(SHORT_MS), FaultKind.SLOW)
     yield "a release that never lived", lambda: refused(broken(dead, 0), FaultKind.CRASH)
     yield (
@@ -328,7 +328,7 @@ def guards() -> Cases:
     yield "an invented line", lambda: refused(broken(fails), FaultKind.ERRORS, quote="restart me")
     for test in (
         test_repair_planning.test_a_database_is_not_restarted_before_it_is_told_who_holds_all_connections,
-        test_mind.test_says_once_that_the_run_of_a_waiting_plan_is_gone,
+        test_planner.test_says_once_that_the_run_of_a_waiting_plan_is_gone,
         test_detection.test_is_worse_when_more_fails_than_before_the_action,
     ):
         yield test.__name__, partial(_holds, test)
@@ -336,29 +336,34 @@ def guards() -> Cases:
 
 def whole_incidents() -> Cases:
     """Five agents and their council over that shop: the right services are named, soon, and nothing is done in vain."""
-    from lab.bench.scenarios import MOST_S, SCENES, Scene, played
+    from lab.bench.scenarios import MAX_SCENARIO_S, SCENARIOS, ShopScenario, run_shop_scenario
 
-    def third_each(scene: Scene) -> float:
-        seen = played(scene)
+    def third_each(scene: ShopScenario) -> float:
+        seen = run_shop_scenario(scene)
         took_s = seen.named_s if scene.causes else 0
         is_mended = sorted(seen.done) == sorted(scene.repairs)
-        return ((seen.incidents == len(scene.causes)) + _soon(took_s, MOST_S) + is_mended) / 3
+        return (
+            (seen.incidents == len(scene.causes)) + _soon(took_s, MAX_SCENARIO_S) + is_mended
+        ) / 3
 
-    yield from ((name, partial(third_each, scene)) for name, scene in SCENES.items())
+    yield from ((name, partial(third_each, scene)) for name, scene in SCENARIOS.items())
 
 
 def drawn_faults() -> Cases:
     """The faults of ``bench five``, by a seed that is kept back: customers are served soon, by right actions alone."""
-    from lab.bench import responder_comparison as five
-    from lab.bench.repairable_shop import Outcome
+    from lab.bench import responder_comparison
+    from lab.bench.repairable_shop import RepairCorrectness
 
-    def half_each(case: five.Case) -> float:
-        run = five.lived(case, five.FIVE)
+    def half_each(case: responder_comparison.ResponderScenario) -> float:
+        run = responder_comparison.run_scenario(case, responder_comparison.FIVE)
         is_mendable = case.fault is not None and case.fault.is_mendable
-        soon = _soon(run.served_s if is_mendable else 0, five.MOST_S)
-        return (soon + all(it is Outcome.RIGHT for it in run.outcomes)) / 2
+        soon = _soon(run.served_s if is_mendable else 0, responder_comparison.MAX_FAULT_S)
+        return (soon + all(it is RepairCorrectness.RIGHT for it in run.outcomes)) / 2
 
-    yield from ((it.kind, partial(half_each, it)) for it in five.drawn(five.KEPT_BACK))
+    yield from (
+        (it.kind, partial(half_each, it))
+        for it in responder_comparison.generate_scenarios(responder_comparison.FIRST_HELD_OUT_SEED)
+    )
 
 
 COLLECTIONS = {

@@ -1,23 +1,27 @@
 """The ``--against-swarm`` option: the available agent faults and the swarm size they need."""
 
 from chaos.drill import environment
-from chaos.drill.agent_disruption import HINDRANCES
-from chaos.drill.agent_kill import KILL_PRIMARY, KILL_SHARE, SIZE_FOR_SHARE
-from chaos.drill.byzantine_agent import KINDS, traitor_for
-from chaos.drill.environment import Traitor
-from engine.consensus.cluster.bootstrap import swarm_of
+from chaos.drill.agent_disruption import DISRUPTIONS
+from chaos.drill.agent_kill import KILL_PRIMARY, KILL_SHARE, KILL_SHARE_SWARM_SIZE
+from chaos.drill.byzantine_agent import KINDS, choose_byzantine_agent
+from chaos.drill.environment import ByzantineAgentSpec
+from engine.consensus.cluster.bootstrap import agent_roster
 
-HARMS = (KILL_PRIMARY, KILL_SHARE, *HINDRANCES, *(f"byzantine:{kind}" for kind in KINDS))
+AGENT_FAULTS = (KILL_PRIMARY, KILL_SHARE, *DISRUPTIONS, *(f"byzantine:{kind}" for kind in KINDS))
 
 
-def size_for(agents: int | None, harm: str | None) -> int:
+def swarm_size_for(agents: int | None, harm: str | None) -> int:
     """Return ``agents`` if given, otherwise a swarm size that tolerates the agent fault."""
-    return agents or (SIZE_FOR_SHARE if harm == KILL_SHARE else environment.SIZE)
+    return agents or (
+        KILL_SHARE_SWARM_SIZE if harm == KILL_SHARE else environment.DEFAULT_SWARM_SIZE
+    )
 
 
-def traitor_of(harm: str | None, size: int) -> Traitor | None:
+def byzantine_agent_of(harm: str | None, size: int) -> ByzantineAgentSpec | None:
     """Return the agent that ``--against-swarm byzantine:KIND`` makes Byzantine, if any."""
     word, _, kind = (harm or "").partition(":")
     if word != "byzantine":
         return None
-    return Traitor(traitor_for(kind, [agent for agent, _ in swarm_of(size)]), kind)
+    return ByzantineAgentSpec(
+        choose_byzantine_agent(kind, [agent for agent, _ in agent_roster(size)]), kind
+    )

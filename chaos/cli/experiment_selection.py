@@ -3,14 +3,14 @@
 import sys
 from collections.abc import Sequence
 
-from chaos.drill.experiments import ALIASES, catalogue, find
-from chaos.drill.requirements import missing
+from chaos.drill.experiments import ALIASES, find_experiment, list_experiments
+from chaos.drill.requirements import missing_requirements
 from engine.cli import CommandError
 
 
 def print_experiments() -> int:
     """Print all experiments and whether this machine supports each one."""
-    known = catalogue()
+    known = list_experiments()
     width = max(len(experiment.name) for experiment in known)
     for experiment in known:
         state = "○ not supported here" if experiment.lacks else "● works here        "
@@ -19,7 +19,7 @@ def print_experiments() -> int:
     return 0
 
 
-def possible(asked: Sequence[str], *, every: bool) -> list[str]:
+def supported_experiments(asked: Sequence[str], *, every: bool) -> list[str]:
     """Return the requested experiments that this machine supports.
 
     With ``every``, all experiments are considered. Unsupported ones are reported on stderr.
@@ -27,8 +27,12 @@ def possible(asked: Sequence[str], *, every: bool) -> list[str]:
     Raises:
         CommandError: None of the requested experiments is supported.
     """
-    names = [it.name for it in catalogue()] if every else list(asked)
-    needs = {name: missing(find(name).extension.needs) for name in names if name not in ALIASES}
+    names = [it.name for it in list_experiments()] if every else list(asked)
+    needs = {
+        name: missing_requirements(find_experiment(name).extension.needs)
+        for name in names
+        if name not in ALIASES
+    }
     lacking = {name: lacks for name, lacks in needs.items() if lacks}
     for name in names:
         if name in lacking:

@@ -9,17 +9,17 @@ import json
 import os
 import sys
 
-__all__ = ["add_descriptor", "conceal"]
+__all__ = ["add_descriptor_option", "hide_arguments"]
 
 _OPTION = "--concealed"
 
 
-def add_descriptor(parser: argparse.ArgumentParser) -> None:
+def add_descriptor_option(parser: argparse.ArgumentParser) -> None:
     """Add the hidden option that passes the file descriptor."""
     parser.add_argument(_OPTION, type=int, default=None, help=argparse.SUPPRESS)
 
 
-def conceal(args: argparse.Namespace) -> argparse.Namespace:
+def hide_arguments(args: argparse.Namespace) -> argparse.Namespace:
     """Return the user's arguments, after re-executing to remove them from the command line."""
     # Skip the functions that main.py injects: it injects them again after the exec.
     given = {

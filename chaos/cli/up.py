@@ -9,31 +9,31 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
-from chaos.cli.agent_faults import HARMS, size_for, traitor_of
-from chaos.cli.experiment_selection import possible
-from chaos.cli.hidden_arguments import add_descriptor, conceal
+from chaos.cli.agent_faults import AGENT_FAULTS, byzantine_agent_of, swarm_size_for
+from chaos.cli.experiment_selection import supported_experiments
+from chaos.cli.hidden_arguments import add_descriptor_option, hide_arguments
 from chaos.drill import environment
-from chaos.drill.agent_kill import KILL_SHARE, SIZE_FOR_SHARE
-from chaos.drill.environment import PROJECT, BrokenWorld, World
-from chaos.drill.experiments import UnknownExperiment, draw
+from chaos.drill.agent_kill import KILL_SHARE, KILL_SHARE_SWARM_SIZE
+from chaos.drill.environment import PROJECT, DrillEnvironment, EnvironmentFailure
+from chaos.drill.experiments import UnknownExperiment, plan_experiment
 from chaos.drill.report import run_line
 from chaos.drill.run import Drill, DrillFailed
 from engine.cli import CommandError
 from engine.cli.component import swarm_size
-from engine.cli.doctor import DEMONSTRATION, EXTRAS
+from engine.cli.doctor import DEMO_PACKAGES, EXTRAS
 from engine.cli.extras import ensure
 from engine.cli.program import INSTALLED
-from engine.consensus.cluster.policy import DRILL_RULES, DRY_RULES, Rules
+from engine.consensus.cluster.policy import DRILL_RULES, DRY_RUN_RULES, Rules
 from engine.core.codec import Malformed
-from engine.core.process.parent_watch import dying_with
+from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.supervisor import end
-from engine.core.process.terminal import Terminal
-from engine.llm.settings import read_models
-from engine.notify.settings import read_tell
+from engine.core.process.terminal import TerminalHangupGuard
+from engine.llm.settings import read_llm_config
+from engine.notify.settings import read_notify_config
 
 __all__ = ["add_arguments", "run"]
 
-SHOWN_S = 60.0
+WINDOW_TIMEOUT_S = 60.0
 """How long a drill waits for the 3D window. It takes 20 s on a loaded machine without a GPU."""
 LEAVE_RUNNING = 3
 """Exit code of the console when the user closes it but wants the instance to keep running."""
@@ -44,7 +44,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--fleet", default="shop", metavar="NAME_OR_TOML", help="which fleet (default: shop)"
     )
-    _add_drill(parser)
+    _add_drill_options(parser)
     parser.add_argument(
         "--dry-run",
         action="store_true",
@@ -55,13 +55,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--agents",
         type=swarm_size,
         metavar="N",
-        help=f"5, 10, 15 … (default 5; {SIZE_FOR_SHARE} for {KILL_SHARE})",
+        help=f"5, 10, 15 … (default 5; {KILL_SHARE_SWARM_SIZE} for {KILL_SHARE})",
     )
     parser.add_argument(
         "--against-swarm",
-        choices=HARMS,
+        choices=AGENT_FAULTS,
         metavar="KIND",
-        help=f"with --drill: harm the swarm too: {', '.join(HARMS)}",
+        help=f"with --drill: harm the swarm too: {', '.join(AGENT_FAULTS)}",
     )
     parser.add_argument(
         "--plain", action="store_true", help="tell the story line by line, also on a terminal"
@@ -82,10 +82,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--no-install", action="store_true", help="refuse instead of installing what is missing"
     )
-    add_descriptor(parser)
+    add_descriptor_option(parser)
 
 
-def _add_drill(parser: argparse.ArgumentParser) -> None:
+def _add_drill_options(parser: argparse.ArgumentParser) -> None:
     """Add the drill options.
 
     An installed copy runs the demo drill by default, like ``make run``.
@@ -106,18 +106,18 @@ def _add_drill(parser: argparse.ArgumentParser) -> None:
 def run(args: argparse.Namespace) -> int:
     """Run the demo until the user closes the console or presses Ctrl-C."""
     if args.window and args.concealed is None:
-        _see_to_a_window(install=not args.no_install)
-    args = conceal(args)
-    ensure(("shop",), DEMONSTRATION, install=not args.no_install)
+        _require_window_support(install=not args.no_install)
+    args = hide_arguments(args)
+    ensure(("shop",), DEMO_PACKAGES, install=not args.no_install)
     # Textual draws on stderr, so that must be a terminal too.
     plain = args.plain or not all(it.isatty() for it in (sys.stdin, sys.stdout, sys.stderr))
     try:
         return asyncio.run(_up(args, plain=plain))
-    except (BrokenWorld, Malformed, UnknownExperiment) as error:
+    except (EnvironmentFailure, Malformed, UnknownExperiment) as error:
         raise CommandError(str(error)) from None
 
 
-def _see_to_a_window(*, install: bool) -> None:
+def _require_window_support(*, install: bool) -> None:
     """Check now that the 3D window can open, instead of failing after half a minute."""
     if not (os.environ.get("DISPLAY") or os.environ.get("WAYLAND_DISPLAY")):
         raise CommandError(
@@ -127,23 +127,23 @@ def _see_to_a_window(*, install: bool) -> None:
     ensure(("window",), EXTRAS["window"][1], install=install)
 
 
-def _look_into_files(args: argparse.Namespace) -> None:
+def _validate_config_files(args: argparse.Namespace) -> None:
     """Reject notification and LLM settings files that lack the required section."""
-    if args.tell is not None and read_tell(Path(args.tell)) is None:
+    if args.tell is not None and read_notify_config(Path(args.tell)) is None:
         raise CommandError(f"{args.tell}: no [tell] there; see docs/telling.md", exit_code=2)
-    if args.models is not None and read_models(Path(args.models)) is None:
+    if args.models is not None and read_llm_config(Path(args.models)) is None:
         raise CommandError(f"{args.models}: no [models] there; see docs/models.md", exit_code=2)
 
 
 async def _up(args: argparse.Namespace, *, plain: bool) -> int:
     if args.against_swarm and not args.drill:
         raise CommandError("--against-swarm harms a drill: name one with --drill", exit_code=2)
-    drills = possible([args.drill] if args.drill else [], every=False)
-    experiment = draw(drills[0], args.seed) if drills else None
+    drills = supported_experiments([args.drill] if args.drill else [], every=False)
+    experiment = plan_experiment(drills[0], args.seed) if drills else None
     why = "a drill" if experiment else "no terminal" if plain else ""
-    rules = _rules(why, dry_run=args.dry_run)
-    _look_into_files(args)
-    paths = environment.prepare(environment.manifest_path(args.fleet), rules)
+    rules = _automation_rules(why, dry_run=args.dry_run)
+    _validate_config_files(args)
+    paths = environment.prepare_data_dir(environment.manifest_path(args.fleet), rules)
     for file, place in ((args.tell, paths.tell), (args.models, paths.models)):
         if file is not None:
             shutil.copyfile(file, place)
@@ -151,28 +151,30 @@ async def _up(args: argparse.Namespace, *, plain: bool) -> int:
     loop = asyncio.get_running_loop()
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         loop.add_signal_handler(number, stop.set)
-    _say(f"starting fleet {args.fleet} and its swarm in {paths.root}")
+    _print_line(f"starting fleet {args.fleet} and its swarm in {paths.root}")
     if not plain:
-        _say("it ends with this terminal; q, then l, leaves it running")
+        _print_line("it ends with this terminal; q, then l, leaves it running")
     summary: list[str] = []
     harm = args.against_swarm or (experiment.against_swarm if experiment is not None else None)
-    size = size_for(args.agents, harm)
-    traitor = traitor_of(harm, size)
-    async with environment.running(paths, with_swarm=True, traitor=traitor, size=size) as running:
+    size = swarm_size_for(args.agents, harm)
+    traitor = byzantine_agent_of(harm, size)
+    async with environment.running_environment(
+        paths, with_swarm=True, traitor=traitor, size=size
+    ) as running:
         console = await _open_console(running, plain=plain)
         window = await _open_window(running) if args.window else None
         if window is not None and experiment is not None:
             # A user who opens the window for a drill wants to see the drill from its start.
-            await _until_shown(window, stop)
+            await _wait_for_window(window, stop)
         drill = None
         if experiment is not None:
             drill = asyncio.create_task(
-                _rehearse(Drill(running, experiment, "swarm", harm), summary, plain=plain)
+                _run_drill(Drill(running, experiment, "swarm", harm), summary, plain=plain)
             )
         try:
             # Plain output cannot be closed by the user, so closing the window ends the demo.
             in_front = window if window is not None and plain else console
-            ended_by = await _until_over(running, in_front, stop)
+            ended_by = await _wait_for_shutdown(running, in_front, stop)
         finally:
             await end(console)
             if window is not None:
@@ -183,28 +185,30 @@ async def _up(args: argparse.Namespace, *, plain: bool) -> int:
                 with suppress(asyncio.CancelledError):
                     await drill
     for line in summary:
-        _say(line)
+        _print_line(line)
     if ended_by == "fleet":
-        raise BrokenWorld("the fleet ended by itself; run again with --plain and look at its log")
+        raise EnvironmentFailure(
+            "the fleet ended by itself; run again with --plain and look at its log"
+        )
     return 0
 
 
-def _rules(why: str, *, dry_run: bool) -> Rules:
+def _automation_rules(why: str, *, dry_run: bool) -> Rules:
     """Return the automation rules, and print them if they differ from the default.
 
     A non-empty ``why`` is the reason why actions run without approval.
     """
     if dry_run:
-        _say("dry run: the swarm changes nothing, and says what it would do")
-        return DRY_RULES
+        _print_line("dry run: the swarm changes nothing, and says what it would do")
+        return DRY_RUN_RULES
     if why:
-        _say(f"automation: {DRILL_RULES.in_words()} (auto for all risks: {why})")
+        _print_line(f"automation: {DRILL_RULES.in_words()} (auto for all risks: {why})")
         return DRILL_RULES
     return Rules()
 
 
-async def _until_over(
-    running: World, screen: asyncio.subprocess.Process, stop: asyncio.Event
+async def _wait_for_shutdown(
+    running: DrillEnvironment, screen: asyncio.subprocess.Process, stop: asyncio.Event
 ) -> str:
     """Wait until the demo should stop. Return the cause: ``signal``, ``screen`` or ``fleet``."""
     signalled = asyncio.create_task(stop.wait(), name="signal")
@@ -213,8 +217,8 @@ async def _until_over(
     try:
         done, _ = await asyncio.wait({signalled, fleet, left}, return_when=asyncio.FIRST_COMPLETED)
         if left in done and screen.returncode == LEAVE_RUNNING:
-            Terminal()  # The user may close the terminal too.
-            _say(
+            TerminalHangupGuard()  # The user may close the terminal too.
+            _print_line(
                 "the run goes on, without this terminal too: main.py console shows it again, "
                 f"Ctrl-C here or kill {os.getpid()} ends it"
             )
@@ -225,41 +229,43 @@ async def _until_over(
             task.cancel()
 
 
-async def _open_console(running: World, *, plain: bool) -> asyncio.subprocess.Process:
-    return await _open_screen(running, "console", "--plain" if plain else "--with-run")
+async def _open_console(running: DrillEnvironment, *, plain: bool) -> asyncio.subprocess.Process:
+    return await _start_ui_client(running, "console", "--plain" if plain else "--with-run")
 
 
-async def _open_window(running: World) -> asyncio.subprocess.Process:
+async def _open_window(running: DrillEnvironment) -> asyncio.subprocess.Process:
     """Start the 3D window. Its stdout closes when it displays the swarm or exits."""
-    return await _open_screen(
+    return await _start_ui_client(
         running, "window", "--no-install", "--announce", stdout=asyncio.subprocess.PIPE
     )
 
 
-async def _until_shown(window: asyncio.subprocess.Process, stop: asyncio.Event) -> None:
+async def _wait_for_window(window: asyncio.subprocess.Process, stop: asyncio.Event) -> None:
     """Wait, with a timeout, until the window displays the swarm or exits, or ``stop`` is set."""
     assert window.stdout is not None
     shown = asyncio.ensure_future(window.stdout.readline())
     stopped = asyncio.ensure_future(stop.wait())
     try:
-        await asyncio.wait({shown, stopped}, timeout=SHOWN_S, return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait(
+            {shown, stopped}, timeout=WINDOW_TIMEOUT_S, return_when=asyncio.FIRST_COMPLETED
+        )
     finally:
         for waiting in (shown, stopped):
             waiting.cancel()
 
 
-async def _open_screen(
-    running: World, *words: str, stdout: int | None = None
+async def _start_ui_client(
+    running: DrillEnvironment, *words: str, stdout: int | None = None
 ) -> asyncio.subprocess.Process:
     argv = [sys.executable, str(PROJECT / "main.py"), *words]
     argv += ["--run-dir", str(running.paths.root)]
     # Its stdin is our terminal and not a pipe, so only a parent-death signal can stop it with us.
     return await asyncio.create_subprocess_exec(
-        *argv, preexec_fn=dying_with(os.getpid(), signal.SIGTERM), stdout=stdout
+        *argv, preexec_fn=die_with_parent_hook(os.getpid(), signal.SIGTERM), stdout=stdout
     )
 
 
-async def _rehearse(drill: Drill, summary: list[str], *, plain: bool) -> None:
+async def _run_drill(drill: Drill, summary: list[str], *, plain: bool) -> None:
     """Run the drill while the console is open, and report the result when it ends."""
     try:
         record = await drill.run()
@@ -267,7 +273,7 @@ async def _rehearse(drill: Drill, summary: list[str], *, plain: bool) -> None:
     except DrillFailed as error:
         line = f"drill not carried out: {error}"
         if plain:
-            _say(line)
+            _print_line(line)
         else:
             summary.append(line)
         return
@@ -279,10 +285,10 @@ async def _rehearse(drill: Drill, summary: list[str], *, plain: bool) -> None:
         said.append(f"its story: main.py incident show --ledger {record.ledger}")
     if plain:
         for line in (*said, "the fleet goes on; Ctrl-C ends everything"):
-            _say(line)
+            _print_line(line)
     else:
         summary += said
 
 
-def _say(line: str) -> None:
+def _print_line(line: str) -> None:
     print(line, flush=True)

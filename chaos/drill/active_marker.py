@@ -9,33 +9,33 @@ from pathlib import Path
 import msgspec
 
 from engine.core.io.files import PRIVATE, replace_file
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 
 
-class _Note(msgspec.Struct, frozen=True):
+class _DrillMarker(msgspec.Struct, frozen=True):
     """Content of the marker file, which is in the data directory during a drill."""
 
     pid: int
 
 
-def announce(paths: RunPaths) -> None:
+def mark_drill_active(paths: DataPaths) -> None:
     """Record that this process is running a drill on the instance at ``paths``."""
-    replace_file(paths.drill_note, msgspec.json.encode(_Note(os.getpid())), mode=PRIVATE)
+    replace_file(paths.drill_note, msgspec.json.encode(_DrillMarker(os.getpid())), mode=PRIVATE)
 
 
-def withdraw(paths: RunPaths) -> None:
+def clear_drill_marker(paths: DataPaths) -> None:
     """Remove the marker at the end of the drill."""
     paths.drill_note.unlink(missing_ok=True)
 
 
-def running(paths: RunPaths) -> bool:
+def is_drill_active(paths: DataPaths) -> bool:
     """Check whether a live process is running a drill on the instance at ``paths``."""
-    return _alive(paths.drill_note)
+    return _marker_process_alive(paths.drill_note)
 
 
-def _alive(note: Path) -> bool:
+def _marker_process_alive(note: Path) -> bool:
     try:
-        pid = msgspec.json.decode(note.read_bytes(), type=_Note).pid
+        pid = msgspec.json.decode(note.read_bytes(), type=_DrillMarker).pid
         os.kill(pid, 0)
     except (OSError, OverflowError, msgspec.DecodeError):
         return False

@@ -13,27 +13,32 @@ from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from chaos.drill.agent_kill import WITHIN_S, Harmed, NobodyToHarm, is_back
-from chaos.drill.observation import Screen
+from chaos.drill.agent_kill import (
+    RECOVERY_TIMEOUT_S,
+    AgentFaultResult,
+    TargetAgentUnavailable,
+    has_recovered,
+)
+from chaos.drill.observation import EngineStateFollower
 from engine.core.io.files import PRIVATE, replace_file
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.process.supervisor import read_states
 
 CUT_OFF_PRIMARY = "cut-off-primary"
 SPLIT = "split"
 STARVE_PRIMARY = "starve-primary"
 NO_MEMORY_PRIMARY = "no-memory-primary"
-HINDRANCES = (CUT_OFF_PRIMARY, SPLIT, STARVE_PRIMARY, NO_MEMORY_PRIMARY)
-HELD_S = 12.0
-TURN_S = 1.0
-SHARE = 0.05
+DISRUPTIONS = (CUT_OFF_PRIMARY, SPLIT, STARVE_PRIMARY, NO_MEMORY_PRIMARY)
+DISRUPTION_S = 12.0
+THROTTLE_PERIOD_S = 1.0
+THROTTLED_CPU_SHARE = 0.05
 """Fraction of the time in which a CPU-starved agent may run."""
-LEAST_MEMORY = 1 << 20
+MIN_MEMORY_BYTES = 1 << 20
 """An address-space limit below any process's size, so that every new allocation fails."""
 POLL_S = 0.05
 
 
-def parted(configuration: str, groups: Iterable[Collection[str]]) -> str:
+def partitioned_bus_config(configuration: str, groups: Iterable[Collection[str]]) -> str:
     """Return a bus configuration that blocks messages between the agent ``groups``. No I/O."""
     settings = json.loads(configuration)
     agents = {agent for group in groups for agent in group}
@@ -46,7 +51,9 @@ def parted(configuration: str, groups: Iterable[Collection[str]]) -> str:
     return json.dumps(settings, indent=1)
 
 
-def groups_of(kind: str, agents: Sequence[str], primary: str, seed: int) -> tuple[list[str], ...]:
+def partition_groups(
+    kind: str, agents: Sequence[str], primary: str, seed: int
+) -> tuple[list[str], ...]:
     """Return the two sides of a partition: the primary and the rest, or two sides without a quorum."""
     others = [agent for agent in agents if agent != primary]
     count = 0 if kind == CUT_OFF_PRIMARY else len(agents) // 2 - 1
@@ -54,10 +61,10 @@ def groups_of(kind: str, agents: Sequence[str], primary: str, seed: int) -> tupl
     return with_primary, [agent for agent in agents if agent not in with_primary]
 
 
-class Hindering:
+class AgentDisruptor:
     """Applies one disruption to agents and tracks their recovery."""
 
-    def __init__(self, paths: RunPaths, screen: Screen) -> None:
+    def __init__(self, paths: DataPaths, screen: EngineStateFollower) -> None:
         """Read the swarm's state from ``screen``, which the caller keeps up to date."""
         self._paths = paths
         self._screen = screen
@@ -66,41 +73,43 @@ class Hindering:
         self._victim = 0
         """ID of the process that is starved of CPU or memory."""
 
-    def strike(self, kind: str, seed: int) -> Harmed:
+    def strike(self, kind: str, seed: int) -> AgentFaultResult:
         """Select the agents to disrupt. ``follow`` applies the disruption.
 
         Raises:
-            NobodyToHarm: The swarm's state is unavailable, or the primary is down.
+            TargetAgentUnavailable: The swarm's state is unavailable, or the primary is down.
         """
         swarm, agents = self._screen.state.swarm, self._screen.state.agents
         if swarm is None or swarm.primary not in agents:
-            raise NobodyToHarm("the swarm is not to be seen, so nobody can be hindered")
+            raise TargetAgentUnavailable("the swarm is not to be seen, so nobody can be hindered")
         victims = [swarm.primary]
         self._kind = kind
         if kind in (STARVE_PRIMARY, NO_MEMORY_PRIMARY):
             self._victim = self._pid(swarm.primary)
         else:
-            self._groups = groups_of(kind, sorted(agents), swarm.primary, seed)
+            self._groups = partition_groups(kind, sorted(agents), swarm.primary, seed)
             victims = self._groups[0]
         at_ns = int(asyncio.get_running_loop().time() * 1e9)
-        return Harmed({name: agents[name].restarts for name in victims}, at_ns, swarm.view)
+        return AgentFaultResult(
+            {name: agents[name].restarts for name in victims}, at_ns, swarm.view
+        )
 
-    async def follow(self, harmed: Harmed) -> None:
-        """Apply the disruption for ``HELD_S``, lift it, and record when all agents have recovered."""
+    async def follow(self, harmed: AgentFaultResult) -> None:
+        """Apply the disruption for ``DISRUPTION_S``, lift it, and record when all agents have recovered."""
         if self._kind == STARVE_PRIMARY:
-            await _starve(self._victim)
+            await _throttle_cpu(self._victim)
         elif self._kind == NO_MEMORY_PRIMARY:
-            await keep_from_memory(self._victim, HELD_S)
+            await deny_memory(self._victim, DISRUPTION_S)
         else:
             await self._part()
         loop = asyncio.get_running_loop()
-        while (passed_s := loop.time() - harmed.at_ns / 1e9) < HELD_S + WITHIN_S:
+        while (passed_s := loop.time() - harmed.at_ns / 1e9) < DISRUPTION_S + RECOVERY_TIMEOUT_S:
             state = self._screen.state
             view = state.swarm.view if state.swarm is not None else harmed.view
             if harmed.noticed_s is None and view > harmed.view:
                 harmed.noticed_s = round(passed_s, 3)
             if all(
-                name in state.agents and is_back(state.agents[name], -1, view)
+                name in state.agents and has_recovered(state.agents[name], -1, view)
                 for name in harmed.victims
             ):
                 harmed.back_s = round(passed_s, 3)
@@ -112,32 +121,32 @@ class Hindering:
         path = self._paths.bus / "nats.conf"
         whole = path.read_text()
         try:
-            self._restart_bus(path, parted(whole, self._groups))
-            await asyncio.sleep(HELD_S)
+            self._restart_bus(path, partitioned_bus_config(whole, self._groups))
+            await asyncio.sleep(DISRUPTION_S)
         finally:
             self._restart_bus(path, whole)
 
     def _restart_bus(self, path: Path, configuration: str) -> None:
         replace_file(path, configuration, mode=PRIVATE)
         # The supervisor restarts the bus almost at once, and all clients reconnect.
-        with suppress(ProcessLookupError, NobodyToHarm):
+        with suppress(ProcessLookupError, TargetAgentUnavailable):
             os.kill(self._pid("nats"), signal.SIGKILL)
 
     def _pid(self, name: str) -> int:
         state = read_states(self._paths.processes).get(name)
         if state is None or not state.pid:
-            raise NobodyToHarm(f"{name} is down before it could be hindered")
+            raise TargetAgentUnavailable(f"{name} is down before it could be hindered")
         return state.pid
 
 
-async def _starve(pid: int) -> None:
+async def _throttle_cpu(pid: int) -> None:
     """Limit a process to a small share of CPU time by stopping and resuming it."""
     try:
-        for _ in range(int(HELD_S / TURN_S)):
+        for _ in range(int(DISRUPTION_S / THROTTLE_PERIOD_S)):
             os.kill(pid, signal.SIGSTOP)
-            await asyncio.sleep(TURN_S * (1 - SHARE))
+            await asyncio.sleep(THROTTLE_PERIOD_S * (1 - THROTTLED_CPU_SHARE))
             os.kill(pid, signal.SIGCONT)
-            await asyncio.sleep(TURN_S * SHARE)
+            await asyncio.sleep(THROTTLE_PERIOD_S * THROTTLED_CPU_SHARE)
     except ProcessLookupError:
         return  # The process was replaced, which ends the fault.
     finally:
@@ -145,10 +154,12 @@ async def _starve(pid: int) -> None:
             os.kill(pid, signal.SIGCONT)
 
 
-async def keep_from_memory(pid: int, for_s: float) -> None:
+async def deny_memory(pid: int, for_s: float) -> None:
     """Make the kernel reject all new memory allocations of a process for ``for_s`` seconds."""
     with suppress(ProcessLookupError):
-        before = resource.prlimit(pid, resource.RLIMIT_AS, (LEAST_MEMORY, resource.RLIM_INFINITY))
+        before = resource.prlimit(
+            pid, resource.RLIMIT_AS, (MIN_MEMORY_BYTES, resource.RLIM_INFINITY)
+        )
         try:
             await asyncio.sleep(for_s)
         finally:

@@ -12,21 +12,21 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from chaos.drill.observation import Screen
-from engine.core.paths import RunPaths
+from chaos.drill.observation import EngineStateFollower
+from engine.core.paths import DataPaths
 from engine.core.process.supervisor import ProcessState, read_states
 from engine.stream.state import AgentRow, Health
 
 KILL_PRIMARY = "kill-primary"
 KILL_SHARE = "kill-30-percent"
 SHARE_PERCENT = 30
-SIZE_FOR_SHARE = 15
+KILL_SHARE_SWARM_SIZE = 15
 """Three agents of each role. 30 % of 15 is four, the most failures that consensus tolerates."""
-WITHIN_S = 45.0
+RECOVERY_TIMEOUT_S = 45.0
 POLL_S = 0.05
 
 
-class Harmed(msgspec.Struct):
+class AgentFaultResult(msgspec.Struct):
     """The agents hit by a fault and their recovery times, in seconds since the fault."""
 
     restarts: Mapping[str, int]
@@ -48,11 +48,11 @@ class Harmed(msgspec.Struct):
         return tuple(self.restarts)
 
 
-class NobodyToHarm(RuntimeError):
+class TargetAgentUnavailable(RuntimeError):
     """An agent fault cannot be injected because its target is down. The message names the agent."""
 
 
-def victims_of(kind: str, agents: Sequence[str], primary: str, seed: int) -> tuple[str, ...]:
+def choose_victims(kind: str, agents: Sequence[str], primary: str, seed: int) -> tuple[str, ...]:
     """Return the agents that ``kind`` kills: the primary first, then others chosen by ``seed``."""
     others = [agent for agent in agents if agent != primary]
     count = len(agents) * SHARE_PERCENT // 100 if kind == KILL_SHARE else 1
@@ -60,46 +60,46 @@ def victims_of(kind: str, agents: Sequence[str], primary: str, seed: int) -> tup
     return (primary, *sorted(drawn))
 
 
-class Killing:
+class AgentKiller:
     """Kills a set of agents once and tracks their recovery."""
 
-    def __init__(self, paths: RunPaths, screen: Screen) -> None:
+    def __init__(self, paths: DataPaths, screen: EngineStateFollower) -> None:
         """Read the swarm's state from ``screen``, which the caller keeps up to date."""
         self._paths = paths
         self._screen = screen
 
-    def strike(self, kind: str, seed: int) -> Harmed:
+    def strike(self, kind: str, seed: int) -> AgentFaultResult:
         """Kill all selected agents at the same time.
 
         Raises:
-            NobodyToHarm: One of them is already down.
+            TargetAgentUnavailable: One of them is already down.
         """
         swarm = self._screen.state.swarm
         if swarm is None:
-            raise NobodyToHarm("the swarm is not to be seen, so nobody can be killed")
+            raise TargetAgentUnavailable("the swarm is not to be seen, so nobody can be killed")
         states = read_states(self._paths.processes)
         agents = self._screen.state.agents
-        chosen = victims_of(kind, sorted(agents), swarm.primary, seed)
+        chosen = choose_victims(kind, sorted(agents), swarm.primary, seed)
         restarts = {name: agents[name].restarts for name in chosen}
         pids = [_pid(states, name) for name in chosen]
         at_ns = int(asyncio.get_running_loop().time() * 1e9)
         for pid in pids:
             os.kill(pid, signal.SIGKILL)
-        return Harmed(restarts, at_ns, swarm.view)
+        return AgentFaultResult(restarts, at_ns, swarm.view)
 
-    async def follow(self, harmed: Harmed) -> None:
+    async def follow(self, harmed: AgentFaultResult) -> None:
         """Record the times of the view change and of full recovery.
 
         Return on recovery or timeout.
         """
         loop = asyncio.get_running_loop()
-        while (passed_s := loop.time() - harmed.at_ns / 1e9) < WITHIN_S:
+        while (passed_s := loop.time() - harmed.at_ns / 1e9) < RECOVERY_TIMEOUT_S:
             state = self._screen.state
             view = state.swarm.view if state.swarm is not None else harmed.view
             if harmed.noticed_s is None and view > harmed.view:
                 harmed.noticed_s = round(passed_s, 3)
             if all(
-                victim in state.agents and is_back(state.agents[victim], restarts, view)
+                victim in state.agents and has_recovered(state.agents[victim], restarts, view)
                 for victim, restarts in harmed.restarts.items()
             ):
                 harmed.back_s = round(passed_s, 3)
@@ -107,7 +107,7 @@ class Killing:
             await asyncio.sleep(POLL_S)
 
 
-def is_back(row: AgentRow, restarts: int, view: int) -> bool:
+def has_recovered(row: AgentRow, restarts: int, view: int) -> bool:
     """Check whether an agent is healthy, has more than ``restarts`` restarts and reached ``view``."""
     return row.restarts > restarts and row.health is Health.OK and row.view >= view
 
@@ -115,5 +115,5 @@ def is_back(row: AgentRow, restarts: int, view: int) -> bool:
 def _pid(states: Mapping[str, ProcessState], name: str) -> int:
     state = states.get(name)
     if state is None or not state.pid:
-        raise NobodyToHarm(f"{name} is down before it could be killed")
+        raise TargetAgentUnavailable(f"{name} is down before it could be killed")
     return state.pid

@@ -13,43 +13,43 @@ from pathlib import Path
 import platformdirs
 
 from chaos.drill.observation import LedgerTail
-from engine.cli.verify import Failed, verify
+from engine.cli.verify import VerificationFailed, verify
 from engine.consensus.ledger.archives import copy_archives
 from engine.consensus.ledger.byzantine_evidence import evidence_of
 from engine.consensus.ledger.reading import write_proof
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.types import AgentId
 
-SEAL_S = 15.0
+SEAL_TIMEOUT_S = 15.0
 POLL_S = 0.1
-MOST_KEPT = 200
+MAX_ARCHIVED_RUNS = 200
 """Maximum number of archived runs, about 100 MB in total. A kill matrix has 136 runs."""
 
 
-def results_folder() -> Path:
+def results_dir() -> Path:
     """Return the directory in which drill ledgers are archived."""
     return platformdirs.user_state_path("incident-commander") / "drills"
 
 
-class Archive:
+class DrillArchive:
     """The archive directory of one drill run."""
 
-    def __init__(self, paths: RunPaths, watch: LedgerTail) -> None:
+    def __init__(self, paths: DataPaths, watch: LedgerTail) -> None:
         """Prepare to archive the instance at ``paths``, whose ledger ``watch`` follows."""
         self._paths = paths
         self._watch = watch
-        self._folder = results_folder() / paths.root.name
+        self._folder = results_dir() / paths.root.name
         self._keys = self._folder / paths.genesis.name
         self.ledger = self._folder / "ledger.sqlite"
 
     def keep_files(self) -> None:
         """Copy the files needed to verify the ledger.
 
-        Delete the oldest runs beyond ``MOST_KEPT``.
+        Delete the oldest runs beyond ``MAX_ARCHIVED_RUNS``.
         """
         self._folder.mkdir(parents=True, exist_ok=True)
-        for old in oldest_above(self._folder.parent, MOST_KEPT):
+        for old in oldest_over_limit(self._folder.parent, MAX_ARCHIVED_RUNS):
             shutil.rmtree(old, ignore_errors=True)
         for path in (self._paths.genesis, self._paths.policy, self._paths.manifest):
             shutil.copyfile(path, self._folder / path.name)
@@ -64,7 +64,7 @@ class Archive:
         for culprit, proof in self._watch.proofs.items():
             path = self._folder / f"evidence-{culprit}.json"
             write_proof(evidence_of(proof), path)
-            held.append(_holds(path, self._keys))
+            held.append(_passes_verification(path, self._keys))
         return all(held) and len(held) == len(convicted)
 
     async def keep_ledger(self) -> bool:
@@ -76,7 +76,7 @@ class Archive:
             # Needed to verify single certificates from later epochs. The ledger verifies without
             # it.
             shutil.copyfile(self._paths.charters, self._folder / self._paths.charters.name)
-        deadline = asyncio.get_running_loop().time() + SEAL_S
+        deadline = asyncio.get_running_loop().time() + SEAL_TIMEOUT_S
         verified = False
         while not verified and asyncio.get_running_loop().time() < deadline:
             await asyncio.sleep(POLL_S)
@@ -84,7 +84,7 @@ class Archive:
             with suppress(sqlite3.Error):
                 copy_database(self._paths.engine_ledger, self.ledger)
                 copy_archives(self._paths.engine_ledger, self.ledger)
-                verified = _holds(self.ledger, self._keys)
+                verified = _passes_verification(self.ledger, self._keys)
         for beside in (self._paths.trace, self._paths.sightings, self._paths.tape):
             # These files are only for replays. Verification uses the ledger.
             with suppress(sqlite3.Error):
@@ -92,7 +92,7 @@ class Archive:
         return verified
 
 
-def oldest_above(folder: Path, most: int) -> list[Path]:
+def oldest_over_limit(folder: Path, most: int) -> list[Path]:
     """Return the entries of the directory ``folder`` beyond the newest ``most``, oldest first."""
     found = []
     for path in folder.iterdir():
@@ -117,10 +117,10 @@ def copy_database(source: Path, target: Path) -> None:
         copy.execute("PRAGMA journal_mode=DELETE")
 
 
-def _holds(path: Path, keys: Path) -> bool:
+def _passes_verification(path: Path, keys: Path) -> bool:
     """Check whether a ledger or evidence file passes the offline verifier."""
     try:
         list(verify(path, keys))
-    except (Failed, Malformed):
+    except (VerificationFailed, Malformed):
         return False
     return True

@@ -1,7 +1,7 @@
 """A Byzantine agent for drills: a real agent process whose outgoing messages are altered.
 
-Like a compromised agent, it has its own key and bus user. ``Treason`` maps each honest message to
-the messages sent in its place (no I/O), and ``LyingBus`` sends them. The agent behaves honestly
+Like a compromised agent, it has its own key and bus user. ``ByzantineBehavior`` maps each honest message to
+the messages sent in its place (no I/O), and ``ByzantineBus`` sends them. The agent behaves honestly
 until it is signalled to begin. The engine is unaware of this: a drill starts the process in place
 of an agent (``python -m chaos.drill.byzantine_agent``).
 """
@@ -20,34 +20,34 @@ import structlog
 
 from engine.cli import CommandError
 from engine.cli.agent import agent_id
-from engine.cli.component import run_part
+from engine.cli.component import run_component
 from engine.consensus.clients import submission_in
 from engine.consensus.cluster.genesis import Genesis
-from engine.consensus.committee import Committee, Refused
+from engine.consensus.committee import Committee, FrameRejected
 from engine.consensus.digests import batch_digest
 from engine.consensus.messages import (
     Commit,
     Packet,
     Prepare,
     PrePrepare,
-    Proposal,
+    ProposalPacket,
     Vote,
     decode_packet,
     encode_packet,
 )
 from engine.core.codec import Malformed, encode
 from engine.core.interfaces import Bus, Handler
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import Domain, Ed25519Verifier, Signer
 from engine.core.types import (
     AgentId,
-    Assessed,
+    AssessmentVerdict,
     AuthorId,
-    Convicted,
+    EquivocationProven,
     Operation,
+    PlanAssessed,
     Signed,
     Submission,
-    Verdict,
 )
 
 KINDS = (
@@ -61,22 +61,22 @@ KINDS = (
     "framing",
     "flood",
 )
-PROVABLE = frozenset({"conflicting_votes", "equivocating_primary", "lying_assessor"})
+PROVABLE_KINDS = frozenset({"conflicting_votes", "equivocating_primary", "lying_assessor"})
 """Kinds that produce two contradicting signatures. No other kind may get an agent quarantined."""
-LEADING = frozenset({"strategic_delay", "silent", "equivocating_primary"})
+PRIMARY_KINDS = frozenset({"strategic_delay", "silent", "equivocating_primary"})
 """Kinds that do the most harm when the Byzantine agent is the primary."""
 DELAY_MS = 600
 """Message delay, just below the timeout after which the primary is replaced."""
-FLOOD = 40
+FLOOD_FACTOR = 40
 """Number of messages sent for each honest message."""
-MOST_UNDER_WAY = 4096
-_STAMP = 8
+MAX_DELAYED_MESSAGES = 4096
+_FRAME_PREFIX_BYTES = 8
 """Number of bytes that precede each frame on the bus."""
 
 log = structlog.get_logger()
 
 
-class Parcel(NamedTuple):
+class OutgoingBusMessage(NamedTuple):
     """A message to publish, optionally after a delay."""
 
     subject: str
@@ -84,7 +84,7 @@ class Parcel(NamedTuple):
     delay_ms: int = 0
 
 
-class Treason:
+class ByzantineBehavior:
     """Computes the messages that a Byzantine agent sends in place of its honest ones."""
 
     def __init__(
@@ -107,9 +107,9 @@ class Treason:
         self._counter = 0
         self._framed = 0
 
-    def outgoing(self, subject: str, payload: bytes) -> Sequence[Parcel]:
+    def outgoing(self, subject: str, payload: bytes) -> Sequence[OutgoingBusMessage]:
         """Return the messages to send in place of ``payload``."""
-        honest = Parcel(subject, payload)
+        honest = OutgoingBusMessage(subject, payload)
         word = subject.split(".", 1)[0]
         match self._kind:
             case "silent":
@@ -121,24 +121,24 @@ class Treason:
             case _ if word != "pbft":
                 return (honest,)
             case "message_tampering":
-                return (Parcel(subject, self._flipped(payload)),)
+                return (OutgoingBusMessage(subject, self._flipped(payload)),)
             case "strategic_delay":
-                return (Parcel(subject, payload, DELAY_MS),)
+                return (OutgoingBusMessage(subject, payload, DELAY_MS),)
             case "invalid_signatures":
                 return (honest, *self._forgeries(subject, payload))
             case "flood":
-                return (honest,) * FLOOD
+                return (honest,) * FLOOD_FACTOR
             case "conflicting_votes" | "equivocating_primary":
                 return self._split(subject, payload)
             case _:
                 return (honest,)
 
     def _flipped(self, payload: bytes) -> bytes:
-        place = self._chance.randrange(_STAMP, len(payload))
+        place = self._chance.randrange(_FRAME_PREFIX_BYTES, len(payload))
         changed = payload[place] ^ (1 << self._chance.randrange(8))
         return payload[:place] + bytes([changed]) + payload[place + 1 :]
 
-    def _forgeries(self, subject: str, payload: bytes) -> Sequence[Parcel]:
+    def _forgeries(self, subject: str, payload: bytes) -> Sequence[OutgoingBusMessage]:
         """Return a forged copy of a vote in the name of every agent, with invalid signatures."""
         message = self._vote_in(payload)
         if message is None:
@@ -147,35 +147,35 @@ class Treason:
         for place in range(self._committee.n):
             lie = msgspec.structs.replace(message, replica=place, digest=bytes(32))
             frame = encode(Signed(encode(lie), self._chance.randbytes(64)))
-            forged.append(Parcel(subject, payload[:_STAMP] + frame))
+            forged.append(OutgoingBusMessage(subject, payload[:_FRAME_PREFIX_BYTES] + frame))
         return forged
 
     def _vote_in(self, payload: bytes) -> Prepare | Commit | None:
         try:
-            packet = decode_packet(payload[_STAMP:])
+            packet = decode_packet(payload[_FRAME_PREFIX_BYTES:])
             if not isinstance(packet, Vote):
                 return None
             message = self._committee.read(packet.frame)
-        except (Malformed, Refused):
+        except (Malformed, FrameRejected):
             return None
         return message if isinstance(message, (Prepare, Commit)) else None
 
     # --- equivocation -----------------------------------------------------------------------------
 
-    def _split(self, subject: str, payload: bytes) -> Sequence[Parcel]:
+    def _split(self, subject: str, payload: bytes) -> Sequence[OutgoingBusMessage]:
         """Send the honest message to half of the peers and a conflicting one to the rest."""
-        lie = self._lie(decode_packet(payload[_STAMP:]))
+        lie = self._lie(decode_packet(payload[_FRAME_PREFIX_BYTES:]))
         if lie is None or subject != f"pbft.{self._me}":
-            return (Parcel(subject, payload),)
-        other = payload[:_STAMP] + encode_packet(lie)
+            return (OutgoingBusMessage(subject, payload),)
+        other = payload[:_FRAME_PREFIX_BYTES] + encode_packet(lie)
         half = len(self._peers) // 2
         return [
-            Parcel(f"{subject}.{peer}", payload if place < half else other)
+            OutgoingBusMessage(f"{subject}.{peer}", payload if place < half else other)
             for place, peer in enumerate(self._peers)
         ]
 
     def _lie(self, packet: Packet) -> Packet | None:
-        if not isinstance(packet, (Vote, Proposal)):
+        if not isinstance(packet, (Vote, ProposalPacket)):
             return None
         message = self._committee.read(packet.frame)
         if self._committee.ids[message.replica] != self._me:
@@ -184,12 +184,12 @@ class Treason:
             lie = msgspec.structs.replace(message, digest=self._chance.randbytes(32))
             return Vote(self._committee.sign(self._signer, lie))
         if self._kind == "equivocating_primary" and isinstance(message, PrePrepare):
-            if not isinstance(packet, Proposal):
+            if not isinstance(packet, ProposalPacket):
                 return None
             batch = (*packet.batch, self._submission(()))
             digest = batch_digest(self._committee.cluster, self._committee.epoch, batch)
             header = msgspec.structs.replace(message, digest=digest)
-            return Proposal(self._committee.sign(self._signer, header), batch)
+            return ProposalPacket(self._committee.sign(self._signer, header), batch)
         return None
 
     # --- false operations for the state machine ---------------------------------------------------
@@ -202,19 +202,19 @@ class Treason:
         payload = encode(submission)
         return encode(Signed(payload, self._signer.sign(Domain.SUBMISSION, payload)))
 
-    def _other_assessments(self, payload: bytes) -> Sequence[Parcel]:
+    def _other_assessments(self, payload: bytes) -> Sequence[OutgoingBusMessage]:
         """Return a signed submission with the opposite verdict for each assessment in ``payload``."""
         said = submission_in(payload)
         lies = tuple(
             msgspec.structs.replace(it, verdict=_opposite(it.verdict))
             for it in said.operations
-            if isinstance(it, Assessed)
+            if isinstance(it, PlanAssessed)
         )
         if not lies:
             return ()
-        return (Parcel(f"submit.{self._me}", self._submission(lies, said.counter)),)
+        return (OutgoingBusMessage(f"submit.{self._me}", self._submission(lies, said.counter)),)
 
-    def _accusations(self, payload: bytes) -> Sequence[Parcel]:
+    def _accusations(self, payload: bytes) -> Sequence[OutgoingBusMessage]:
         """Return a false accusation of the next peer.
 
         Its evidence lacks only that peer's signature.
@@ -229,19 +229,25 @@ class Treason:
         frames = [
             self._committee.sign(self._signer, Commit(*head, bytes([byte]) * 32)) for byte in (1, 2)
         ]
-        charge = Convicted(victim, "double-commit", *sorted(frames))
+        charge = EquivocationProven(victim, "double-commit", *sorted(frames))
         said = submission_in(payload)
-        return (Parcel(f"submit.{self._me}", self._submission((charge,), said.counter)),)
+        return (
+            OutgoingBusMessage(f"submit.{self._me}", self._submission((charge,), said.counter)),
+        )
 
 
-def _opposite(verdict: Verdict) -> Verdict:
-    return Verdict.REJECT if verdict is Verdict.ACCEPT else Verdict.ACCEPT
+def _opposite(verdict: AssessmentVerdict) -> AssessmentVerdict:
+    return (
+        AssessmentVerdict.REJECT
+        if verdict is AssessmentVerdict.ACCEPT
+        else AssessmentVerdict.ACCEPT
+    )
 
 
-class LyingBus:
-    """A bus wrapper that alters outgoing messages with ``Treason``. Incoming ones are unchanged."""
+class ByzantineBus:
+    """A bus wrapper that alters outgoing messages with ``ByzantineBehavior``. Incoming ones are unchanged."""
 
-    def __init__(self, bus: Bus, treason: Treason) -> None:
+    def __init__(self, bus: Bus, treason: ByzantineBehavior) -> None:
         """Wrap ``bus``. Messages are unchanged until ``begin`` is called."""
         self._bus = bus
         self._treason = treason
@@ -261,12 +267,12 @@ class LyingBus:
         for parcel in self._treason.outgoing(subject, payload):
             if not parcel.delay_ms:
                 await self._bus.publish(parcel.subject, parcel.payload)
-            elif len(self._under_way) < MOST_UNDER_WAY:
+            elif len(self._under_way) < MAX_DELAYED_MESSAGES:
                 task = asyncio.create_task(self._later(parcel))
                 self._under_way.add(task)
                 task.add_done_callback(self._under_way.discard)
 
-    async def _later(self, parcel: Parcel) -> None:
+    async def _later(self, parcel: OutgoingBusMessage) -> None:
         await asyncio.sleep(parcel.delay_ms / 1000)
         await self._bus.publish(parcel.subject, parcel.payload)
 
@@ -286,15 +292,15 @@ class LyingBus:
         await self._bus.close()
 
 
-def traitor_for(kind: str, agents: Sequence[AgentId]) -> AgentId:
+def choose_byzantine_agent(kind: str, agents: Sequence[AgentId]) -> AgentId:
     """Return the agent that a drill makes Byzantine.
 
-    This is the initial primary for the kinds in ``LEADING``, and the last agent otherwise.
+    This is the initial primary for the kinds in ``PRIMARY_KINDS``, and the last agent otherwise.
     """
-    return agents[0] if kind in LEADING else agents[-1]
+    return agents[0] if kind in PRIMARY_KINDS else agents[-1]
 
 
-async def _betray(paths: RunPaths, agent: AgentId, kind: str) -> None:
+async def _run_byzantine_agent(paths: DataPaths, agent: AgentId, kind: str) -> None:
     from engine.server.agent_process import (
         run_agent,  # Drills import this module only for its names.
     )
@@ -302,7 +308,9 @@ async def _betray(paths: RunPaths, agent: AgentId, kind: str) -> None:
     loop = asyncio.get_running_loop()
 
     def corrupted(bus: Bus, signer: Signer, genesis: Genesis) -> Bus:
-        lying = LyingBus(bus, Treason(kind, agent, signer, genesis, random.Random(kind)))
+        lying = ByzantineBus(
+            bus, ByzantineBehavior(kind, agent, signer, genesis, random.Random(kind))
+        )
         loop.add_signal_handler(signal.SIGUSR1, lying.begin)
         return lying
 
@@ -319,7 +327,7 @@ def main() -> int:
     parser.add_argument("--kind", choices=KINDS, required=True)
     args = parser.parse_args()
     try:
-        return run_part(_betray(RunPaths(args.run_dir), args.id, args.kind))
+        return run_component(_run_byzantine_agent(DataPaths(args.run_dir), args.id, args.kind))
     except CommandError as error:
         sys.stderr.write(f"chaos.drill.byzantine_agent: {error}\n")
         return error.exit_code

@@ -14,30 +14,30 @@ from pathlib import Path
 
 import msgspec
 
-from chaos.drill.environment import World
-from chaos.drill.experiments import ExperimentPlan, UnknownExperiment, draw
+from chaos.drill.environment import DrillEnvironment
+from chaos.drill.experiments import ExperimentPlan, UnknownExperiment, plan_experiment
 from chaos.drill.first_line import read_first_line
 from chaos.drill.report import run_line
 from chaos.drill.run import Drill, DrillFailed
-from engine.core.paths import RunPaths
-from engine.core.process.parent_watch import lifeline_stdin
+from engine.core.paths import DataPaths
+from engine.core.process.parent_watch import shutdown_event
 
 FAILED = 1
 STOPPED = "stopped before its end; the fault is out"
 
 
-class Request(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class DrillProcessRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The first line of stdin: the experiment and seed to run."""
 
     experiment: str
     seed: int
 
 
-async def rehearse(paths: RunPaths, plan: ExperimentPlan) -> tuple[str, bool]:
+async def run_requested_drill(paths: DataPaths, plan: ExperimentPlan) -> tuple[str, bool]:
     """Run the drill on the instance at ``paths``. Return the result line and whether it passed."""
-    stopped = asyncio.create_task(lifeline_stdin().wait())
+    stopped = asyncio.create_task(shutdown_event().wait())
     # Another process already runs the environment. This object only supplies its paths.
-    drill = Drill(World(paths, with_swarm=True), plan)
+    drill = Drill(DrillEnvironment(paths, with_swarm=True), plan)
     working = asyncio.create_task(drill.run())
     try:
         await asyncio.wait({stopped, working}, return_when=asyncio.FIRST_COMPLETED)
@@ -64,11 +64,11 @@ def main() -> None:
     parser.add_argument("--run-dir", type=Path, required=True, help="the run's folder")
     given = parser.parse_args()
     try:
-        request = msgspec.json.decode(read_first_line(), type=Request)
-        plan = draw(request.experiment, request.seed)
+        request = msgspec.json.decode(read_first_line(), type=DrillProcessRequest)
+        plan = plan_experiment(request.experiment, request.seed)
     except (msgspec.DecodeError, UnknownExperiment) as error:
         parser.exit(2, f"not an order: {error}\n")
-    said, passed = asyncio.run(rehearse(RunPaths(given.run_dir.resolve()), plan))
+    said, passed = asyncio.run(run_requested_drill(DataPaths(given.run_dir.resolve()), plan))
     with suppress(OSError):
         os.write(sys.stdout.fileno(), said.encode() + b"\n")
     sys.exit(0 if passed else FAILED)

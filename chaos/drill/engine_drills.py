@@ -12,27 +12,27 @@ from contextlib import suppress
 import msgspec
 import structlog
 
-from chaos.drill.active_marker import running
-from chaos.drill.experiments import catalogue
+from chaos.drill.active_marker import is_drill_active
+from chaos.drill.experiments import list_experiments
 from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
-from engine.core.process.fork_server import CODE, python
-from engine.core.process.parent_watch import dying_with
-from engine.stream.drill_commands import DrillOrder
+from engine.core.paths import DataPaths
+from engine.core.process.fork_server import CODE_ROOT, python
+from engine.core.process.parent_watch import die_with_parent_hook
+from engine.stream.drill_commands import DrillCommand
 from engine.stream.state import DrillRow
 
-__all__ = ["MAX_SEED", "Drills"]
+__all__ = ["MAX_SEED", "DrillLauncher"]
 
-WORDS = "against this fleet: a real fault is put in, and taken out again"
-FIRST = (
+DRILL_BANNER = "against this fleet: a real fault is put in, and taken out again"
+FEATURED_EXPERIMENTS = (
     *("kill-payments", "bad-deploy", "leak", "quiet", "hang"),
     *("two-at-once", "poisoned-log", "silent-link", "harmless-release"),
 )
 """The experiments listed first. UIs have digit keys for nine, so these are the most varied nine."""
 MAX_SEED = 1 << 32
-MAX_SAID_BYTES = 4_096
-CLOSE_S = 20.0
+MAX_OUTPUT_LINE_BYTES = 4_096
+CLOSE_TIMEOUT_S = 20.0
 """Time that a drill gets to revert its fault.
 
 After that it is killed and its watchdog reverts it.
@@ -41,10 +41,10 @@ After that it is killed and its watchdog reverts it.
 log = structlog.get_logger()
 
 
-class Drills:
-    """Implementation of ``engine.stream.drill_commands.Drills`` for the instance at ``paths``."""
+class DrillLauncher:
+    """Implementation of ``engine.stream.drill_commands.DrillController`` for the instance at ``paths``."""
 
-    def __init__(self, paths: RunPaths) -> None:
+    def __init__(self, paths: DataPaths) -> None:
         self._paths = paths
         self._process: asyncio.subprocess.Process | None = None
         self._listening: asyncio.Task[None] | None = None
@@ -57,17 +57,17 @@ class Drills:
         """The drill status for UI clients. It does not name the fault while a drill is running."""
         runs = self._busy
         if runs:
-            return DrillRow(runs, WORDS, self._offered())
+            return DrillRow(runs, DRILL_BANNER, self._offered())
         return DrillRow(runs, "", self._offered(), self._last, self._passed)
 
-    async def order(self, order: DrillOrder) -> str:
+    async def order(self, order: DrillCommand) -> str:
         """Start the drill that an operator requested.
 
         Return the reason for a refusal, or ``""``.
         """
         if not self._offered():
             return "this fleet may not be drilled: its manifest does not say drillable = true"
-        known = {it.name: it for it in catalogue()}.get(order.experiment)
+        known = {it.name: it for it in list_experiments()}.get(order.experiment)
         if known is None:
             return f"no experiment {order.experiment!r}"
         if known.lacks:
@@ -95,7 +95,7 @@ class Drills:
         try:
             # On Debian 12's Python, ``asyncio.timeout`` raises a cancellation instead of a timeout
             # in a task that is being cancelled.
-            await asyncio.wait_for(process.wait(), CLOSE_S)
+            await asyncio.wait_for(process.wait(), CLOSE_TIMEOUT_S)
         except TimeoutError:
             process.kill()
         await listening
@@ -103,7 +103,7 @@ class Drills:
     @property
     def _busy(self) -> bool:
         ours = self._process is not None and self._process.returncode is None
-        return ours or running(self._paths)
+        return ours or is_drill_active(self._paths)
 
     def _offered(self) -> tuple[str, ...]:
         """Return the available experiments, or none if the fleet does not allow drills.
@@ -116,12 +116,22 @@ class Drills:
             except (Malformed, OSError):
                 return ()
             allowed = drillable and self._paths.chaos_token.exists()
-            known = [it for it in catalogue() if not it.lacks and not it.apart] if allowed else []
-            known.sort(key=lambda it: FIRST.index(it.name) if it.name in FIRST else len(FIRST))
+            known = (
+                [it for it in list_experiments() if not it.lacks and not it.apart]
+                if allowed
+                else []
+            )
+            known.sort(
+                key=lambda it: (
+                    FEATURED_EXPERIMENTS.index(it.name)
+                    if it.name in FEATURED_EXPERIMENTS
+                    else len(FEATURED_EXPERIMENTS)
+                )
+            )
             self._offers = tuple(f"{it.name} {it.summary}" for it in known)
         return self._offers
 
-    async def _start(self, order: DrillOrder) -> None:
+    async def _start(self, order: DrillCommand) -> None:
         """Start the drill process.
 
         The request goes to its stdin, which other processes cannot read.
@@ -129,12 +139,12 @@ class Drills:
         with (self._paths.engine / "drill.err").open("wb") as errors:
             self._process = await asyncio.create_subprocess_exec(
                 *python("chaos.drill.drill_process", "--run-dir", str(self._paths.root)),
-                cwd=CODE,
+                cwd=CODE_ROOT,
                 stdin=asyncio.subprocess.PIPE,
                 stdout=asyncio.subprocess.PIPE,
                 stderr=errors,
-                limit=MAX_SAID_BYTES,
-                preexec_fn=dying_with(os.getpid()),
+                limit=MAX_OUTPUT_LINE_BYTES,
+                preexec_fn=die_with_parent_hook(os.getpid()),
             )
         self._listening = asyncio.create_task(self._listen(self._process))
         assert self._process.stdin is not None

@@ -28,28 +28,28 @@ from engine.consensus.cluster.policy import Rules, write_rules
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.io.files import PRIVATE, replace_file
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.process.logging_setup import logging_to
 from engine.core.process.supervisor import Child, Supervisor, end
 from engine.core.signing import Ed25519Signer
 from engine.core.types import AgentId, AuthorId
 from engine.notify.secrets import without_secrets
-from engine.stream import local_instances as runs
+from engine.stream import local_instances
 
 PROJECT = Path(__file__).resolve().parents[2]
 FLEETS = PROJECT / "assets" / "fleets"
 PYTHONPATH = MappingProxyType({"PYTHONPATH": str(PROJECT)})
 """Environment that lets a child process import this project from any working directory."""
 OPERATOR = AuthorId("operator")
-SIZE = 5
+DEFAULT_SWARM_SIZE = 5
 """Default number of agents in a swarm."""
-START_S = 40.0
+START_TIMEOUT_S = 40.0
 """Timeout for the fleet's startup, which takes 8 s on a loaded two-core machine."""
 
 log = structlog.get_logger()
 
 
-class Traitor(NamedTuple):
+class ByzantineAgentSpec(NamedTuple):
     """The agent that a drill makes Byzantine, and its misbehaviour.
 
     See ``chaos.drill.byzantine_agent``.
@@ -59,7 +59,7 @@ class Traitor(NamedTuple):
     kind: str
 
 
-class BrokenWorld(RuntimeError):
+class EnvironmentFailure(RuntimeError):
     """The fleet or the swarm failed to start. The message points to the cause."""
 
 
@@ -79,10 +79,10 @@ def manifest_path(fleet: str) -> Path:
     return ours
 
 
-def prepare(manifest: Path, rules: Rules) -> RunPaths:
+def prepare_data_dir(manifest: Path, rules: Rules) -> DataPaths:
     """Create a data directory with the manifest, policy, tokens, operator key and probe key."""
     read_manifest(manifest)
-    paths = RunPaths(Path(tempfile.mkdtemp(prefix="incident-commander-"))).make()
+    paths = DataPaths(Path(tempfile.mkdtemp(prefix="incident-commander-"))).make()
     shutil.copyfile(manifest, paths.manifest)
     write_rules(rules, paths.policy)
     for token in (paths.repair_token, paths.chaos_token):
@@ -92,18 +92,18 @@ def prepare(manifest: Path, rules: Rules) -> RunPaths:
     return paths
 
 
-class World:
+class DrillEnvironment:
     """A running demo fleet and, optionally, its swarm."""
 
     def __init__(
         self,
-        paths: RunPaths,
+        paths: DataPaths,
         *,
         with_swarm: bool,
-        traitor: Traitor | None = None,
-        size: int = SIZE,
+        traitor: ByzantineAgentSpec | None = None,
+        size: int = DEFAULT_SWARM_SIZE,
     ) -> None:
-        """Configure the environment without starting any process. See ``running``."""
+        """Configure the environment without starting any process. See ``running_environment``."""
         self.paths = paths
         self.size = size
         self.traitor = traitor
@@ -140,7 +140,7 @@ class World:
         """Start the fleet and the swarm in parallel, and wait until the fleet publishes its endpoints.
 
         Raises:
-            BrokenWorld: The fleet exited or did not start in time.
+            EnvironmentFailure: The fleet exited or did not start in time.
         """
         with (self.paths.root / "fleet.err").open("ab") as output:
             self.fleet = await asyncio.create_subprocess_exec(
@@ -169,13 +169,15 @@ class World:
                 environment = {**without_secrets(), **PYTHONPATH}
                 self.supervisor.add(Child("traitor", lying, log_file, environment))
             self.supervisor.add(Child("engine", argv, self.paths.engine / "engine.err"))
-        deadline = asyncio.get_running_loop().time() + START_S
+        deadline = asyncio.get_running_loop().time() + START_TIMEOUT_S
         while not self.paths.endpoints.exists():
             await asyncio.sleep(0.05)
             if self.fleet.returncode is not None:
-                raise BrokenWorld(f"the fleet did not start: {_last_line(self.paths)}")
+                raise EnvironmentFailure(f"the fleet did not start: {_last_line(self.paths)}")
             if asyncio.get_running_loop().time() > deadline:
-                raise BrokenWorld(f"the fleet took over {START_S:.0f} s: {_last_line(self.paths)}")
+                raise EnvironmentFailure(
+                    f"the fleet took over {START_TIMEOUT_S:.0f} s: {_last_line(self.paths)}"
+                )
 
     async def stop(self) -> None:
         """Stop the swarm, then the fleet. Return when all processes have exited."""
@@ -189,22 +191,22 @@ class World:
 
 
 @asynccontextmanager
-async def running(
-    paths: RunPaths,
+async def running_environment(
+    paths: DataPaths,
     *,
     with_swarm: bool,
-    traitor: Traitor | None = None,
-    size: int = SIZE,
-) -> AsyncGenerator[World]:
+    traitor: ByzantineAgentSpec | None = None,
+    size: int = DEFAULT_SWARM_SIZE,
+) -> AsyncGenerator[DrillEnvironment]:
     """Run a fleet and its swarm inside the context, then delete the data directory.
 
     ``traitor`` is one of the swarm's ``size`` agents. It behaves honestly until
-    ``World.begin_treason`` is called.
+    ``DrillEnvironment.begin_treason`` is called.
     """
     try:
         with logging_to(paths.root / "launcher.err", "launcher"):
-            world = World(paths, with_swarm=with_swarm, traitor=traitor, size=size)
-            registration = runs.register(paths, os.getpid())
+            world = DrillEnvironment(paths, with_swarm=with_swarm, traitor=traitor, size=size)
+            registration = local_instances.register(paths, os.getpid())
             try:
                 await world.start()
                 yield world
@@ -216,7 +218,7 @@ async def running(
         shutil.rmtree(paths.root, ignore_errors=True)
 
 
-def _last_line(paths: RunPaths) -> str:
+def _last_line(paths: DataPaths) -> str:
     try:
         lines = (paths.root / "fleet.err").read_text(errors="replace").strip().splitlines()
     except OSError:

@@ -13,28 +13,28 @@ from typing import Any, cast
 
 import msgspec
 
-from chaos.drill.requirements import NEEDS
+from chaos.drill.requirements import REQUIREMENTS
 from chaos.faults.fault import Fault
 from engine.core.codec import Malformed
-from engine.core.io.bounded_files import bytes_in
+from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.types import FaultKind
 
-FOLDER = Path(__file__).resolve().parents[2] / "assets" / "experiments"
+EXPERIMENTS_DIR = Path(__file__).resolve().parents[2] / "assets" / "experiments"
 EXTENSION = "incident-commander"
-PUT_IN = "put_in"
+INJECT_FUNCTION = "put_in"
 """Name of the function in ``chaos.drill.toolkit`` that takes the fault as its argument."""
 ONSET_MS = (3_000, 8_000)
 MAX_FILE_BYTES = 32 << 10
 """Maximum size of an experiment file. The bundled ones are about 2 KB."""
 MAX_DEPTH = 32
-MAX_PARTS = 50_000
+MAX_YAML_VALUES = 50_000
 """Maximum number of YAML values in a file, with aliases expanded."""
-_WORD = re.compile(r"\$\{(\w+)\}")
+_PLACEHOLDER = re.compile(r"\$\{(\w+)\}")
 
 Value = str | int | float | bool
 
 
-class Truth(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class ExperimentGroundTruth(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The correct diagnosis and fix for one fault. ``${name}`` is a randomised parameter."""
 
     service: str
@@ -43,7 +43,7 @@ class Truth(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Wire names of the actions that each fix the fault. Empty if no permitted action does."""
 
 
-class Extension(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class ExperimentExtension(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The extension block of an experiment file: the settings that Chaos Toolkit's format lacks."""
 
     name: str
@@ -55,7 +55,7 @@ class Extension(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Parameter sets, of which the seed selects one."""
     between: dict[str, tuple[int, int]] = {}
     """Integer parameters, each drawn at random from its range."""
-    truth: tuple[Truth, ...] = ()
+    truth: tuple[ExperimentGroundTruth, ...] = ()
     """One entry for each failure. Empty if the correct response is to take no action."""
     against_swarm: str = ""
     """The agent fault to inject at the same time, as a value of ``drill --against-swarm``."""
@@ -78,7 +78,7 @@ class ExperimentFile(msgspec.Struct, frozen=True):
 
     None if the experiment injects no fault.
     """
-    extension: Extension
+    extension: ExperimentExtension
 
     def fault_with(self, drawn: Mapping[str, Value]) -> Fault | None:
         """Return the fault with the ``drawn`` parameters filled in.
@@ -88,28 +88,28 @@ class ExperimentFile(msgspec.Struct, frozen=True):
         """
         if self.fault is None:
             return None
-        words = filled(self.fault, {**self.configuration, **drawn})
+        words = fill_placeholders(self.fault, {**self.configuration, **drawn})
         try:
             return cast(Fault, msgspec.convert(words, Fault))
         except msgspec.ValidationError as error:
             raise Malformed(f"experiment {self.name}: method: fault: {error}") from None
 
 
-def filled(template: Any, words: Mapping[str, Value]) -> Any:  # noqa: ANN401 -- any value of a YAML file
+def fill_placeholders(template: Any, words: Mapping[str, Value]) -> Any:  # noqa: ANN401 -- any value of a YAML file
     """Return ``template`` with each ``${name}`` replaced by its value in ``words``.
 
     As in Chaos Toolkit, a string that is only a placeholder takes the type of the value.
     """
     match template:
         case str():
-            alone = _WORD.fullmatch(template)
+            alone = _PLACEHOLDER.fullmatch(template)
             if alone is not None and alone[1] in words:
                 return words[alone[1]]
-            return _WORD.sub(lambda found: str(words.get(found[1], found[0])), template)
+            return _PLACEHOLDER.sub(lambda found: str(words.get(found[1], found[0])), template)
         case dict():
-            return {name: filled(value, words) for name, value in template.items()}
+            return {name: fill_placeholders(value, words) for name, value in template.items()}
         case list():
-            return [filled(value, words) for value in template]
+            return [fill_placeholders(value, words) for value in template]
         case _:
             return template
 
@@ -125,26 +125,26 @@ def parse(text: bytes, name: str) -> ExperimentFile:
     if len(text) > MAX_FILE_BYTES:
         raise Malformed(f"experiment {name}: over {MAX_FILE_BYTES} bytes")
     try:
-        content = _content(text)
-        read = msgspec.convert(content, _Written)
+        content = _load_yaml(text)
+        read = msgspec.convert(content, _ToolkitDocument)
         blocks = [it for it in read.extensions if it.get("name") == EXTENSION]
         if len(blocks) != 1:
             raise ValueError(f"extensions: needs one block {EXTENSION!r}")
-        extension = msgspec.convert(blocks[0], Extension)
+        extension = msgspec.convert(blocks[0], ExperimentExtension)
     except (yaml.YAMLError, ValueError, RecursionError) as error:
         raise Malformed(f"experiment {name}: {' '.join(str(error).split())}") from None
-    unknown = sorted(set(extension.needs) - set(NEEDS))
+    unknown = sorted(set(extension.needs) - set(REQUIREMENTS))
     if unknown:
-        known = ", ".join(NEEDS)
+        known = ", ".join(REQUIREMENTS)
         raise Malformed(f"experiment {name}: needs: no {unknown[0]!r}; choose of: {known}")
     faults = [step.provider.arguments.get("fault") for step in read.method if step.puts_in]
     if len(faults) > 1:
-        raise Malformed(f"experiment {name}: method: {PUT_IN} stands there more than once")
+        raise Malformed(f"experiment {name}: method: {INJECT_FUNCTION} stands there more than once")
     fault = faults[0] if faults else None
     return ExperimentFile(name, read.title, read.configuration, fault, extension)
 
 
-def _content(text: bytes) -> Any:  # noqa: ANN401 -- any value of a YAML file
+def _load_yaml(text: bytes) -> Any:  # noqa: ANN401 -- any value of a YAML file
     """Parse ``text`` as YAML, with limits on nesting and alias expansion.
 
     Raises:
@@ -163,42 +163,42 @@ def _content(text: bytes) -> Any:  # noqa: ANN401 -- any value of a YAML file
         node = loader.get_single_node()
         if node is None:
             return None
-        if _parts_of(node, {}) > MAX_PARTS:
-            raise ValueError(f"its aliases stand for over {MAX_PARTS} values; write them out")
+        if _count_values(node, {}) > MAX_YAML_VALUES:
+            raise ValueError(f"its aliases stand for over {MAX_YAML_VALUES} values; write them out")
         return loader.construct_document(node)
     finally:
         loader.dispose()
 
 
-def _parts_of(node: Any, known: dict[int, float]) -> float:  # noqa: ANN401 -- as PyYAML has it
+def _count_values(node: Any, known: dict[int, float]) -> float:  # noqa: ANN401 -- as PyYAML has it
     """Return the number of values in a YAML node, with every alias expanded."""
     if id(node) not in known:
         known[id(node)] = math.inf  # A node that contains itself counts as infinite.
         parts = [] if isinstance(node.value, str) else node.value
         flat = chain.from_iterable(it if isinstance(it, tuple) else (it,) for it in parts)
-        known[id(node)] = 1 + sum(_parts_of(it, known) for it in flat)
+        known[id(node)] = 1 + sum(_count_values(it, known) for it in flat)
     return known[id(node)]
 
 
-def read_one(path: Path) -> ExperimentFile:
+def read_experiment(path: Path) -> ExperimentFile:
     """Read one experiment file. The file name without its suffix is the experiment's name.
 
     Raises:
         Malformed: The file is unreadable or is not a valid experiment.
     """
     try:
-        return parse(bytes_in(path, MAX_FILE_BYTES, "no experiment is"), path.stem)
+        return parse(read_bounded_bytes(path, MAX_FILE_BYTES, "no experiment is"), path.stem)
     except OSError as error:
         raise Malformed(f"{path}: {error.strerror}") from None
 
 
-def read_all(folder: Path = FOLDER) -> dict[str, ExperimentFile]:
+def read_experiments(folder: Path = EXPERIMENTS_DIR) -> dict[str, ExperimentFile]:
     """Read all experiments in the directory ``folder``, keyed by name.
 
     Raises:
         Malformed: A file is unreadable or is not a valid experiment.
     """
-    return {path.stem: read_one(path) for path in sorted(folder.glob("*.yaml"))}
+    return {path.stem: read_experiment(path) for path in sorted(folder.glob("*.yaml"))}
 
 
 class _Provider(msgspec.Struct, frozen=True):
@@ -211,10 +211,10 @@ class _Activity(msgspec.Struct, frozen=True):
 
     @property
     def puts_in(self) -> bool:
-        return self.provider.func == PUT_IN
+        return self.provider.func == INJECT_FUNCTION
 
 
-class _Written(msgspec.Struct, frozen=True):
+class _ToolkitDocument(msgspec.Struct, frozen=True):
     """An experiment file in Chaos Toolkit's schema, without the fields that only that tool reads."""
 
     title: str

@@ -11,8 +11,15 @@ from types import MappingProxyType
 
 import msgspec
 
-from chaos.drill.experiment_files import ExperimentFile, Truth, Value, filled, read_all, read_one
-from chaos.drill.requirements import missing
+from chaos.drill.experiment_files import (
+    ExperimentFile,
+    ExperimentGroundTruth,
+    Value,
+    fill_placeholders,
+    read_experiment,
+    read_experiments,
+)
+from chaos.drill.requirements import missing_requirements
 from chaos.drill.response import Expectation
 from chaos.faults.fault import Fault
 from engine.core.types import ServiceName
@@ -69,30 +76,30 @@ class ExperimentPlan(msgspec.Struct, frozen=True):
 
 
 @functools.cache
-def files() -> Mapping[str, ExperimentFile]:
+def experiment_files_by_name() -> Mapping[str, ExperimentFile]:
     """Return all bundled experiments by name. The files are read only once.
 
     Raises:
         Malformed: A file is not a valid experiment.
     """
-    return MappingProxyType(read_all())
+    return MappingProxyType(read_experiments())
 
 
-def catalogue() -> tuple[Experiment, ...]:
+def list_experiments() -> tuple[Experiment, ...]:
     """Return all experiments, each with the requirements that this machine does not meet."""
     return tuple(
         Experiment(
             name,
             file.title,
-            missing(file.extension.needs),
+            missing_requirements(file.extension.needs),
             apart=bool(file.extension.against_swarm),
             needs=" and ".join(file.extension.needs),
         )
-        for name, file in files().items()
+        for name, file in experiment_files_by_name().items()
     )
 
 
-def find(name: str) -> ExperimentFile:
+def find_experiment(name: str) -> ExperimentFile:
     """Return the experiment for ``name``, which is a bundled experiment or a YAML file path.
 
     Raises:
@@ -100,15 +107,15 @@ def find(name: str) -> ExperimentFile:
         Malformed: The file is not a valid experiment.
     """
     if name.endswith((".yaml", ".yml")):
-        return read_one(Path(name))
-    file = files().get(name)
+        return read_experiment(Path(name))
+    file = experiment_files_by_name().get(name)
     if file is None:
-        known = ", ".join([*files(), *ALIASES])
+        known = ", ".join([*experiment_files_by_name(), *ALIASES])
         raise UnknownExperiment(f"no experiment {name!r}: choose one of {known}, or a YAML file")
     return file
 
 
-def draw(name: str, seed: int) -> ExperimentPlan:
+def plan_experiment(name: str, seed: int) -> ExperimentPlan:
     """Return the plan that ``seed`` selects for ``name``, an experiment name or a YAML file path.
 
     Raises:
@@ -116,7 +123,7 @@ def draw(name: str, seed: int) -> ExperimentPlan:
         Malformed: The file is not a valid experiment.
     """
     name, seed = ALIASES.get(name, (name, seed))
-    file = find(name)
+    file = find_experiment(name)
     name, extension = file.name, file.extension
     # Do not reorder the random draws: a released seed must keep producing the same run.
     chance = random.Random(f"{name}:{seed}")
@@ -125,7 +132,7 @@ def draw(name: str, seed: int) -> ExperimentPlan:
     if extension.cases:
         drawn |= chance.choice(extension.cases)
     drawn |= {word: chance.randint(*extension.between[word]) for word in sorted(extension.between)}
-    truths = [expectation(truth, drawn) for truth in extension.truth]
+    truths = [build_expectation(truth, drawn) for truth in extension.truth]
     return ExperimentPlan(
         name=name,
         seed=seed,
@@ -134,12 +141,12 @@ def draw(name: str, seed: int) -> ExperimentPlan:
         expectation=truths[0] if truths else None,
         foreseeable=extension.foreseeable,
         also=tuple(truths[1:]),
-        against_swarm=str(filled(extension.against_swarm, drawn)) or None,
+        against_swarm=str(fill_placeholders(extension.against_swarm, drawn)) or None,
     )
 
 
-def expectation(truth: Truth, drawn: Mapping[str, Value]) -> Expectation:
+def build_expectation(truth: ExperimentGroundTruth, drawn: Mapping[str, Value]) -> Expectation:
     """Return the expectation for ``truth``, with the ``drawn`` parameters filled in."""
-    repair, *instead = (str(filled(it, drawn)) for it in truth.repairs or ("",))
-    service = ServiceName(str(filled(truth.service, drawn)))
+    repair, *instead = (str(fill_placeholders(it, drawn)) for it in truth.repairs or ("",))
+    service = ServiceName(str(fill_placeholders(truth.service, drawn)))
     return Expectation(service, truth.kind, repair, tuple(instead))

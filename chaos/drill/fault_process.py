@@ -21,18 +21,18 @@ import msgspec
 
 from chaos.drill.first_line import MAX_BYTES, read_first_line
 from chaos.drill.watchdog import FINISHED, READY
-from chaos.faults.fault import Effect, Fault
+from chaos.faults.fault import Fault, FaultEffect
 from chaos.fleet.fault_requests import (
-    AskEffect,
+    FaultEffectQuery,
     FaultSocketClient,
-    Inject,
-    Undo,
+    InjectFault,
+    UndoFault,
 )
-from engine.core.paths import RunPaths
-from engine.core.process.fork_server import CODE, python
+from engine.core.paths import DataPaths
+from engine.core.process.fork_server import CODE_ROOT, python
 
 
-class Order(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class InjectionRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The first line on the runner's stdin: which fault to inject, and when."""
 
     fault: Fault | None
@@ -40,14 +40,14 @@ class Order(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Delay before the injection, measured from the runner's ``READY`` event."""
 
 
-class Ask(StrEnum):
+class RunnerCommand(StrEnum):
     """Commands that may follow the request, each as a JSON string on its own line: ``"present"``."""
 
     PRESENT = "present"
     OVER = "over"
 
 
-class EventKind(StrEnum):
+class RunnerEventKind(StrEnum):
     """The kinds of event that the fault runner reports."""
 
     READY = "ready"
@@ -62,33 +62,33 @@ class EventKind(StrEnum):
     FAILED = "failed"
 
 
-class Event(msgspec.Struct, frozen=True, omit_defaults=True):
+class RunnerEvent(msgspec.Struct, frozen=True, omit_defaults=True):
     """An event that the fault runner writes as one line to stdout."""
 
-    event: EventKind
+    event: RunnerEventKind
     monotonic_ns: int
-    effect: Effect | None = None
+    effect: FaultEffect | None = None
     """The fault's measured effect. None if no fault was injected."""
     reason: str = ""
 
 
-def _emit(kind: EventKind, effect: Effect | None = None, reason: str = "") -> None:
-    line = msgspec.json.encode(Event(kind, time.monotonic_ns(), effect, reason)) + b"\n"
+def _emit(kind: RunnerEventKind, effect: FaultEffect | None = None, reason: str = "") -> None:
+    line = msgspec.json.encode(RunnerEvent(kind, time.monotonic_ns(), effect, reason)) + b"\n"
     with contextlib.suppress(OSError):
         # The reader may have exited. Then stdin closes, which ends the drill.
         os.write(sys.stdout.fileno(), line)
 
 
-class Runner:
+class FaultRunner:
     """Runs the life cycle of one fault, from the request to the revert."""
 
-    def __init__(self, door: FaultSocketClient, order: Order) -> None:
+    def __init__(self, door: FaultSocketClient, order: InjectionRequest) -> None:
         """Prepare to execute ``order`` through the fault socket client ``door``."""
         self._faults = door
         self._order = order
         self._id = secrets.token_hex(8)
         self._injected = False
-        self.asked: asyncio.Queue[Ask] = asyncio.Queue(maxsize=64)
+        self.asked: asyncio.Queue[RunnerCommand] = asyncio.Queue(maxsize=64)
 
     async def run(self) -> None:
         """Inject the fault after its delay, answer commands, and revert it when the drill ends.
@@ -96,37 +96,37 @@ class Runner:
         Raises:
             OSError: The orchestrator is unreachable or rejects the request.
         """
-        _emit(EventKind.READY)
+        _emit(RunnerEventKind.READY)
         over = await self._until_onset()
         if not over and self._order.fault is not None:
             self._injected = True
-            _emit(EventKind.INJECTING)
-            answer = await self._faults.say(Inject(self._id, self._order.fault))
-            _emit(EventKind.INJECTED, answer.effect)
+            _emit(RunnerEventKind.INJECTING)
+            answer = await self._faults.say(InjectFault(self._id, self._order.fault))
+            _emit(RunnerEventKind.INJECTED, answer.effect)
         while not over:
-            over = await self.asked.get() is Ask.OVER
+            over = await self.asked.get() is RunnerCommand.OVER
             if not over:
-                _emit(EventKind.PRESENT, await self._effect())
+                _emit(RunnerEventKind.PRESENT, await self._effect())
         if self._injected:
-            answer = await self._faults.say(Undo(self._id))
+            answer = await self._faults.say(UndoFault(self._id))
             if answer.effect is not None and answer.effect.present:
                 raise ConnectionError("the fault is still there after its undo")
-        _emit(EventKind.UNDONE, await self._effect())
+        _emit(RunnerEventKind.UNDONE, await self._effect())
 
     async def _until_onset(self) -> bool:
         """Wait until the injection is due. Return whether the drill ended before then."""
         try:
             async with asyncio.timeout(self._order.onset_ms / 1000):
-                while await self.asked.get() is not Ask.OVER:
-                    _emit(EventKind.PRESENT)
+                while await self.asked.get() is not RunnerCommand.OVER:
+                    _emit(RunnerEventKind.PRESENT)
         except TimeoutError:
             return False
         return True
 
-    async def _effect(self) -> Effect | None:
+    async def _effect(self) -> FaultEffect | None:
         if not self._injected:
             return None
-        return (await self._faults.say(AskEffect(self._id))).effect
+        return (await self._faults.say(FaultEffectQuery(self._id))).effect
 
 
 def start_watchdog(run_dir: Path) -> "subprocess.Popen[bytes]":
@@ -137,7 +137,7 @@ def start_watchdog(run_dir: Path) -> "subprocess.Popen[bytes]":
     """
     watchdog = subprocess.Popen(
         python("chaos.drill.watchdog", "--run-dir", str(run_dir)),
-        cwd=CODE,
+        cwd=CODE_ROOT,
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         start_new_session=True,
@@ -149,30 +149,32 @@ def start_watchdog(run_dir: Path) -> "subprocess.Popen[bytes]":
     return watchdog
 
 
-async def _listen(runner: Runner) -> None:
+async def _read_commands(runner: FaultRunner) -> None:
     """Forward commands from stdin to the runner. End of input counts as the ``over`` command."""
     reader = asyncio.StreamReader(limit=MAX_BYTES)
     loop = asyncio.get_running_loop()
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
     while line := await reader.readline():
         try:
-            await runner.asked.put(msgspec.json.decode(line, type=Ask))
+            await runner.asked.put(msgspec.json.decode(line, type=RunnerCommand))
         except msgspec.DecodeError as error:
-            _emit(EventKind.FAILED, reason=f"not a question: {error}")
-    await runner.asked.put(Ask.OVER)
+            _emit(RunnerEventKind.FAILED, reason=f"not a question: {error}")
+    await runner.asked.put(RunnerCommand.OVER)
 
 
-async def drill(run_dir: Path, order: Order) -> None:
+async def run_with_watchdog(run_dir: Path, order: InjectionRequest) -> None:
     """Run one drill under a watchdog.
 
     Raises:
         OSError: The watchdog or the orchestrator failed.
     """
     watchdog = start_watchdog(run_dir)
-    runner = Runner(FaultSocketClient(RunPaths(run_dir)), order)
-    listening = asyncio.ensure_future(_listen(runner))
+    runner = FaultRunner(FaultSocketClient(DataPaths(run_dir)), order)
+    listening = asyncio.ensure_future(_read_commands(runner))
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
-        asyncio.get_running_loop().add_signal_handler(number, runner.asked.put_nowait, Ask.OVER)
+        asyncio.get_running_loop().add_signal_handler(
+            number, runner.asked.put_nowait, RunnerCommand.OVER
+        )
     try:
         await runner.run()
         assert watchdog.stdin is not None
@@ -191,12 +193,12 @@ def main() -> None:
     parser.add_argument("--run-dir", type=Path, required=True, help="the run's folder")
     given = parser.parse_args()
     try:
-        order = msgspec.json.decode(read_first_line(), type=Order)
-        asyncio.run(drill(given.run_dir.resolve(), order))
+        order = msgspec.json.decode(read_first_line(), type=InjectionRequest)
+        asyncio.run(run_with_watchdog(given.run_dir.resolve(), order))
     except msgspec.DecodeError as error:
         parser.exit(2, f"not an order: {error}\n")
     except OSError as error:
-        _emit(EventKind.FAILED, reason=str(error))
+        _emit(RunnerEventKind.FAILED, reason=str(error))
         sys.exit(1)
 
 

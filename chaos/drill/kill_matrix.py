@@ -19,43 +19,43 @@ from pathlib import Path
 import msgspec
 
 from chaos.drill import environment
-from chaos.drill.environment import World
-from chaos.drill.experiments import draw
-from chaos.drill.fault_client import Rehearsal, RehearsalFailed
+from chaos.drill.environment import DrillEnvironment
+from chaos.drill.experiments import plan_experiment
+from chaos.drill.fault_client import FaultRunnerClient, FaultRunnerFailed
 from chaos.drill.kill_phases import (
-    FOLLOWS,
+    PHASE_EVENTS,
     RUNNER,
-    Cell,
     CellRecord,
-    Moment,
-    repeated,
-    sample,
-    whole,
+    KillMatrixCell,
+    KillPhase,
+    all_cells,
+    count_repeated,
+    sample_cells,
 )
-from chaos.drill.observation import LedgerTail, Screen, probe_seconds
+from chaos.drill.observation import EngineStateFollower, LedgerTail, probe_seconds
 from chaos.drill.run import DrillFailed
 from chaos.faults.fault import KillService
-from chaos.fleet.direct_http import ask
+from chaos.fleet.direct_http import get_status
 from chaos.fleet.fault_requests import (
-    AskIntegrity,
-    AskState,
     FaultSocketClient,
-    Inject,
-    Traffic,
-    Undo,
+    FleetStateQuery,
+    InjectFault,
+    OrderIntegrityQuery,
+    SetTraffic,
+    UndoFault,
 )
-from chaos.fleet.order_integrity import Integrity
+from chaos.fleet.order_integrity import OrderIntegrity
 from chaos.fleet.wiring import read_wiring, wiring_path
-from engine.consensus.cluster.bootstrap import swarm_of
+from engine.consensus.cluster.bootstrap import agent_roster
 from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.consensus.cluster.policy import DRILL_RULES, Limits, Rules
 from engine.core.process.supervisor import read_states
 
-MOMENT_S = 45.0
+PHASE_TIMEOUT_S = 45.0
 """Maximum wait for the incident to reach a phase."""
-CALM_S = 90.0
-RUNNER_S = 2.0
-CALM_ONSET_MS = 2_000
+STEADY_STATE_TIMEOUT_S = 90.0
+WATCHDOG_TIMEOUT_S = 2.0
+STEADY_STATE_ONSET_MS = 2_000
 """Delay between killing a process in the steady state and injecting the fault."""
 GREEN_SECONDS = 3
 SETTLE_S = 30.0
@@ -72,23 +72,23 @@ class CellFailed(RuntimeError):
     """An invariant was violated in a cell of the kill matrix. The message says which one."""
 
 
-def victims_of(manifest: Path) -> list[str]:
+def kill_targets(manifest: Path) -> list[str]:
     """Return the names of all processes that the matrix kills in turn."""
-    agents = [str(agent) for agent, _ in swarm_of(5)]
+    agents = [str(agent) for agent, _ in agent_roster(5)]
     services = [str(service.name) for service in read_manifest(manifest).service]
     return ["engine", "actuator", "nats", *agents, *services, RUNNER]
 
 
-class Arena:
+class KillMatrixRunner:
     """Runs the cells of the kill matrix one at a time in a running environment."""
 
-    def __init__(self, running: World) -> None:
+    def __init__(self, running: DrillEnvironment) -> None:
         """Attach to the environment ``running``."""
         self._world = running
         self._paths = running.paths
         self._faults = FaultSocketClient(running.paths)
         self._watch = LedgerTail(running.paths)
-        self._screen = Screen(running.paths)
+        self._screen = EngineStateFollower(running.paths)
         self._services = {str(s.name) for s in read_manifest(running.paths.manifest).service}
         self._following = asyncio.create_task(self._screen.run())
 
@@ -98,18 +98,18 @@ class Arena:
         with suppress(asyncio.CancelledError):
             await self._following
 
-    async def play(self, cell: Cell) -> CellRecord:
+    async def play(self, cell: KillMatrixCell) -> CellRecord:
         """Run one cell and return its result, including any failure."""
         intents = len(self._intents())
         try:
             await self.calm()
         except CellFailed as error:
             return await self._record(cell, False, None, None, intents, f"at first {error}")
-        plan = draw("kill-payments", 1)
+        plan = plan_experiment("kill-payments", 1)
         # In the steady-state phase the kill precedes the fault. In all other phases it follows the
         # fault.
-        onset_ms = CALM_ONSET_MS if cell.moment is Moment.CALM else 0
-        rehearsal = await Rehearsal.start(self._paths, plan.fault, onset_ms)
+        onset_ms = STEADY_STATE_ONSET_MS if cell.moment is KillPhase.CALM else 0
+        rehearsal = await FaultRunnerClient.start(self._paths, plan.fault, onset_ms)
         second = f"matrix-{time.monotonic_ns():x}"
         killed, fault_gone_s, calm_s, failure = False, None, None, ""
         struck_s = time.monotonic()
@@ -117,13 +117,13 @@ class Arena:
             await self._until(cell.moment, rehearsal)
             struck_s = time.monotonic()
             killed = await self._strike(cell.victim, rehearsal, second)
-            if cell.victim == RUNNER and cell.moment is not Moment.CALM:
+            if cell.victim == RUNNER and cell.moment is not KillPhase.CALM:
                 fault_gone_s = await self._fault_gone(struck_s)
-            if cell.moment is Moment.CALM and cell.victim != RUNNER:
+            if cell.moment is KillPhase.CALM and cell.victim != RUNNER:
                 await rehearsal.injected()
             await self.calm()
             calm_s = round(time.monotonic() - struck_s, 2)
-        except (CellFailed, RehearsalFailed, DrillFailed, TimeoutError, OSError) as error:
+        except (CellFailed, FaultRunnerFailed, DrillFailed, TimeoutError, OSError) as error:
             failure = str(error) or type(error).__name__
         finally:
             await self._end(cell, rehearsal, second)
@@ -131,29 +131,30 @@ class Arena:
 
     # --- waiting for the phase --------------------------------------------------------------------
 
-    async def _until(self, moment: Moment, rehearsal: Rehearsal) -> None:
-        if moment is Moment.CALM:
+    async def _until(self, moment: KillPhase, rehearsal: FaultRunnerClient) -> None:
+        if moment is KillPhase.CALM:
             return
         injected_ns, effect = await rehearsal.injected()
         if not effect.took_effect:
             raise CellFailed("the fault did not take effect")
-        if moment is Moment.BROKEN:
+        if moment is KillPhase.BROKEN:
             return
-        if moment in FOLLOWS:
-            wanted = FOLLOWS[moment]
+        if moment in PHASE_EVENTS:
+            wanted = PHASE_EVENTS[moment]
             seen = await self._watch.until(
-                lambda s: s.received_ns >= injected_ns and s.happening.kind == wanted, MOMENT_S
+                lambda s: s.received_ns >= injected_ns and s.happening.kind == wanted,
+                PHASE_TIMEOUT_S,
             )
             if seen is None:
                 raise CellFailed(f"the moment {moment.name.lower()} did not come")
             return
         await self._until_journal(moment, injected_ns)
 
-    async def _until_journal(self, moment: Moment, since_ns: int) -> None:
-        column = "intended_ns" if moment is Moment.INTENDED else "finished_ns"
+    async def _until_journal(self, moment: KillPhase, since_ns: int) -> None:
+        column = "intended_ns" if moment is KillPhase.INTENDED else "finished_ns"
         question = f"SELECT COUNT(*) FROM steps WHERE {column} >= ?"  # noqa: S608
         journal = self._paths.actuator / "journal.sqlite"
-        deadline = time.monotonic() + MOMENT_S
+        deadline = time.monotonic() + PHASE_TIMEOUT_S
         with closing(sqlite3.connect(f"file:{journal}?mode=ro", uri=True)) as database:
             while time.monotonic() < deadline:
                 (count,) = database.execute(question, (since_ns,)).fetchone()
@@ -164,16 +165,16 @@ class Arena:
 
     # --- killing ----------------------------------------------------------------------------------
 
-    async def _strike(self, victim: str, rehearsal: Rehearsal, second: str) -> bool:
+    async def _strike(self, victim: str, rehearsal: FaultRunnerClient, second: str) -> bool:
         """Send SIGKILL to ``victim``. Return False if it was already down."""
         if victim in self._services:
-            status = (await self._faults.say(AskState())).status
+            status = (await self._faults.say(FleetStateQuery())).status
             alive = status is not None and any(
                 service.alive for service in status.services if service.name == victim
             )
             if not alive:
                 return False
-            effect = (await self._faults.say(Inject(second, KillService(victim)))).effect
+            effect = (await self._faults.say(InjectFault(second, KillService(victim)))).effect
             return effect is not None and effect.took_effect
         if victim == RUNNER:
             pid = rehearsal.pid
@@ -193,12 +194,14 @@ class Arena:
         Return the seconds taken.
         """
         port = read_wiring(wiring_path(self._paths.fleet)).services["payments"]
-        while time.monotonic() - since_s <= RUNNER_S:
+        while time.monotonic() - since_s <= WATCHDOG_TIMEOUT_S:
             with suppress(OSError):
-                if await ask(port, "/health", within_s=0.5) == 200:
+                if await get_status(port, "/health", within_s=0.5) == 200:
                     return round(time.monotonic() - since_s, 2)
             await asyncio.sleep(FINE_POLL_S)
-        raise CellFailed(f"the runner's fault was still there {RUNNER_S:.0f} s after its death")
+        raise CellFailed(
+            f"the runner's fault was still there {WATCHDOG_TIMEOUT_S:.0f} s after its death"
+        )
 
     # --- returning to the steady state ------------------------------------------------------------
 
@@ -208,14 +211,14 @@ class Arena:
         Raises:
             CellFailed: The wait timed out. The message names the unmet condition.
         """
-        deadline = time.monotonic() + CALM_S
+        deadline = time.monotonic() + STEADY_STATE_TIMEOUT_S
         missing = ""
         while time.monotonic() < deadline:
             missing = await self._missing()
             if not missing:
                 return
             await asyncio.sleep(POLL_S)
-        raise CellFailed(f"not calm after {CALM_S:.0f} s: {missing}")
+        raise CellFailed(f"not calm after {STEADY_STATE_TIMEOUT_S:.0f} s: {missing}")
 
     async def _missing(self) -> str:
         self._watch.poll()
@@ -223,7 +226,7 @@ class Arena:
         if len(last) < GREEN_SECONDS or not all(second.green for second in last):
             return "the SLO is red"
         try:
-            status = (await self._faults.say(AskState())).status
+            status = (await self._faults.say(FleetStateQuery())).status
         except OSError as error:
             return f"the orchestrator does not answer: {error}"
         dead = [str(s.name) for s in status.services if not s.alive] if status else ["all"]
@@ -240,15 +243,15 @@ class Arena:
             return f"the swarm is not ready: {', '.join(down) or 'catching up'}"
         return ""
 
-    async def _end(self, cell: Cell, rehearsal: Rehearsal, second: str) -> None:
+    async def _end(self, cell: KillMatrixCell, rehearsal: FaultRunnerClient, second: str) -> None:
         """Revert any faults that are still active, as every drill does when it ends."""
-        with suppress(RehearsalFailed, TimeoutError, OSError):
+        with suppress(FaultRunnerFailed, TimeoutError, OSError):
             if cell.victim == RUNNER:
                 await rehearsal.abandon()
             else:
                 await rehearsal.over()
         with suppress(OSError):
-            await self._faults.say(Undo(second))
+            await self._faults.say(UndoFault(second))
 
     # --- invariants -------------------------------------------------------------------------------
 
@@ -263,7 +266,7 @@ class Arena:
 
     async def _record(
         self,
-        cell: Cell,
+        cell: KillMatrixCell,
         killed: bool,
         calm_s: float | None,
         fault_gone_s: float | None,
@@ -272,7 +275,7 @@ class Arena:
     ) -> CellRecord:
         intents = self._intents()
         integrity = await self._integrity()
-        twice = repeated(intents)
+        twice = count_repeated(intents)
         if not failure and twice:
             failure = f"{twice} actions were begun twice"
         if not failure and integrity is None:
@@ -292,9 +295,9 @@ class Arena:
             failure=failure,
         )
 
-    async def _integrity(self) -> Integrity | None:
+    async def _integrity(self) -> OrderIntegrity | None:
         with suppress(OSError):
-            return (await self._faults.say(AskIntegrity())).integrity
+            return (await self._faults.say(OrderIntegrityQuery())).integrity
         return None
 
     async def settled(self) -> str:
@@ -304,8 +307,8 @@ class Arena:
             A description of unsettled orders or of a mismatch between acknowledged and stored
             orders, or ``""``.
         """
-        await self._faults.say(Traffic(on=False))
-        integrity: Integrity | None = None
+        await self._faults.say(SetTraffic(on=False))
+        integrity: OrderIntegrity | None = None
         # Customers retry more slowly when the shop is slow, so extend the deadline while the
         # backlog shrinks.
         fewest, deadline = sys.maxsize, time.monotonic() + SETTLE_S
@@ -338,14 +341,14 @@ def cell_line(record: CellRecord) -> str:
     return " · ".join(parts)
 
 
-async def play_all(cells: list[Cell], tell: Callable[[str], None]) -> list[CellRecord]:
+async def run_cells(cells: list[KillMatrixCell], tell: Callable[[str], None]) -> list[CellRecord]:
     """Run ``cells`` in one environment, and start a new environment after a cell fails."""
     records: list[CellRecord] = []
     waiting = list(cells)
     while waiting:
-        paths = environment.prepare(environment.manifest_path("shop"), RULES)
-        async with environment.running(paths, with_swarm=True) as running:
-            arena = Arena(running)
+        paths = environment.prepare_data_dir(environment.manifest_path("shop"), RULES)
+        async with environment.running_environment(paths, with_swarm=True) as running:
+            arena = KillMatrixRunner(running)
             try:
                 while waiting:
                     record = await arena.play(waiting.pop(0))
@@ -362,7 +365,7 @@ async def play_all(cells: list[Cell], tell: Callable[[str], None]) -> list[CellR
     return records
 
 
-def cells_for(seed: int, *, sampled: bool) -> list[Cell]:
+def cells_for(seed: int, *, sampled: bool) -> list[KillMatrixCell]:
     """Return all cells of the matrix or, with ``sampled``, a sample selected by ``seed``."""
-    victims = victims_of(environment.manifest_path("shop"))
-    return sample(victims, seed) if sampled else whole(victims)
+    victims = kill_targets(environment.manifest_path("shop"))
+    return sample_cells(victims, seed) if sampled else all_cells(victims)

@@ -7,7 +7,7 @@ from enum import IntEnum
 import msgspec
 
 
-class Moment(IntEnum):
+class KillPhase(IntEnum):
     """The phase of an incident in which a process is killed, in chronological order."""
 
     CALM = 1
@@ -28,11 +28,11 @@ class Moment(IntEnum):
     """The action is complete and recorded on disk, but may not be in the ledger yet."""
 
 
-FOLLOWS = {
-    Moment.OPEN: "open",
-    Moment.PROPOSED: "proposed",
-    Moment.DECIDED: "decided",
-    Moment.CERTIFIED: "certificate",
+PHASE_EVENTS = {
+    KillPhase.OPEN: "open",
+    KillPhase.PROPOSED: "proposed",
+    KillPhase.DECIDED: "decided",
+    KillPhase.CERTIFIED: "certificate",
 }
 """The phases that appear in the ledger, each with the state machine event that marks it."""
 
@@ -40,26 +40,26 @@ RUNNER = "runner"
 """Name of the fault runner process as a kill target."""
 
 
-class Cell(msgspec.Struct, frozen=True):
+class KillMatrixCell(msgspec.Struct, frozen=True):
     """One cell of the kill matrix: the process to kill and the phase in which to kill it."""
 
     victim: str
-    moment: Moment
+    moment: KillPhase
 
 
-def whole(victims: Sequence[str]) -> list[Cell]:
+def all_cells(victims: Sequence[str]) -> list[KillMatrixCell]:
     """Return a cell for every combination of victim and phase."""
-    return [Cell(victim, moment) for victim in victims for moment in Moment]
+    return [KillMatrixCell(victim, moment) for victim in victims for moment in KillPhase]
 
 
-def sample(victims: Sequence[str], seed: int) -> list[Cell]:
+def sample_cells(victims: Sequence[str], seed: int) -> list[KillMatrixCell]:
     """Return random cells that cover every victim once and every phase at least once."""
     chance = random.Random(f"kill-matrix:{seed}")
     order = chance.sample(victims, len(victims))
-    moments: list[Moment] = []
+    moments: list[KillPhase] = []
     while len(moments) < len(order):
-        moments += chance.sample(list(Moment), len(Moment))
-    return [Cell(victim, moment) for victim, moment in zip(order, moments, strict=False)]
+        moments += chance.sample(list(KillPhase), len(KillPhase))
+    return [KillMatrixCell(victim, moment) for victim, moment in zip(order, moments, strict=False)]
 
 
 class CellRecord(msgspec.Struct, frozen=True):
@@ -81,6 +81,6 @@ class CellRecord(msgspec.Struct, frozen=True):
     failure: str = ""
 
 
-def repeated(intents: Sequence[str]) -> int:
+def count_repeated(intents: Sequence[str]) -> int:
     """Return how many of the orchestrator's recorded intents repeat an earlier action key."""
     return len(intents) - len(set(intents))

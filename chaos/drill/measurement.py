@@ -9,11 +9,11 @@ from collections.abc import Sequence
 
 import msgspec
 
-from chaos.fleet.slo_evaluation import SECOND_NS, Second
+from chaos.fleet.slo_evaluation import SECOND_NS, SloProbeSecond
 
 GREEN_SECONDS = 10
 """Number of consecutive healthy seconds that count as recovery, dated from the first of them."""
-GAP_NS = 1_500_000_000
+MAX_GAP_NS = 1_500_000_000
 """Probe samples further apart than this do not count as consecutive."""
 
 
@@ -92,7 +92,7 @@ class RunRecord(msgspec.Struct, frozen=True):
     """Whether the drill itself completed. If not, the record does not reflect on the responder."""
 
 
-def nothing_measured(
+def aborted_run_record(
     experiment: str, policy: str, seed: int, target: str | None, why: str
 ) -> RunRecord:
     """Return the record of a run that could not be carried out, with only the reason ``why``."""
@@ -125,14 +125,14 @@ def nothing_measured(
     )
 
 
-class Report(msgspec.Struct, frozen=True):
+class DrillReport(msgspec.Struct, frozen=True):
     """The drill report that ``--json`` writes."""
 
     machine: dict[str, str | int | float]
     runs: tuple[RunRecord, ...]
 
 
-def impact_ns(seconds: Sequence[Second], injected_ns: int) -> int | None:
+def impact_ns(seconds: Sequence[SloProbeSecond], injected_ns: int) -> int | None:
     """Return the time of the first failed probe request after the injection."""
     for second in seconds:
         if second.first_bad_ns is not None and second.first_bad_ns >= injected_ns:
@@ -140,13 +140,13 @@ def impact_ns(seconds: Sequence[Second], injected_ns: int) -> int | None:
     return None
 
 
-def recovery_ns(seconds: Sequence[Second], impact: int) -> int | None:
+def recovery_ns(seconds: Sequence[SloProbeSecond], impact: int) -> int | None:
     """Return the start of the first ten consecutive healthy seconds after the impact, or None."""
-    run: list[Second] = []
+    run: list[SloProbeSecond] = []
     for second in seconds:
         if second.monotonic_ns + SECOND_NS <= impact:
             continue
-        neighbour = not run or second.monotonic_ns - run[-1].monotonic_ns <= GAP_NS
+        neighbour = not run or second.monotonic_ns - run[-1].monotonic_ns <= MAX_GAP_NS
         if not second.green:
             run = []
         elif neighbour:
@@ -158,6 +158,6 @@ def recovery_ns(seconds: Sequence[Second], impact: int) -> int | None:
     return None
 
 
-def since(stamp_ns: int | None, origin_ns: int) -> float | None:
+def seconds_since(stamp_ns: int | None, origin_ns: int) -> float | None:
     """Return the seconds from ``origin_ns`` to ``stamp_ns``, rounded to the millisecond."""
     return None if stamp_ns is None else round((stamp_ns - origin_ns) / SECOND_NS, 3)

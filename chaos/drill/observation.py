@@ -8,21 +8,21 @@ import random
 import sqlite3
 from collections.abc import Callable, Mapping
 
-from chaos.drill.response import Stamped
-from chaos.fleet.slo_evaluation import Second, read_probe_log
-from engine.consensus.cluster.bootstrap import check_constitution
-from engine.consensus.ledger.byzantine_evidence import convicts
+from chaos.drill.response import ReceivedStateEvent
+from chaos.fleet.slo_evaluation import SloProbeSecond, read_probe_log
+from engine.consensus.cluster.bootstrap import load_genesis_files
+from engine.consensus.ledger.byzantine_evidence import make_evidence_checker
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.ledger.sqlite import read_received
-from engine.consensus.state_machine import Council
+from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Verifier
-from engine.core.types import AgentId, Convicted
-from engine.stream import local_instances as runs
-from engine.stream.connection import LinkEvent, Received
-from engine.stream.link import Link
+from engine.core.types import AgentId, EquivocationProven
+from engine.stream import local_instances
+from engine.stream.connection import LinkEvent, StateReceived
+from engine.stream.link import StreamLink
 from engine.stream.state import ScreenState
 
 POLL_S = 0.02
@@ -31,15 +31,15 @@ POLL_S = 0.02
 class LedgerTail:
     """Follows the engine's ledger copy and applies new entries, keeping their receive times."""
 
-    def __init__(self, paths: RunPaths) -> None:
+    def __init__(self, paths: DataPaths) -> None:
         """Follow the instance at ``paths``, whose files need not exist yet."""
         self._paths = paths
         self._replay: Replay | None = None
         self._next = 1
-        self.log: list[Stamped] = []
+        self.log: list[ReceivedStateEvent] = []
 
     @property
-    def council(self) -> Council | None:
+    def council(self) -> IncidentStateMachine | None:
         """The state machine with all entries so far applied.
 
         None until the cluster is bootstrapped.
@@ -47,17 +47,17 @@ class LedgerTail:
         return self._replay.council if self._replay else None
 
     @property
-    def proofs(self) -> Mapping[AgentId, Convicted]:
+    def proofs(self) -> Mapping[AgentId, EquivocationProven]:
         """The evidence against each agent that the ledger proves to be Byzantine."""
         return self._replay.proofs if self._replay else {}
 
-    def poll(self) -> list[Stamped]:
+    def poll(self) -> list[ReceivedStateEvent]:
         """Apply the new ledger entries and return the events that they produce."""
         if self._replay is None:
             if not self._paths.genesis.exists():
                 return []
             try:
-                found = check_constitution(
+                found = load_genesis_files(
                     self._paths.genesis, self._paths.policy, self._paths.manifest
                 )
             except Malformed:
@@ -65,19 +65,26 @@ class LedgerTail:
             verifier = Ed25519Verifier()
             # Configure the state machine exactly as the engine does, because quarantines affect
             # later events.
-            self._replay = Replay(Council(*found, verifier, convicts(verifier)))
+            self._replay = Replay(
+                IncidentStateMachine(*found, verifier, make_evidence_checker(verifier))
+            )
         try:
             rows = read_received(self._paths.engine_ledger, self._next)
         except (sqlite3.Error, OSError):
             return []
-        new: list[Stamped] = []
+        new: list[ReceivedStateEvent] = []
         for entry, received_ns in rows:
             self._next = entry.sequence_number + 1
-            new += [Stamped(received_ns, happening) for happening in self._replay.apply(entry)]
+            new += [
+                ReceivedStateEvent(received_ns, happening)
+                for happening in self._replay.apply(entry)
+            ]
         self.log += new
         return new
 
-    async def until(self, wanted: Callable[[Stamped], bool], within_s: float) -> Stamped | None:
+    async def until(
+        self, wanted: Callable[[ReceivedStateEvent], bool], within_s: float
+    ) -> ReceivedStateEvent | None:
         """Wait for the next event that satisfies ``wanted``. Return None on timeout."""
         deadline = asyncio.get_running_loop().time() + within_s
         while asyncio.get_running_loop().time() < deadline:
@@ -95,16 +102,18 @@ class LedgerTail:
         return any(incident.status.is_automatic for incident in self.council.open_incidents)
 
 
-class Screen:
+class EngineStateFollower:
     """Holds the latest state that the engine streams to UI clients."""
 
-    def __init__(self, paths: RunPaths) -> None:
+    def __init__(self, paths: DataPaths) -> None:
         """Prepare to follow the instance at ``paths``. ``run`` connects to it."""
         self.state = ScreenState()
-        self._link = Link(lambda: runs.target_of(paths), self._take, SystemClock(), random.Random())
+        self._link = StreamLink(
+            lambda: local_instances.target_of(paths), self._take, SystemClock(), random.Random()
+        )
 
     def _take(self, event: LinkEvent) -> None:
-        if isinstance(event, Received):
+        if isinstance(event, StateReceived):
             self.state = event.snapshot.state
 
     async def run(self) -> None:
@@ -123,7 +132,7 @@ class Screen:
         return self.state.swarm.primary if self.state.swarm else ""
 
 
-def probe_seconds(paths: RunPaths) -> list[Second]:
+def probe_seconds(paths: DataPaths) -> list[SloProbeSecond]:
     """Return the SLO probe's per-second samples so far."""
     try:
         return read_probe_log(paths.probe_log.read_bytes())

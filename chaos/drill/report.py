@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 from statistics import median
 
 from chaos.drill.measurement import RunRecord
-from engine.remediation.orchestrators.discovered import counted
+from engine.remediation.orchestrators.discovered import pluralize
 
 HEADINGS = (
     "experiment",
@@ -37,7 +37,7 @@ def run_line(record: RunRecord) -> str:
         parts.append("prevented: nobody noticed")
     if record.killed:
         done = "killed" if (record.against_swarm or "").startswith("kill") else "hindered"
-        parts.append(f"{done} {counted(len(record.killed), 'agent')}")
+        parts.append(f"{done} {pluralize(len(record.killed), 'agent')}")
         parts.append(f"noticed {_seconds(record.noticed_s)}, back {_seconds(record.back_s)}")
     if record.replaced:
         parts.append(f"replaced {', '.join(record.replaced)} in {_seconds(record.replace_s)}")
@@ -55,7 +55,7 @@ def _seconds(value: float | None) -> str:
     return "–" if value is None else f"{value:.1f} s"
 
 
-def table(records: Sequence[RunRecord], cap_s: float) -> str:
+def summary_table(records: Sequence[RunRecord], cap_s: float) -> str:
     """Return a Markdown table with a row per combination of experiment, responder and agent fault."""
     groups: dict[tuple[str, str], list[RunRecord]] = {}
     for record in records:
@@ -77,15 +77,15 @@ def _row(experiment: str, responder: str, runs: list[RunRecord], cap_s: float) -
         str(len(runs)),
         _share(run.recovered for run in mendable),
         _share(run.diagnosis_right is True for run in faulty if run.policy == "swarm"),
-        _spread([_lag(run) for run in faulty], None),
-        _spread([run.recover_s for run in mendable], cap_s),
+        _median_and_range([_detection_lag_s(run) for run in faulty], None),
+        _median_and_range([run.recover_s for run in mendable], cap_s),
         str(sum(run.orders_lost for run in runs)),
         str(sum(run.needless_actions for run in runs)),
         _share(bool(run.certificate_verified) for run in faulty if run.policy == "swarm"),
     ]
 
 
-def _lag(run: RunRecord) -> float | None:
+def _detection_lag_s(run: RunRecord) -> float | None:
     if run.detect_s is None or run.impact_s is None:
         return None
     return run.detect_s - run.impact_s
@@ -96,7 +96,7 @@ def _share(answers: Iterable[bool]) -> str:
     return f"{sum(given)} of {len(given)}" if given else "–"
 
 
-def _spread(values: Sequence[float | None], cap_s: float | None) -> str:
+def _median_and_range(values: Sequence[float | None], cap_s: float | None) -> str:
     """Format the median and range. If ``cap_s`` is given, missing values count as the cap."""
     missing = sum(value is None for value in values)
     known = [value for value in values if value is not None]

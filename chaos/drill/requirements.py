@@ -6,12 +6,12 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from types import MappingProxyType
 
-from chaos.fleet.memory_limit import controller
+from chaos.fleet.memory_limit import find_memory_controller
 
 CAP_SYS_ADMIN = 1 << 21
 
 
-def _may_mount() -> bool:
+def _can_mount() -> bool:
     """Check whether this process may mount file systems. Root in a container often may not."""
     try:
         status = Path("/proc/self/status").read_text()
@@ -21,19 +21,19 @@ def _may_mount() -> bool:
     return bool(int(words.get("CapEff", "0"), 16) & CAP_SYS_ADMIN) and bool(shutil.which("mount"))
 
 
-NEEDS: Mapping[str, tuple[str, Callable[[], bool]]] = MappingProxyType(
+REQUIREMENTS: Mapping[str, tuple[str, Callable[[], bool]]] = MappingProxyType(
     {
         "root": ("to be run as root", lambda: os.geteuid() == 0),
         "memory-bound": (
             "a control group that bounds memory (root)",
-            lambda: controller() is not None,
+            lambda: find_memory_controller() is not None,
         ),
-        "mount": ("the right to mount a file system (CAP_SYS_ADMIN)", _may_mount),
+        "mount": ("the right to mount a file system (CAP_SYS_ADMIN)", _can_mount),
     }
 )
 """The description and the check function of each requirement, by name."""
 
 
-def missing(needs: Iterable[str]) -> str:
+def missing_requirements(needs: Iterable[str]) -> str:
     """Describe the requirements in ``needs`` that this machine does not meet, or return ``""``."""
-    return " and ".join(NEEDS[name][0] for name in needs if not NEEDS[name][1]())
+    return " and ".join(REQUIREMENTS[name][0] for name in needs if not REQUIREMENTS[name][1]())

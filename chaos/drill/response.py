@@ -5,15 +5,15 @@ from typing import Protocol
 
 import msgspec
 
-from chaos.drill.measurement import ActionTaken, since
+from chaos.drill.measurement import ActionTaken, seconds_since
 from chaos.fleet.fault_requests import Intervention
 from engine.consensus.cluster.action_catalogue import tag_of
 from engine.consensus.cluster.certificate import certificate_digest
-from engine.consensus.state_machine import Council, Happening, IncidentStatus
-from engine.core.types import Acted, Diagnosed, FaultKind, OutcomeKind, ServiceName
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus, StateEvent
+from engine.core.types import FaultKind, IncidentDiagnosed, OutcomeKind, ServiceName, StepExecuted
 
 
-class Remedied(Protocol):
+class RemediableFailure(Protocol):
     """A failure that certain actions can fix."""
 
     def mended_by(self, action: str, service: str) -> bool:
@@ -51,14 +51,14 @@ class Expectation(msgspec.Struct, frozen=True):
         return (self.repair, *self.instead) if self.repair else ()
 
 
-class Stamped(msgspec.Struct, frozen=True):
+class ReceivedStateEvent(msgspec.Struct, frozen=True):
     """A state machine event and the time at which the engine received its batch."""
 
     received_ns: int
-    happening: Happening
+    happening: StateEvent
 
 
-class Story(msgspec.Struct, frozen=True):
+class ResponseTimeline(msgspec.Struct, frozen=True):
     """Timeline of a response. Times are CLOCK_MONOTONIC ns, or None if the event did not occur."""
 
     warned_ns: int | None
@@ -75,13 +75,13 @@ class Story(msgspec.Struct, frozen=True):
     handed_over: bool
 
 
-def story_of(
-    log: Sequence[Stamped],
-    council: Council,
+def swarm_timeline(
+    log: Sequence[ReceivedStateEvent],
+    council: IncidentStateMachine,
     truth: Expectation | None,
     injected_ns: int,
     also: Sequence[Expectation] = (),
-) -> Story:
+) -> ResponseTimeline:
     """Return the timeline of the swarm's response since ``injected_ns``.
 
     Args:
@@ -94,18 +94,20 @@ def story_of(
     truths = (*([truth] if truth is not None else []), *also)
     after = [stamped for stamped in log if stamped.received_ns >= injected_ns]
     actions = tuple(_actions(after, council, injected_ns))
-    return Story(
+    return ResponseTimeline(
         warned_ns=_first(after, "warned"),
         detected_ns=_first(after, "open"),
         diagnosed_ns=next(
-            (s.received_ns for s in after if _named(s.happening, truths) is not None),
+            (s.received_ns for s in after if _diagnosed_truth(s.happening, truths) is not None),
             None,
         ),
         decided_ns=_first(after, "decided"),
         acted_ns=_first(after, "acted on"),
-        diagnosis_right=_all_named(after, truths) if also else _last_diagnosis_right(after, truths),
+        diagnosis_right=_all_diagnosed(after, truths)
+        if also
+        else _last_diagnosis_right(after, truths),
         actions=actions,
-        needless_actions=needless(actions, truth, also),
+        needless_actions=count_needless_actions(actions, truth, also),
         handed_over=any(
             incident.status is IncidentStatus.HANDED_OVER for incident in council.incidents.values()
         )
@@ -113,19 +115,19 @@ def story_of(
     )
 
 
-def story_of_script(
+def scripted_timeline(
     steps: Iterable[Intervention],
     truth: Expectation | None,
     injected_ns: int,
     also: Sequence[Expectation] = (),
-) -> Story:
+) -> ResponseTimeline:
     """Return the timeline for one of the fleet's scripted responders, which report only actions."""
     after = [step for step in steps if step.at_ns >= injected_ns]
     actions = tuple(
-        ActionTaken(it.action, it.service, OutcomeKind.DONE, since(it.at_ns, injected_ns))
+        ActionTaken(it.action, it.service, OutcomeKind.DONE, seconds_since(it.at_ns, injected_ns))
         for it in after
     )
-    return Story(
+    return ResponseTimeline(
         warned_ns=None,
         detected_ns=None,
         diagnosed_ns=None,
@@ -133,15 +135,15 @@ def story_of_script(
         acted_ns=after[0].at_ns if after else None,
         diagnosis_right=None,
         actions=actions,
-        needless_actions=needless(actions, truth, also),
+        needless_actions=count_needless_actions(actions, truth, also),
         handed_over=False,
     )
 
 
-def needless(
+def count_needless_actions(
     actions: Iterable[ActionTaken],
-    truth: Remedied | None,
-    also: Sequence[Remedied] = (),
+    truth: RemediableFailure | None,
+    also: Sequence[RemediableFailure] = (),
 ) -> int:
     """Count completed actions that were unnecessary: wrong target, wrong action, or a repeat."""
     left = [*([truth] if truth is not None else []), *also]
@@ -157,17 +159,17 @@ def needless(
     return found
 
 
-def _first(log: Iterable[Stamped], kind: str) -> int | None:
+def _first(log: Iterable[ReceivedStateEvent], kind: str) -> int | None:
     return next((s.received_ns for s in log if s.happening.kind == kind), None)
 
 
-def _named(happening: Happening, truths: Sequence[Expectation]) -> Expectation | None:
+def _diagnosed_truth(happening: StateEvent, truths: Sequence[Expectation]) -> Expectation | None:
     """Return the entry of ``truths`` that a diagnosis event ranks first.
 
     Return None for a wrong diagnosis or any other kind of event.
     """
     match happening:
-        case Happening(kind="diagnosed", operation=Diagnosed(hypotheses=(best, *_))):
+        case StateEvent(kind="diagnosed", operation=IncidentDiagnosed(hypotheses=(best, *_))):
             return next(
                 (it for it in truths if (it.service, it.kind) == (best.service, best.kind)), None
             )
@@ -175,7 +177,9 @@ def _named(happening: Happening, truths: Sequence[Expectation]) -> Expectation |
             return None
 
 
-def _last_diagnosis_right(log: Iterable[Stamped], truths: Sequence[Expectation]) -> bool | None:
+def _last_diagnosis_right(
+    log: Iterable[ReceivedStateEvent], truths: Sequence[Expectation]
+) -> bool | None:
     """Check whether the last diagnosis before the first action was correct.
 
     None if there was none.
@@ -183,21 +187,23 @@ def _last_diagnosis_right(log: Iterable[Stamped], truths: Sequence[Expectation])
     right: bool | None = None
     for stamped in log:
         if stamped.happening.kind == "diagnosed":
-            right = _named(stamped.happening, truths) is not None
+            right = _diagnosed_truth(stamped.happening, truths) is not None
         elif stamped.happening.kind == "acted on":
             break
     return right
 
 
-def _all_named(log: Sequence[Stamped], truths: Sequence[Expectation]) -> bool | None:
+def _all_diagnosed(log: Sequence[ReceivedStateEvent], truths: Sequence[Expectation]) -> bool | None:
     """Check whether every cause was diagnosed at some point. None if there was no diagnosis."""
     if _first(log, "diagnosed") is None:
         return None
-    found = [_named(stamped.happening, truths) for stamped in log]
+    found = [_diagnosed_truth(stamped.happening, truths) for stamped in log]
     return all(truth in found for truth in truths)
 
 
-def _actions(log: Iterable[Stamped], council: Council, injected_ns: int) -> Iterable[ActionTaken]:
+def _actions(
+    log: Iterable[ReceivedStateEvent], council: IncidentStateMachine, injected_ns: int
+) -> Iterable[ActionTaken]:
     plans = {
         certificate_digest(attempt.body): attempt.certificate.plan
         for incident in council.incidents.values()
@@ -206,13 +212,13 @@ def _actions(log: Iterable[Stamped], council: Council, injected_ns: int) -> Iter
     }
     for stamped in log:
         match stamped.happening:
-            case Happening(kind="acted", operation=Acted() as acted):
+            case StateEvent(kind="acted", operation=StepExecuted() as acted):
                 action = plans[acted.certificate].actions[acted.step]
                 yield ActionTaken(
                     action=tag_of(action),
                     service=action.service,
                     outcome=str(acted.outcome),
-                    at_s=since(stamped.received_ns, injected_ns),
+                    at_s=seconds_since(stamped.received_ns, injected_ns),
                 )
             case _:
                 pass

@@ -13,36 +13,36 @@ from typing import Literal
 
 import msgspec
 
-from chaos.drill.active_marker import announce, withdraw
-from chaos.drill.agent_disruption import HINDRANCES, Hindering
-from chaos.drill.agent_kill import Harmed, Killing, NobodyToHarm
-from chaos.drill.archive import Archive
-from chaos.drill.byzantine_agent import PROVABLE
-from chaos.drill.environment import SIZE, World
+from chaos.drill.active_marker import clear_drill_marker, mark_drill_active
+from chaos.drill.agent_disruption import DISRUPTIONS, AgentDisruptor
+from chaos.drill.agent_kill import AgentFaultResult, AgentKiller, TargetAgentUnavailable
+from chaos.drill.archive import DrillArchive
+from chaos.drill.byzantine_agent import PROVABLE_KINDS
+from chaos.drill.environment import DEFAULT_SWARM_SIZE, DrillEnvironment
 from chaos.drill.experiments import ExperimentPlan
-from chaos.drill.fault_client import Rehearsal, RehearsalFailed
+from chaos.drill.fault_client import FaultRunnerClient, FaultRunnerFailed
 from chaos.drill.measurement import (
     RunRecord,
     impact_ns,
     recovery_ns,
-    since,
+    seconds_since,
 )
-from chaos.drill.observation import LedgerTail, Screen, probe_seconds
-from chaos.drill.response import Story, story_of, story_of_script
-from chaos.drill.verdict import failure_of, still_missing, wrongly_judged
+from chaos.drill.observation import EngineStateFollower, LedgerTail, probe_seconds
+from chaos.drill.response import ResponseTimeline, scripted_timeline, swarm_timeline
+from chaos.drill.verdict import failure_of, quarantine_failure, swarm_recovery_failure
 from chaos.fleet.fault_requests import (
-    AskIntegrity,
-    AskState,
     FaultSocketClient,
     FleetResponder,
+    FleetStateQuery,
     Intervention,
-    Respond,
-    Traffic,
+    OrderIntegrityQuery,
+    SetResponder,
+    SetTraffic,
 )
-from chaos.fleet.order_integrity import Integrity
-from chaos.fleet.slo_evaluation import Second
+from chaos.fleet.order_integrity import OrderIntegrity
+from chaos.fleet.slo_evaluation import SloProbeSecond
 from engine.cli import CommandError
-from engine.cli.replace import Replacement
+from engine.cli.replace import AgentReplacementRequest
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.signing import KeyFileError
@@ -50,25 +50,25 @@ from engine.core.types import AgentId
 
 Responder = Literal["swarm"] | FleetResponder
 
-READY_S = 60.0
+READY_TIMEOUT_S = 60.0
 """Startup timeout for a default-size swarm on a busy machine.
 
 Larger swarms get more time, because each agent is another process.
 """
-CAP_S = 60.0
+RECOVERY_CAP_S = 60.0
 """An incident that lasts longer than this counts as not recovered."""
-QUIET_S = 30.0
+NO_FAULT_OBSERVATION_S = 30.0
 """How long a drill without a fault checks that no action is taken."""
-GREEN_BEFORE = 3
+BASELINE_SECONDS = 3
 """Number of healthy probe seconds required before the fault is injected."""
-SETTLE_S = 120.0
+SETTLE_TIMEOUT_S = 120.0
 """Maximum wait for pending orders.
 
 A one-minute payments outage leaves about 600 orders unconfirmed. At best 40 settle per second, and
 far fewer on a busy machine.
 """
-CONVICTED_WITHIN_S = 60.0
-REPLACE_S = 90.0
+QUARANTINE_TIMEOUT_S = 60.0
+REPLACE_TIMEOUT_S = 90.0
 POLL_S = 0.1
 
 
@@ -76,7 +76,7 @@ class DrillFailed(RuntimeError):
     """The drill itself could not be carried out. This is not a failure of the responders."""
 
 
-class Outcome(msgspec.Struct):
+class DrillObservations(msgspec.Struct):
     """The observations that a drill collects while it runs."""
 
     injected_ns: int = 0
@@ -89,13 +89,13 @@ class Outcome(msgspec.Struct):
     undone: bool = False
     ledger: Path | None = None
     verified: bool | None = None
-    integrity: Integrity | None = None
+    integrity: OrderIntegrity | None = None
     interventions: tuple[Intervention, ...] = ()
     """The actions of the fleet's scripted responder."""
     evidence_holds: bool = True
     convicted: tuple[AgentId, ...] = ()
     """The agents quarantined before any replacement, because a replacement clears the quarantine."""
-    harmed: Harmed | None = None
+    harmed: AgentFaultResult | None = None
     replaced: AgentId | None = None
     replace_s: float | None = None
     fault_budget: int | None = None
@@ -107,11 +107,11 @@ class Drill:
 
     def __init__(
         self,
-        world: World,
+        world: DrillEnvironment,
         plan: ExperimentPlan,
         responder: Responder = "swarm",
         against_swarm: str | None = None,
-        cap_s: float = CAP_S,
+        cap_s: float = RECOVERY_CAP_S,
     ) -> None:
         """Prepare the drill; ``run`` executes it.
 
@@ -125,14 +125,14 @@ class Drill:
         self._cap_s = cap_s
         self._faults = FaultSocketClient(world.paths)
         self._watch = LedgerTail(world.paths)
-        self._screen = Screen(world.paths)
-        self._found = Outcome()
-        self._rehearsal: Rehearsal | None = None
+        self._screen = EngineStateFollower(world.paths)
+        self._found = DrillObservations()
+        self._rehearsal: FaultRunnerClient | None = None
         self._following: asyncio.Task[None] | None = None
         self._aftermath: asyncio.Task[None] | None = None
 
     @property
-    def rehearsal(self) -> Rehearsal | None:
+    def rehearsal(self) -> FaultRunnerClient | None:
         """The fault runner client, or None until the runner has started."""
         return self._rehearsal
 
@@ -150,7 +150,7 @@ class Drill:
 
     async def close(self) -> None:
         """Revert the fault if it is still active, and stop the background tasks."""
-        withdraw(self._paths)
+        clear_drill_marker(self._paths)
         for task in (self._following, self._aftermath):
             if task is not None:
                 task.cancel()
@@ -166,18 +166,18 @@ class Drill:
             DrillFailed: The fleet or swarm did not become ready, or the injection failed.
         """
         await self.ready()
-        announce(self._paths)
+        mark_drill_active(self._paths)
         found = self._found
         try:
             await self._break(found)
             await self._until_over(found)
             await self._mend(found)
-        except (RehearsalFailed, OSError, TimeoutError) as error:
+        except (FaultRunnerFailed, OSError, TimeoutError) as error:
             raise DrillFailed(str(error) or type(error).__name__) from error
         await self._settle(found)
         if self._responder == "swarm":
             await self._until_convicted()
-            archive = Archive(self._paths, self._watch)
+            archive = DrillArchive(self._paths, self._watch)
             archive.keep_files()
             found.convicted = self._convicted()
             found.evidence_holds = archive.keep_evidence(found.convicted)
@@ -196,12 +196,12 @@ class Drill:
         """
         if self._responder == "swarm":
             self._following = asyncio.create_task(self._screen.run())
-        within_s = ready_within_s(self._world.size)
+        within_s = ready_timeout_s(self._world.size)
         try:
             async with asyncio.timeout(within_s):
                 await self._until_ready()
                 fleets_own = "off" if self._responder == "swarm" else self._responder
-                await self._faults.say(Respond(fleets_own))
+                await self._faults.say(SetResponder(fleets_own))
         except (TimeoutError, OSError) as error:
             raise DrillFailed(f"fleet and swarm were not ready in {within_s:.0f} s") from error
 
@@ -212,16 +212,18 @@ class Drill:
             await asyncio.sleep(POLL_S)
 
     def _green(self) -> bool:
-        last = probe_seconds(self._paths)[-GREEN_BEFORE:]
-        return len(last) == GREEN_BEFORE and all(second.green for second in last)
+        last = probe_seconds(self._paths)[-BASELINE_SECONDS:]
+        return len(last) == BASELINE_SECONDS and all(second.green for second in last)
 
     def _responders_ready(self) -> bool:
         return self._responder != "swarm" or self._screen.ready
 
     # --- the fault ------------------------------------------------------------------------------
 
-    async def _break(self, found: Outcome) -> None:
-        self._rehearsal = await Rehearsal.start(self._paths, self._plan.fault, self._plan.onset_ms)
+    async def _break(self, found: DrillObservations) -> None:
+        self._rehearsal = await FaultRunnerClient.start(
+            self._paths, self._plan.fault, self._plan.onset_ms
+        )
         loop = asyncio.get_running_loop()
         if self._plan.fault is None:
             await asyncio.sleep(self._plan.onset_ms / 1000)
@@ -248,18 +250,18 @@ class Drill:
             if self._world.traitor is not None:
                 self._world.begin_treason()
                 return
-            harming = (Hindering if self._against_swarm in HINDRANCES else Killing)(
+            harming = (AgentDisruptor if self._against_swarm in DISRUPTIONS else AgentKiller)(
                 self._paths, self._screen
             )
             self._found.harmed = harming.strike(self._against_swarm, self._plan.seed)
-        except (ProcessLookupError, NobodyToHarm) as error:
+        except (ProcessLookupError, TargetAgentUnavailable) as error:
             raise DrillFailed(str(error)) from None
         self._aftermath = asyncio.create_task(harming.follow(self._found.harmed))
 
-    async def _until_over(self, found: Outcome) -> None:
+    async def _until_over(self, found: DrillObservations) -> None:
         """Wait until the probe shows recovery and the swarm has closed its incident."""
         loop = asyncio.get_running_loop()
-        span_s = QUIET_S if self._plan.expectation is None else self._cap_s
+        span_s = NO_FAULT_OBSERVATION_S if self._plan.expectation is None else self._cap_s
         deadline = found.injected_ns / 1e9 + span_s
         while loop.time() < deadline:
             self._watch.poll()
@@ -293,18 +295,18 @@ class Drill:
         """
         if not self._plan.foreseeable or not await self._present():
             return False
-        done = (await self._faults.say(AskState())).interventions
+        done = (await self._faults.say(FleetStateQuery())).interventions
         scripted = any(step.at_ns >= self._found.injected_ns for step in done)
         return not scripted and self._story(self._found.injected_ns).acted_ns is None
 
-    async def _was_spared(self, seconds: Sequence[Second]) -> bool:
+    async def _was_spared(self, seconds: Sequence[SloProbeSecond]) -> bool:
         """Check whether the fault was handled before any customer impact, with none since."""
         if self._plan.expectation is None or self._green_since_acting(seconds) is None:
             return False
         # A fault that has no warning period must also be gone to count as handled.
         return self._plan.foreseeable or not await self._present()
 
-    def _green_since_acting(self, seconds: Sequence[Second]) -> int | None:
+    def _green_since_acting(self, seconds: Sequence[SloProbeSecond]) -> int | None:
         """Return the start of the first ten consecutive healthy seconds after the first action."""
         acted_ns = self._story(self._found.injected_ns).acted_ns
         return None if acted_ns is None else recovery_ns(seconds, acted_ns)
@@ -314,22 +316,22 @@ class Drill:
         effect = await self._rehearsal.present()
         return None if effect is None else effect.present and not effect.harmless
 
-    async def _mend(self, found: Outcome) -> None:
+    async def _mend(self, found: DrillObservations) -> None:
         assert self._rehearsal is not None
         effect = await self._rehearsal.over()
         found.undone = effect is None or not effect.present
 
     # --- after the fault --------------------------------------------------------------------------
 
-    async def _settle(self, found: Outcome) -> None:
+    async def _settle(self, found: DrillObservations) -> None:
         """Stop the traffic, let pending orders settle, and compare acknowledged and stored orders."""
         with suppress(OSError):
-            found.interventions = (await self._faults.say(Respond("off"))).interventions
-            await self._faults.say(Traffic(on=False))
-        deadline = asyncio.get_running_loop().time() + SETTLE_S
+            found.interventions = (await self._faults.say(SetResponder("off"))).interventions
+            await self._faults.say(SetTraffic(on=False))
+        deadline = asyncio.get_running_loop().time() + SETTLE_TIMEOUT_S
         while asyncio.get_running_loop().time() < deadline:
             with suppress(OSError):
-                found.integrity = (await self._faults.say(AskIntegrity())).integrity
+                found.integrity = (await self._faults.say(OrderIntegrityQuery())).integrity
             if found.integrity is not None and found.integrity.quiet:
                 return
             await asyncio.sleep(POLL_S)
@@ -337,21 +339,21 @@ class Drill:
     async def let_customers_return(self) -> None:
         """Resume customer traffic, for a user who keeps watching the demo."""
         with suppress(OSError):
-            await self._faults.say(Traffic(on=True))
+            await self._faults.say(SetTraffic(on=True))
 
     # --- the Byzantine agent ----------------------------------------------------------------------
 
     async def _until_convicted(self) -> None:
         """Wait until the Byzantine agent is quarantined, if its misbehaviour can be proven."""
         traitor = self._world.traitor
-        if traitor is None or traitor.kind not in PROVABLE:
+        if traitor is None or traitor.kind not in PROVABLE_KINDS:
             return
-        deadline = asyncio.get_running_loop().time() + CONVICTED_WITHIN_S
+        deadline = asyncio.get_running_loop().time() + QUARANTINE_TIMEOUT_S
         while not self._convicted() and asyncio.get_running_loop().time() < deadline:
             await asyncio.sleep(POLL_S)
             self._watch.poll()
 
-    async def _replace_traitor(self, found: Outcome) -> None:
+    async def _replace_traitor(self, found: DrillObservations) -> None:
         """Replace the Byzantine agent with one that has a new key, as an operator would."""
         traitor = self._world.traitor
         if traitor is None:
@@ -359,8 +361,8 @@ class Drill:
         told: list[str] = []
         began_s = asyncio.get_running_loop().time()
         try:
-            replacement = Replacement(self._paths, traitor.agent, told.append)
-            standing = await replacement.carry_out(REPLACE_S)
+            replacement = AgentReplacementRequest(self._paths, traitor.agent, told.append)
+            standing = await replacement.carry_out(REPLACE_TIMEOUT_S)
         except (CommandError, Malformed, KeyFileError) as error:
             found.not_replaced = f"{traitor.agent} was not replaced: {error}"
             return
@@ -368,7 +370,7 @@ class Drill:
         found.replaced = traitor.agent
         await self._world.end_traitor()
         full = self._watch.council.genesis.f if self._watch.council is not None else 0
-        deadline = began_s + REPLACE_S
+        deadline = began_s + REPLACE_TIMEOUT_S
         while asyncio.get_running_loop().time() < deadline:
             swarm = self._screen.state.swarm
             found.fault_budget = swarm.budget if swarm is not None else standing.fault_budget
@@ -386,7 +388,7 @@ class Drill:
         """Return the record of a run that raised ``DrillFailed``: failed, with its partial results."""
         return msgspec.structs.replace(self._record(self._found), failure=why, carried_out=False)
 
-    def _record(self, found: Outcome) -> RunRecord:
+    def _record(self, found: DrillObservations) -> RunRecord:
         plan, origin = self._plan, found.injected_ns
         seconds = probe_seconds(self._paths)
         felt_from = max(origin, found.calm_ns)
@@ -404,13 +406,13 @@ class Drill:
             seed=plan.seed,
             target=plan.target,
             took_effect=found.took_effect,
-            impact_s=since(impact, origin),
-            warned_s=since(story.warned_ns, origin),
-            detect_s=since(story.detected_ns, origin),
-            diagnose_s=since(story.diagnosed_ns, origin),
-            decide_s=since(story.decided_ns, origin),
-            act_s=since(story.acted_ns, origin),
-            recover_s=since(recovery, origin) if found.recovered else None,
+            impact_s=seconds_since(impact, origin),
+            warned_s=seconds_since(story.warned_ns, origin),
+            detect_s=seconds_since(story.detected_ns, origin),
+            diagnose_s=seconds_since(story.diagnosed_ns, origin),
+            decide_s=seconds_since(story.decided_ns, origin),
+            act_s=seconds_since(story.acted_ns, origin),
+            recover_s=seconds_since(recovery, origin) if found.recovered else None,
             recovered=found.recovered,
             prevented=found.prevented if plan.foreseeable else None,
             fault_present_at_recovery=found.present_at_recovery,
@@ -433,27 +435,31 @@ class Drill:
             origin_ms=_unix_ms(origin) if origin else 0,
             to_hand_over=plan.hopeless,
         )
-        failure = failure_of(record, integrity) or wrongly_judged(record, self._world.traitor)
+        failure = failure_of(record, integrity) or quarantine_failure(record, self._world.traitor)
         if not failure and not found.evidence_holds:
             failure = "the evidence of a conviction does not verify"
         whole = self._watch.council.genesis.f if self._watch.council is not None else 0
         failure = (
-            failure or found.not_replaced or still_missing(found.fault_budget, whole, found.harmed)
+            failure
+            or found.not_replaced
+            or swarm_recovery_failure(found.fault_budget, whole, found.harmed)
         )
         return msgspec.structs.replace(record, failure=failure)
 
-    def _story(self, origin: int) -> Story:
+    def _story(self, origin: int) -> ResponseTimeline:
         council = self._watch.council
         if council is None:
-            return story_of_script(
+            return scripted_timeline(
                 self._found.interventions, self._plan.expectation, origin, self._plan.also
             )
-        return story_of(self._watch.log, council, self._plan.expectation, origin, self._plan.also)
+        return swarm_timeline(
+            self._watch.log, council, self._plan.expectation, origin, self._plan.also
+        )
 
 
-def ready_within_s(agents: int) -> float:
+def ready_timeout_s(agents: int) -> float:
     """Return the startup timeout for a fleet and a swarm of ``agents`` agents."""
-    return READY_S * max(1.0, agents / SIZE)
+    return READY_TIMEOUT_S * max(1.0, agents / DEFAULT_SWARM_SIZE)
 
 
 def _unix_ms(stamp_ns: int) -> int:

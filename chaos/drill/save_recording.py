@@ -7,15 +7,15 @@ import msgspec
 from chaos.drill.experiments import ExperimentPlan
 from chaos.faults.fault import DeployRelease, LeakFiles
 from engine.consensus.cluster.fleet_manifest import read_manifest
-from engine.core.paths import RunPaths
-from engine.telemetry.buffer import reach
-from engine.telemetry.recorder import cut
+from engine.core.paths import DataPaths
+from engine.telemetry.buffer import buffer_time_range
+from engine.telemetry.recorder import export_recording
 
-TRUTH = "truth"
+TRUTH_DIR = "truth"
 
 
-def keep_recording(
-    plan: ExperimentPlan, injected_s: float | None, paths: RunPaths, folder: str
+def save_drill_recording(
+    plan: ExperimentPlan, injected_s: float | None, paths: DataPaths, folder: str
 ) -> Path:
     """Write the recording of a run and its ground truth under ``folder``.
 
@@ -27,9 +27,11 @@ def keep_recording(
         Malformed: The recording already exists, or the telemetry buffer is unreadable.
     """
     identity = f"{plan.name}-{plan.seed}"
-    recording, beside = Path(folder) / identity, Path(folder) / TRUTH / f"{identity}.json"
+    recording, beside = Path(folder) / identity, Path(folder) / TRUTH_DIR / f"{identity}.json"
     manifest = read_manifest(paths.manifest)
-    cut(paths.tape, manifest, *reach(paths.tape), recording, identity=identity)
+    export_recording(
+        paths.tape, manifest, *buffer_time_range(paths.tape), recording, identity=identity
+    )
     expected = plan.expectation
     culprit = plan.fault
     truth = {

@@ -11,9 +11,9 @@ from typing import Any
 import msgspec
 
 from chaos.faults.fault import Fault
-from chaos.fleet.fault_requests import FaultSocketClient, Inject, UndoAll
+from chaos.fleet.fault_requests import FaultSocketClient, InjectFault, UndoAllFaults
 from chaos.fleet.slo_evaluation import read_probe_log
-from engine.stream.local_instances import Place
+from engine.stream.local_instances import EngineLocator
 
 GREEN_SECONDS = 3
 
@@ -25,7 +25,7 @@ def customers_are_served() -> bool:
         NotFound: No demo shop is running.
     """
     try:
-        last = read_probe_log(Place().paths().probe_log.read_bytes())[-GREEN_SECONDS:]
+        last = read_probe_log(EngineLocator().paths().probe_log.read_bytes())[-GREEN_SECONDS:]
     except FileNotFoundError:
         return False
     return len(last) == GREEN_SECONDS and all(second.green for second in last)
@@ -40,8 +40,8 @@ def put_in(fault: dict[str, Any]) -> str:
         RuntimeError: The fault did not take effect.
         OSError: The shop is unreachable or rejects the request.
     """
-    faults = FaultSocketClient(Place().paths())
-    answer = faults.say_now(Inject(secrets.token_hex(8), msgspec.convert(fault, Fault)))
+    faults = FaultSocketClient(EngineLocator().paths())
+    answer = faults.say_now(InjectFault(secrets.token_hex(8), msgspec.convert(fault, Fault)))
     if answer.effect is None or not answer.effect.took_effect:
         raise RuntimeError("the fault took no effect")
     return answer.effect.measured
@@ -54,5 +54,5 @@ def take_out() -> str:
         NotFound: No demo shop is running.
         OSError: The shop is unreachable or rejects the request.
     """
-    FaultSocketClient(Place().paths()).say_now(UndoAll())
+    FaultSocketClient(EngineLocator().paths()).say_now(UndoAllFaults())
     return "nothing is in any more"

@@ -1,13 +1,13 @@
 """Decides from its measurements whether a drill run passed. No I/O."""
 
-from chaos.drill.agent_kill import Harmed
-from chaos.drill.byzantine_agent import PROVABLE
-from chaos.drill.environment import Traitor
+from chaos.drill.agent_kill import AgentFaultResult
+from chaos.drill.byzantine_agent import PROVABLE_KINDS
+from chaos.drill.environment import ByzantineAgentSpec
 from chaos.drill.measurement import RunRecord
-from chaos.fleet.order_integrity import Integrity
+from chaos.fleet.order_integrity import OrderIntegrity
 
 
-def failure_of(record: RunRecord, integrity: Integrity | None) -> str:
+def failure_of(record: RunRecord, integrity: OrderIntegrity | None) -> str:
     """Return why a run failed, or ``""`` if it passed. No I/O."""
     if not record.took_effect:
         return "the fault did not take effect"
@@ -17,10 +17,10 @@ def failure_of(record: RunRecord, integrity: Integrity | None) -> str:
         return "orders were still under way at the end"
     if not integrity.equal:
         return "acknowledged orders, orders in the database and stock taken differ"
-    return _missed(record) if record.policy == "swarm" else ""
+    return _swarm_failure(record) if record.policy == "swarm" else ""
 
 
-def _missed(record: RunRecord) -> str:
+def _swarm_failure(record: RunRecord) -> str:
     """Return what the swarm did wrong or failed to do, or ``""`` if its response was correct."""
     if record.needless_actions:
         return f"needless actions: {record.needless_actions}"
@@ -41,11 +41,11 @@ def _missed(record: RunRecord) -> str:
     return ""
 
 
-def wrongly_judged(record: RunRecord, traitor: Traitor | None) -> str:
+def quarantine_failure(record: RunRecord, traitor: ByzantineAgentSpec | None) -> str:
     """Describe any wrong or missing quarantine, or return ``""`` if there is none. No I/O."""
     if record.policy != "swarm":
         return ""
-    right = {traitor.agent} if traitor is not None and traitor.kind in PROVABLE else set()
+    right = {traitor.agent} if traitor is not None and traitor.kind in PROVABLE_KINDS else set()
     honest = set(record.convicted) - ({traitor.agent} if traitor is not None else set())
     if honest:
         return f"honest agents were convicted: {', '.join(sorted(honest))}"
@@ -54,7 +54,7 @@ def wrongly_judged(record: RunRecord, traitor: Traitor | None) -> str:
     return f"{', '.join(right)} was not convicted" if right - set(record.convicted) else ""
 
 
-def still_missing(budget: int | None, whole: int, harmed: Harmed | None) -> str:
+def swarm_recovery_failure(budget: int | None, whole: int, harmed: AgentFaultResult | None) -> str:
     """Describe how the swarm is still degraded at the end of a run, or return ``""``.
 
     Args:

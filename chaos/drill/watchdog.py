@@ -13,16 +13,16 @@ import sys
 import time
 from pathlib import Path
 
-from chaos.fleet.fault_requests import FaultSocketClient, UndoAll
-from engine.core.paths import RunPaths
+from chaos.fleet.fault_requests import FaultSocketClient, UndoAllFaults
+from engine.core.paths import DataPaths
 
 READY = b"watching\n"
 FINISHED = b"finished\n"
-TRY_FOR_S = 30.0
-TRY_EVERY_S = 0.1
+RETRY_TIMEOUT_S = 30.0
+RETRY_INTERVAL_S = 0.1
 
 
-def watch(door: FaultSocketClient) -> bool:
+def watch_runner(door: FaultSocketClient) -> bool:
     """Wait for stdin to close and revert the faults if needed.
 
     Return whether none is left active.
@@ -32,15 +32,15 @@ def watch(door: FaultSocketClient) -> bool:
         last = (last + data)[-len(FINISHED) :]
     if last == FINISHED:
         return True
-    deadline = time.monotonic() + TRY_FOR_S
+    deadline = time.monotonic() + RETRY_TIMEOUT_S
     while time.monotonic() < deadline:
         try:
-            door.say_now(UndoAll())
+            door.say_now(UndoAllFaults())
         except (FileNotFoundError, ConnectionRefusedError):
             # The socket has no listener: the orchestrator has exited, and its faults ended with it.
             return True
         except OSError:
-            time.sleep(TRY_EVERY_S)
+            time.sleep(RETRY_INTERVAL_S)
         else:
             return True
     return False
@@ -58,7 +58,7 @@ def main() -> None:
         # afterwards.
         signal.signal(number, signal.SIG_IGN)
     os.write(sys.stdout.fileno(), READY)
-    done = watch(FaultSocketClient(RunPaths(given.run_dir)))
+    done = watch_runner(FaultSocketClient(DataPaths(given.run_dir)))
     with contextlib.suppress(OSError):
         if not done:
             sys.stderr.write("the orchestrator did not undo what is in; end the fleet\n")

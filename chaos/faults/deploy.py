@@ -1,15 +1,15 @@
 """Fault: a release that makes requests fail is deployed to a service."""
 
-from chaos.faults.fault import DeployRelease, Effect, Ground, Mark
+from chaos.faults.fault import DeployRelease, FaultEffect, FaultTarget, InjectionState
 
 FAILING_PERMILLE = 200
 """Failure rate, in requests per thousand, at which the fault counts as having taken effect."""
-MEASURE_AT_MOST = 3
-UNDO_AT_MOST = 3
+MAX_MEASUREMENTS = 3
+MAX_UNDO_ATTEMPTS = 3
 """A concurrent restart changes the process instance, so the rollback may need a retry."""
 
 
-class Deploy:
+class BadReleaseInjector:
     """Deploys a bad release.
 
     The fault has taken effect when at least 20 % of direct requests to the service fail. It is
@@ -19,33 +19,33 @@ class Deploy:
     def __init__(self, fault: DeployRelease) -> None:
         self._fault = fault
 
-    def mark(self, ground: Ground) -> Mark:
+    def mark(self, ground: FaultTarget) -> InjectionState:
         """Record the current process instance and its release."""
-        return Mark(ground.generation(self._fault.service))
+        return InjectionState(ground.generation(self._fault.service))
 
-    async def inject(self, ground: Ground, mark: Mark) -> Mark:
+    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
         """Deploy the bad release and measure the request failure rate."""
         await ground.deploy(self._fault.service, self._fault.release)
-        for _ in range(MEASURE_AT_MOST):
+        for _ in range(MAX_MEASUREMENTS):
             failed, asked = await ground.failing(self._fault.service)
             if asked and failed * 1000 >= FAILING_PERMILLE * asked:
-                return Mark(mark.generation, ground.monotonic_ns())
+                return InjectionState(mark.generation, ground.monotonic_ns())
         return mark
 
-    async def effect(self, ground: Ground, mark: Mark) -> Effect:
+    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the release made requests fail and whether it is still live."""
         took_effect = mark.took_effect_ns > 0
         measured = "a fifth of requests or more fail" if took_effect else "requests do not fail"
-        return Effect(took_effect, mark.took_effect_ns, self._live(ground), measured)
+        return FaultEffect(took_effect, mark.took_effect_ns, self._live(ground), measured)
 
-    async def undo(self, ground: Ground, mark: Mark) -> None:
+    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
         """Redeploy the previous release, unless a rollback is already done or in progress."""
-        for _ in range(UNDO_AT_MOST):
+        for _ in range(MAX_UNDO_ATTEMPTS):
             if not self._live(ground) or mark.generation is None:
                 return
             live = ground.generation(self._fault.service)
             await ground.deploy(self._fault.service, mark.generation.release, live)
 
-    def _live(self, ground: Ground) -> bool:
+    def _live(self, ground: FaultTarget) -> bool:
         generation = ground.generation(self._fault.service)
         return generation is not None and generation.release == self._fault.release

@@ -2,20 +2,20 @@
 
 from msgspec.structs import replace
 
-from chaos.faults.fault import Effect, ExpireCredential, Ground, Mark
+from chaos.faults.fault import ExpireCredential, FaultEffect, FaultTarget, InjectionState
 
 
-class Expire:
+class ExpiredCredentialInjector:
     """Expires a database password. The fault is present while the database rejects the account."""
 
     def __init__(self, fault: ExpireCredential) -> None:
         self._service = fault.service
 
-    def mark(self, ground: Ground) -> Mark:
+    def mark(self, ground: FaultTarget) -> InjectionState:
         """Record the process instance that uses the password."""
-        return Mark(ground.generation(self._service))
+        return InjectionState(ground.generation(self._service))
 
-    async def inject(self, ground: Ground, mark: Mark) -> Mark:
+    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
         """Expire the password, close the service's database sessions and check that a login fails."""
         began_ns = ground.monotonic_ns()
         await ground.expire(self._service)
@@ -23,13 +23,13 @@ class Expire:
             replace(mark, took_effect_ns=began_ns) if await ground.expired(self._service) else mark
         )
 
-    async def effect(self, ground: Ground, mark: Mark) -> Effect:
+    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the database rejected the account and whether it still does."""
         took_effect = mark.took_effect_ns > 0
         measured = "the database refuses its password" if took_effect else "it may log on"
         present = took_effect and await ground.expired(self._service)
-        return Effect(took_effect, mark.took_effect_ns, present, measured)
+        return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 
-    async def undo(self, ground: Ground, mark: Mark) -> None:
+    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
         """Make the same password valid again."""
         await ground.renew(self._service)

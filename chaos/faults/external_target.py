@@ -5,7 +5,7 @@ from typing import Protocol
 from chaos.faults.toxics import Toxic
 
 
-class OuterGround(Protocol):
+class ExternalFaultTarget(Protocol):
     """The part of ``Ground`` that acts on services from the outside."""
 
     # --- processes ------------------------------------------------------------------------------

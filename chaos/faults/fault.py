@@ -4,10 +4,10 @@ from typing import Protocol
 
 import msgspec
 
-from chaos.faults.external_target import OuterGround
-from chaos.faults.internal_target import InnerGround
+from chaos.faults.external_target import ExternalFaultTarget
+from chaos.faults.internal_target import InternalFaultTarget
 from chaos.faults.toxics import Toxic
-from engine.core.types import Generation
+from engine.core.types import InstanceId
 
 
 class KillService(msgspec.Struct, frozen=True, tag="kill", forbid_unknown_fields=True):
@@ -30,7 +30,7 @@ class LeakFiles(msgspec.Struct, frozen=True, tag="leak", forbid_unknown_fields=T
     release: str
 
 
-class HoardMemory(msgspec.Struct, frozen=True, tag="hoard", forbid_unknown_fields=True):
+class LeakMemory(msgspec.Struct, frozen=True, tag="hoard", forbid_unknown_fields=True):
     """Fault that deploys a release that leaks memory on requests, under a memory limit."""
 
     service: str
@@ -63,7 +63,7 @@ class UseUpFiles(msgspec.Struct, frozen=True, tag="use-up-files", forbid_unknown
     service: str
 
 
-class SpoilLink(msgspec.Struct, frozen=True, tag="spoil-link", forbid_unknown_fields=True):
+class DegradeLink(msgspec.Struct, frozen=True, tag="spoil-link", forbid_unknown_fields=True):
     """Fault that degrades the network link between two healthy services."""
 
     service: str
@@ -78,7 +78,7 @@ class FillDisk(msgspec.Struct, frozen=True, tag="fill-disk", forbid_unknown_fiel
     service: str
 
 
-class LoseName(msgspec.Struct, frozen=True, tag="lose-name", forbid_unknown_fields=True):
+class BreakNameResolution(msgspec.Struct, frozen=True, tag="lose-name", forbid_unknown_fields=True):
     """Fault that stops a service's name from resolving."""
 
     service: str
@@ -96,7 +96,7 @@ class WriteLog(msgspec.Struct, frozen=True, tag="write-log", forbid_unknown_fiel
     seconds: float = 5.0
 
 
-class Crowd(msgspec.Struct, frozen=True, tag="crowd", forbid_unknown_fields=True):
+class ExtraTraffic(msgspec.Struct, frozen=True, tag="crowd", forbid_unknown_fields=True):
     """Harmless change that sends more customer traffic than usual."""
 
     service: str
@@ -105,7 +105,7 @@ class Crowd(msgspec.Struct, frozen=True, tag="crowd", forbid_unknown_fields=True
     """Additional customers per second."""
 
 
-class Configure(msgspec.Struct, frozen=True, tag="configure", forbid_unknown_fields=True):
+class LoadConfiguration(msgspec.Struct, frozen=True, tag="configure", forbid_unknown_fields=True):
     """Fault that loads a different configuration into a service without changing its release."""
 
     service: str
@@ -125,7 +125,7 @@ class FillCache(msgspec.Struct, frozen=True, tag="fill-cache", forbid_unknown_fi
     service: str
 
 
-class Storm(msgspec.Struct, frozen=True, tag="storm", forbid_unknown_fields=True):
+class RetryStormFault(msgspec.Struct, frozen=True, tag="storm", forbid_unknown_fields=True):
     """Fault in which a brief hang triggers retries that keep the service from recovering."""
 
     service: str
@@ -139,7 +139,7 @@ class ExpireCredential(msgspec.Struct, frozen=True, tag="expire", forbid_unknown
     service: str
 
 
-class Surge(msgspec.Struct, frozen=True, tag="surge", forbid_unknown_fields=True):
+class TrafficSurge(msgspec.Struct, frozen=True, tag="surge", forbid_unknown_fields=True):
     """Fault that sends more traffic than one instance of a service can handle."""
 
     service: str
@@ -161,7 +161,7 @@ class HangOne(msgspec.Struct, frozen=True, tag="hang-one", forbid_unknown_fields
     service: str
 
 
-OneFault = (
+SingleFault = (
     KillService
     | DeployRelease
     | LeakFiles
@@ -169,54 +169,54 @@ OneFault = (
     | HangService
     | StarveService
     | UseUpFiles
-    | SpoilLink
-    | LoseName
+    | DegradeLink
+    | BreakNameResolution
     | FillDisk
     | WriteLog
-    | Crowd
-    | Configure
+    | ExtraTraffic
+    | LoadConfiguration
     | HoldLock
     | FillCache
-    | Storm
+    | RetryStormFault
     | ExpireCredential
-    | Surge
+    | TrafficSurge
     | HangOne
     | TakeConnections
-    | HoardMemory
+    | LeakMemory
 )
 
 
-class Part(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class FaultStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """One fault in a sequence of faults."""
 
-    fault: OneFault
+    fault: SingleFault
     after_s: float = 0.0
     """Delay after the previous fault."""
 
 
-class Several(msgspec.Struct, frozen=True, tag="several", forbid_unknown_fields=True):
+class FaultSequence(msgspec.Struct, frozen=True, tag="several", forbid_unknown_fields=True):
     """Several faults, injected together or one after another."""
 
-    parts: tuple[Part, ...]
+    parts: tuple[FaultStep, ...]
 
 
-Fault = OneFault | Several
+Fault = SingleFault | FaultSequence
 
 
-class Mark(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class InjectionState(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The state saved for an injection, which is needed to detect and revert the fault."""
 
-    generation: Generation | None
+    generation: InstanceId | None
     """The process instance that was running before the injection."""
     took_effect_ns: int = 0
     """CLOCK_MONOTONIC time at which the effect was first measured, or 0 if it was not."""
     former: str = ""
     """Name of any other item that the fault replaced or added, such as a configuration."""
-    parts: tuple["Mark", ...] = ()
+    parts: tuple["InjectionState", ...] = ()
     """For a sequence of faults, the state of each one."""
 
 
-class Effect(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class FaultEffect(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The result of a fault's own check of its effect."""
 
     took_effect: bool
@@ -229,10 +229,10 @@ class Effect(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Whether the change needs no fix, so that the fleet can be healthy while it is present."""
 
 
-class Ground(InnerGround, OuterGround, Protocol):
+class FaultTarget(InternalFaultTarget, ExternalFaultTarget, Protocol):
     """The operations and queries that faults use on the fleet. Services are identified by name."""
 
-    def generation(self, service: str) -> Generation | None:
+    def generation(self, service: str) -> InstanceId | None:
         """Return the service's current process instance, or its last one if it is down."""
         ...
 
@@ -244,7 +244,7 @@ class Ground(InnerGround, OuterGround, Protocol):
         """Check whether the service passes its health check."""
         ...
 
-    async def kill(self, service: str) -> tuple[Generation, bool] | None:
+    async def kill(self, service: str) -> tuple[InstanceId, bool] | None:
         """Send SIGKILL to the service. Return the process instance and whether it has exited."""
         ...
 
@@ -253,7 +253,7 @@ class Ground(InnerGround, OuterGround, Protocol):
         ...
 
     async def deploy(
-        self, service: str, release: str, instead_of: Generation | None = None
+        self, service: str, release: str, instead_of: InstanceId | None = None
     ) -> bool:
         """Deploy a release. If ``instead_of`` is given, only replace that process instance."""
         ...
@@ -275,24 +275,24 @@ class Ground(InnerGround, OuterGround, Protocol):
         ...
 
 
-class FaultCode(Protocol):
+class FaultInjector(Protocol):
     """Interface for injecting, measuring and reverting one kind of fault."""
 
-    def mark(self, ground: Ground) -> Mark:
+    def mark(self, ground: FaultTarget) -> InjectionState:
         """Capture the state before the injection.
 
         It is saved to disk before anything is changed.
         """
         ...
 
-    async def inject(self, ground: Ground, mark: Mark) -> Mark:
+    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
         """Inject the fault and measure whether it took effect."""
         ...
 
-    async def effect(self, ground: Ground, mark: Mark) -> Effect:
+    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the fault took effect and whether it is still present."""
         ...
 
-    async def undo(self, ground: Ground, mark: Mark) -> None:
+    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
         """Revert the fault if it is still present. Idempotent."""
         ...

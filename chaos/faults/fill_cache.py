@@ -2,33 +2,33 @@
 
 from msgspec.structs import replace
 
-from chaos.faults.fault import Effect, FillCache, Ground, Mark
+from chaos.faults.fault import FaultEffect, FaultTarget, FillCache, InjectionState
 
 
-class Fill:
+class FullCacheInjector:
     """Fills the cache. The fault is present while the cache rejects writes."""
 
     def __init__(self, fault: FillCache) -> None:
         self._service = fault.service
 
-    def mark(self, ground: Ground) -> Mark:
+    def mark(self, ground: FaultTarget) -> InjectionState:
         """Record the cache's current process instance."""
-        return Mark(ground.generation(self._service))
+        return InjectionState(ground.generation(self._service))
 
-    async def inject(self, ground: Ground, mark: Mark) -> Mark:
+    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
         """Fill the cache completely and check that it rejects writes."""
         await ground.fill_cache()
         if await ground.cache_refuses():
             return replace(mark, took_effect_ns=ground.monotonic_ns())
         return mark
 
-    async def effect(self, ground: Ground, mark: Mark) -> Effect:
+    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the cache became full and whether it still is."""
         took_effect = mark.took_effect_ns > 0
         measured = "it refuses to keep anything more" if took_effect else "it has room"
         present = took_effect and await ground.cache_refuses()
-        return Effect(took_effect, mark.took_effect_ns, present, measured)
+        return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 
-    async def undo(self, ground: Ground, mark: Mark) -> None:
+    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
         """Delete the filler entries."""
         await ground.empty_filling()

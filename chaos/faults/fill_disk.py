@@ -2,35 +2,35 @@
 
 from msgspec.structs import replace
 
-from chaos.faults.fault import Effect, FillDisk, Ground, Mark
+from chaos.faults.fault import FaultEffect, FaultTarget, FillDisk, InjectionState
 
 
-class Full:
+class FullDiskInjector:
     """Fills the database's disk. The fault is present while the database reports no space left."""
 
     def __init__(self, fault: FillDisk) -> None:
         self._service = fault.service
 
-    def mark(self, ground: Ground) -> Mark:
+    def mark(self, ground: FaultTarget) -> InjectionState:
         """Record the database's current process instance.
 
         The fault also affects later instances.
         """
-        return Mark(ground.generation(self._service))
+        return InjectionState(ground.generation(self._service))
 
-    async def inject(self, ground: Ground, mark: Mark) -> Mark:
+    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
         """Fill the disk and check that a write fails."""
         began_ns = ground.monotonic_ns()
         await ground.fill_disk()
         return replace(mark, took_effect_ns=began_ns) if await ground.disk_is_full() else mark
 
-    async def effect(self, ground: Ground, mark: Mark) -> Effect:
+    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the disk became full and whether it still is."""
         took_effect = mark.took_effect_ns > 0
         measured = "no space left on device" if took_effect else "there is room"
         present = took_effect and await ground.disk_is_full()
-        return Effect(took_effect, mark.took_effect_ns, present, measured)
+        return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 
-    async def undo(self, ground: Ground, mark: Mark) -> None:
+    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
         """Free the disk space."""
         await ground.empty_disk()

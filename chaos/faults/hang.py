@@ -2,10 +2,10 @@
 
 from msgspec.structs import replace
 
-from chaos.faults.fault import Effect, Ground, HangService, Mark
+from chaos.faults.fault import FaultEffect, FaultTarget, HangService, InjectionState
 
 
-class Hang:
+class HangInjector:
     """Suspends a service's process.
 
     The fault has taken effect when the kernel reports the process as stopped and the health check
@@ -16,29 +16,29 @@ class Hang:
     def __init__(self, fault: HangService) -> None:
         self._service = fault.service
 
-    def mark(self, ground: Ground) -> Mark:
+    def mark(self, ground: FaultTarget) -> InjectionState:
         """Record the process instance that is about to be suspended."""
-        return Mark(ground.generation(self._service))
+        return InjectionState(ground.generation(self._service))
 
-    async def inject(self, ground: Ground, mark: Mark) -> Mark:
+    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
         """Suspend the process and check that it no longer responds."""
         began_ns = ground.monotonic_ns()
         ground.halt(self._service, on=True)
         silent = not await ground.healthy(self._service) and ground.halted(self._service)
         return replace(mark, took_effect_ns=began_ns) if silent else mark
 
-    async def effect(self, ground: Ground, mark: Mark) -> Effect:
+    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the service stopped responding and whether that instance is still suspended."""
         took_effect = mark.took_effect_ns > 0
         measured = "stopped, no answer" if took_effect else "it goes on answering"
-        return Effect(
+        return FaultEffect(
             took_effect, mark.took_effect_ns, self._same_and_halted(ground, mark), measured
         )
 
-    async def undo(self, ground: Ground, mark: Mark) -> None:
+    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
         """Resume the process, unless another instance has replaced it."""
         if self._same_and_halted(ground, mark):
             ground.halt(self._service, on=False)
 
-    def _same_and_halted(self, ground: Ground, mark: Mark) -> bool:
+    def _same_and_halted(self, ground: FaultTarget, mark: InjectionState) -> bool:
         return ground.generation(self._service) == mark.generation and ground.halted(self._service)

@@ -2,10 +2,10 @@
 
 from msgspec.structs import replace
 
-from chaos.faults.fault import Effect, Ground, HangOne, Mark
+from chaos.faults.fault import FaultEffect, FaultTarget, HangOne, InjectionState
 
-RUNS = 2
-ILL = 2
+INSTANCE_COUNT = 2
+HUNG_INSTANCE = 2
 """The number of the instance that is suspended."""
 LOOKS, LOOK_S = 10, 0.1
 """Number and interval of checks.
@@ -14,7 +14,7 @@ On a busy machine the kernel takes a moment to stop the process.
 """
 
 
-class OneHangs:
+class InstanceHangInjector:
     """Suspends the second instance of a service.
 
     The fault has taken effect when that instance is stopped and the first one responds. It is
@@ -24,30 +24,32 @@ class OneHangs:
     def __init__(self, fault: HangOne) -> None:
         self._fault = fault
 
-    def mark(self, ground: Ground) -> Mark:
+    def mark(self, ground: FaultTarget) -> InjectionState:
         """Record the process instance that stays healthy."""
-        return Mark(ground.generation(self._fault.service))
+        return InjectionState(ground.generation(self._fault.service))
 
-    async def inject(self, ground: Ground, mark: Mark) -> Mark:
+    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
         """Scale the service to two instances and suspend the second."""
         service = self._fault.service
-        if not await ground.run_several(service, RUNS):
+        if not await ground.run_several(service, INSTANCE_COUNT):
             return mark
-        ground.halt_run(service, ILL, on=True)
+        ground.halt_run(service, HUNG_INSTANCE, on=True)
         for _ in range(LOOKS):
-            if ground.halted_run(service, ILL) and await ground.healthy(service):
+            if ground.halted_run(service, HUNG_INSTANCE) and await ground.healthy(service):
                 return replace(mark, took_effect_ns=ground.monotonic_ns())
             await ground.wait(LOOK_S)
         return mark
 
-    async def effect(self, ground: Ground, mark: Mark) -> Effect:
+    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether an instance was suspended and whether it still receives requests."""
         took_effect = mark.took_effect_ns > 0
-        measured = f"one of {RUNS} runs stands still" if took_effect else "all runs answer"
-        present = took_effect and ground.halted_run(self._fault.service, ILL)
-        return Effect(took_effect, mark.took_effect_ns, present, measured)
+        measured = (
+            f"one of {INSTANCE_COUNT} runs stands still" if took_effect else "all runs answer"
+        )
+        present = took_effect and ground.halted_run(self._fault.service, HUNG_INSTANCE)
+        return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 
-    async def undo(self, ground: Ground, mark: Mark) -> None:
+    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
         """Resume the instance and scale the service back to one."""
-        ground.halt_run(self._fault.service, ILL, on=False)
+        ground.halt_run(self._fault.service, HUNG_INSTANCE, on=False)
         await ground.run_several(self._fault.service, 1)

@@ -2,44 +2,53 @@
 
 from msgspec.structs import replace
 
-from chaos.faults.fault import Crowd, Effect, Ground, Mark, ShipRelease, WriteLog
+from chaos.faults.fault import (
+    ExtraTraffic,
+    FaultEffect,
+    FaultTarget,
+    InjectionState,
+    ShipRelease,
+    WriteLog,
+)
 
-CROWD_COMES_S = 4.0
+TRAFFIC_RAMP_UP_S = 4.0
 
 
-class Ship:
+class HealthyReleaseInjector:
     """Deploys a healthy release. The change is present while that release is live."""
 
     def __init__(self, fault: ShipRelease) -> None:
         self._fault = fault
 
-    def mark(self, ground: Ground) -> Mark:
+    def mark(self, ground: FaultTarget) -> InjectionState:
         """Record the current process instance and its release."""
-        return Mark(ground.generation(self._fault.service))
+        return InjectionState(ground.generation(self._fault.service))
 
-    async def inject(self, ground: Ground, mark: Mark) -> Mark:
+    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
         """Deploy the release."""
         began_ns = ground.monotonic_ns()
         live = await ground.deploy(self._fault.service, self._fault.release)
         return replace(mark, took_effect_ns=began_ns) if live else mark
 
-    async def effect(self, ground: Ground, mark: Mark) -> Effect:
+    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the release went live and whether it still is."""
         took_effect = mark.took_effect_ns > 0
         measured = "the release went live" if took_effect else "the release did not go live"
-        return Effect(took_effect, mark.took_effect_ns, self._live(ground), measured, harmless=True)
+        return FaultEffect(
+            took_effect, mark.took_effect_ns, self._live(ground), measured, harmless=True
+        )
 
-    async def undo(self, ground: Ground, mark: Mark) -> None:
+    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
         """Redeploy the previous release if the new one is still live."""
         if mark.generation is not None and self._live(ground):
             await ground.deploy(self._fault.service, mark.generation.release)
 
-    def _live(self, ground: Ground) -> bool:
+    def _live(self, ground: FaultTarget) -> bool:
         generation = ground.generation(self._fault.service)
         return generation is not None and generation.release == self._fault.release
 
 
-class Write:
+class LogNoiseInjector:
     """Writes harmless lines to a service's log.
 
     The change has taken effect once the lines are written. It is never reported as present, because
@@ -49,11 +58,11 @@ class Write:
     def __init__(self, fault: WriteLog) -> None:
         self._fault = fault
 
-    def mark(self, ground: Ground) -> Mark:
+    def mark(self, ground: FaultTarget) -> InjectionState:
         """Record the process instance to which the log lines are attributed."""
-        return Mark(ground.generation(self._fault.service))
+        return InjectionState(ground.generation(self._fault.service))
 
-    async def inject(self, ground: Ground, mark: Mark) -> Mark:
+    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
         """Write all lines, spread evenly over the configured time."""
         fault = self._fault
         began_ns = ground.monotonic_ns()
@@ -62,45 +71,47 @@ class Write:
             await ground.wait(fault.seconds / fault.lines)
         return replace(mark, took_effect_ns=began_ns)
 
-    async def effect(self, ground: Ground, mark: Mark) -> Effect:
+    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the lines were written."""
         written = mark.took_effect_ns > 0
         measured = f"{self._fault.lines if written else 0} lines written"
-        return Effect(written, mark.took_effect_ns, present=False, measured=measured, harmless=True)
+        return FaultEffect(
+            written, mark.took_effect_ns, present=False, measured=measured, harmless=True
+        )
 
-    async def undo(self, ground: Ground, mark: Mark) -> None:
+    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
         """Do nothing, because log lines are not removed."""
 
 
-class Come:
+class ExtraTrafficInjector:
     """Adds customer traffic.
 
     The change has taken effect when at least half of the requested rate is measured. It is present
     while the extra traffic continues.
     """
 
-    def __init__(self, fault: Crowd) -> None:
+    def __init__(self, fault: ExtraTraffic) -> None:
         self._fault = fault
 
-    def mark(self, ground: Ground) -> Mark:
+    def mark(self, ground: FaultTarget) -> InjectionState:
         """Return an empty state, because extra traffic replaces nothing."""
-        return Mark(None)
+        return InjectionState(None)
 
-    async def inject(self, ground: Ground, mark: Mark) -> Mark:
+    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
         """Start the extra traffic and measure its rate."""
         began_ns = ground.monotonic_ns()
         await ground.crowd(self._fault.rate)
-        await ground.wait(CROWD_COMES_S)
+        await ground.wait(TRAFFIC_RAMP_UP_S)
         came = 2 * ground.crowding() >= self._fault.rate
         return replace(mark, took_effect_ns=began_ns) if came else mark
 
-    async def effect(self, ground: Ground, mark: Mark) -> Effect:
+    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the extra traffic started and whether it continues."""
         took_effect = mark.took_effect_ns > 0
         now = ground.crowding()
         measured = f"{now} more customers in the last second"
-        return Effect(took_effect, mark.took_effect_ns, now > 0, measured, harmless=True)
+        return FaultEffect(took_effect, mark.took_effect_ns, now > 0, measured, harmless=True)
 
-    async def undo(self, ground: Ground, mark: Mark) -> None:
+    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
         """Stop the extra traffic."""
         await ground.crowd(0)

@@ -2,10 +2,10 @@
 
 from msgspec.structs import replace
 
-from chaos.faults.fault import Effect, Ground, HoldLock, Mark
+from chaos.faults.fault import FaultEffect, FaultTarget, HoldLock, InjectionState
 
 
-class Lock:
+class TableLockInjector:
     """Locks a database table.
 
     The fault has taken effect when the session holds the lock, which blocks all other sessions. It
@@ -15,22 +15,22 @@ class Lock:
     def __init__(self, fault: HoldLock) -> None:
         self._fault = fault
 
-    def mark(self, ground: Ground) -> Mark:
+    def mark(self, ground: FaultTarget) -> InjectionState:
         """Record the database's current process instance."""
-        return Mark(ground.generation(self._fault.service))
+        return InjectionState(ground.generation(self._fault.service))
 
-    async def inject(self, ground: Ground, mark: Mark) -> Mark:
+    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
         """Lock the table. The fault takes effect when the database grants the lock."""
         locked = await ground.lock(self._fault.table)
         return replace(mark, took_effect_ns=ground.monotonic_ns() if locked else 0)
 
-    async def effect(self, ground: Ground, mark: Mark) -> Effect:
+    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the session acquired the lock and whether it still exists."""
         took_effect = mark.took_effect_ns > 0
         measured = f"{self._fault.table} is locked" if took_effect else "nothing is locked"
         present = took_effect and await ground.locked(self._fault.table)
-        return Effect(took_effect, mark.took_effect_ns, present, measured)
+        return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 
-    async def undo(self, ground: Ground, mark: Mark) -> None:
+    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
         """End the locking session if it still exists."""
         await ground.unlock(self._fault.table)

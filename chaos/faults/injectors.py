@@ -4,80 +4,84 @@ from collections.abc import Callable, Mapping
 from types import MappingProxyType
 from typing import Any
 
-from chaos.faults.configure import Misconfigure
-from chaos.faults.degrade_link import Spoil
-from chaos.faults.deploy import Deploy
-from chaos.faults.expire_credential import Expire
+from chaos.faults.configure import BadConfigInjector
+from chaos.faults.degrade_link import LinkFaultInjector
+from chaos.faults.deploy import BadReleaseInjector
+from chaos.faults.expire_credential import ExpiredCredentialInjector
 from chaos.faults.fault import (
-    Configure,
-    Crowd,
+    BreakNameResolution,
+    DegradeLink,
     DeployRelease,
     ExpireCredential,
+    ExtraTraffic,
     Fault,
-    FaultCode,
+    FaultInjector,
+    FaultSequence,
     FillCache,
     FillDisk,
     HangOne,
     HangService,
-    HoardMemory,
     HoldLock,
     KillService,
     LeakFiles,
-    LoseName,
-    Several,
+    LeakMemory,
+    LoadConfiguration,
+    RetryStormFault,
     ShipRelease,
-    SpoilLink,
     StarveService,
-    Storm,
-    Surge,
     TakeConnections,
+    TrafficSurge,
     UseUpFiles,
     WriteLog,
 )
-from chaos.faults.file_leak import Leak
-from chaos.faults.fill_cache import Fill
-from chaos.faults.fill_disk import Full
-from chaos.faults.hang import Hang
-from chaos.faults.hang_one import OneHangs
-from chaos.faults.harmless import Come, Ship, Write
-from chaos.faults.hold_lock import Lock
-from chaos.faults.kill import Kill
-from chaos.faults.memory_leak import Hoard
-from chaos.faults.name_resolution import Lose
-from chaos.faults.sequence import Together
-from chaos.faults.starve import Starve
-from chaos.faults.storm import RetryStorm
-from chaos.faults.surge import TooMany
-from chaos.faults.take_connections import TakeAll
-from chaos.faults.use_up_files import UseUp
+from chaos.faults.file_leak import FileLeakInjector
+from chaos.faults.fill_cache import FullCacheInjector
+from chaos.faults.fill_disk import FullDiskInjector
+from chaos.faults.hang import HangInjector
+from chaos.faults.hang_one import InstanceHangInjector
+from chaos.faults.harmless import ExtraTrafficInjector, HealthyReleaseInjector, LogNoiseInjector
+from chaos.faults.hold_lock import TableLockInjector
+from chaos.faults.kill import KillInjector
+from chaos.faults.memory_leak import MemoryLeakInjector
+from chaos.faults.name_resolution import NameResolutionInjector
+from chaos.faults.sequence import FaultSequenceInjector
+from chaos.faults.starve import CpuStarvationInjector
+from chaos.faults.storm import RetryStormInjector
+from chaos.faults.surge import TrafficSurgeInjector
+from chaos.faults.take_connections import ConnectionExhaustionInjector
+from chaos.faults.use_up_files import FileExhaustionInjector
 
-CODES: Mapping[type, Callable[[Any], FaultCode]] = MappingProxyType(
+INJECTORS: Mapping[type, Callable[[Any], FaultInjector]] = MappingProxyType(
     {
-        KillService: Kill,
-        DeployRelease: Deploy,
-        LeakFiles: Leak,
-        ShipRelease: Ship,
-        HangService: Hang,
-        StarveService: Starve,
-        UseUpFiles: UseUp,
-        SpoilLink: Spoil,
-        LoseName: Lose,
-        FillDisk: Full,
-        WriteLog: Write,
-        Crowd: Come,
-        Configure: Misconfigure,
-        HoldLock: Lock,
-        FillCache: Fill,
-        Storm: RetryStorm,
-        ExpireCredential: Expire,
-        Surge: TooMany,
-        HangOne: OneHangs,
-        TakeConnections: TakeAll,
-        HoardMemory: Hoard,
+        KillService: KillInjector,
+        DeployRelease: BadReleaseInjector,
+        LeakFiles: FileLeakInjector,
+        ShipRelease: HealthyReleaseInjector,
+        HangService: HangInjector,
+        StarveService: CpuStarvationInjector,
+        UseUpFiles: FileExhaustionInjector,
+        DegradeLink: LinkFaultInjector,
+        BreakNameResolution: NameResolutionInjector,
+        FillDisk: FullDiskInjector,
+        WriteLog: LogNoiseInjector,
+        ExtraTraffic: ExtraTrafficInjector,
+        LoadConfiguration: BadConfigInjector,
+        HoldLock: TableLockInjector,
+        FillCache: FullCacheInjector,
+        RetryStormFault: RetryStormInjector,
+        ExpireCredential: ExpiredCredentialInjector,
+        TrafficSurge: TrafficSurgeInjector,
+        HangOne: InstanceHangInjector,
+        TakeConnections: ConnectionExhaustionInjector,
+        LeakMemory: MemoryLeakInjector,
     }
 )
 
 
-def code_of(fault: Fault) -> FaultCode:
+def injector_for(fault: Fault) -> FaultInjector:
     """Return the injector that injects and reverts ``fault``."""
-    return Together(fault, code_of) if isinstance(fault, Several) else CODES[type(fault)](fault)
+    return (
+        FaultSequenceInjector(fault, injector_for)
+        if isinstance(fault, FaultSequence)
+        else INJECTORS[type(fault)](fault)
+    )

@@ -3,7 +3,7 @@
 from typing import Protocol
 
 
-class InnerGround(Protocol):
+class InternalFaultTarget(Protocol):
     """The part of ``Ground`` that covers configuration, database sessions and the cache."""
 
     def configuration(self, service: str) -> str:

@@ -1,9 +1,9 @@
 """Fault: a service's process is killed with SIGKILL and is not restarted automatically."""
 
-from chaos.faults.fault import Effect, Ground, KillService, Mark
+from chaos.faults.fault import FaultEffect, FaultTarget, InjectionState, KillService
 
 
-class Kill:
+class KillInjector:
     """Kills a service's process.
 
     The fault has taken effect when the process has exited on signal 9 and connections are refused.
@@ -13,26 +13,26 @@ class Kill:
     def __init__(self, fault: KillService) -> None:
         self._service = fault.service
 
-    def mark(self, ground: Ground) -> Mark:
+    def mark(self, ground: FaultTarget) -> InjectionState:
         """Record the process instance that is about to be killed."""
-        return Mark(ground.generation(self._service))
+        return InjectionState(ground.generation(self._service))
 
-    async def inject(self, ground: Ground, mark: Mark) -> Mark:
+    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
         """Kill the process and check that it has exited."""
         killed = await ground.kill(self._service)
         if killed is None:
             return mark
         generation, gone = killed
-        return Mark(generation, ground.monotonic_ns() if gone else 0)
+        return InjectionState(generation, ground.monotonic_ns() if gone else 0)
 
-    async def effect(self, ground: Ground, mark: Mark) -> Effect:
+    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the process was killed and whether a healthy replacement is still missing."""
         newer = ground.generation(self._service) != mark.generation
         present = not (newer and await ground.healthy(self._service))
         took_effect = mark.took_effect_ns > 0
         measured = "signal 9, connections refused" if took_effect else "not killed"
-        return Effect(took_effect, mark.took_effect_ns, took_effect and present, measured)
+        return FaultEffect(took_effect, mark.took_effect_ns, took_effect and present, measured)
 
-    async def undo(self, ground: Ground, mark: Mark) -> None:
+    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
         """Restart the service, unless a restart is already done or in progress."""
         await ground.revive(self._service)

@@ -2,48 +2,48 @@
 
 from msgspec.structs import replace
 
-from chaos.faults.deploy import Deploy
-from chaos.faults.fault import DeployRelease, Effect, Ground, HoardMemory, Mark
+from chaos.faults.deploy import BadReleaseInjector
+from chaos.faults.fault import DeployRelease, FaultEffect, FaultTarget, InjectionState, LeakMemory
 
-MORE_MB = 48
-LOOK_S = 1.0
-LOOKS = 40
+MEMORY_HEADROOM_MB = 48
+CHECK_INTERVAL_S = 1.0
+MAX_CHECKS = 40
 
 
-class Hoard:
+class MemoryLeakInjector:
     """Deploys a release that leaks memory.
 
     The fault has taken effect when the kernel has OOM-killed the process. It is present while that
     release is live.
     """
 
-    def __init__(self, fault: HoardMemory) -> None:
+    def __init__(self, fault: LeakMemory) -> None:
         self._service = fault.service
-        self._deploy = Deploy(DeployRelease(fault.service, fault.release))
+        self._deploy = BadReleaseInjector(DeployRelease(fault.service, fault.release))
         self._release = fault.release
 
-    def mark(self, ground: Ground) -> Mark:
+    def mark(self, ground: FaultTarget) -> InjectionState:
         """Record the current process instance and its release."""
         return self._deploy.mark(ground)
 
-    async def inject(self, ground: Ground, mark: Mark) -> Mark:
+    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
         """Deploy the release with a memory limit, and wait for the OOM kill."""
         began_ns = ground.monotonic_ns()
         await ground.deploy(self._service, self._release)
-        ground.bound_memory(self._service, MORE_MB)
-        for _ in range(LOOKS):
-            await ground.wait(LOOK_S)
+        ground.bound_memory(self._service, MEMORY_HEADROOM_MB)
+        for _ in range(MAX_CHECKS):
+            await ground.wait(CHECK_INTERVAL_S)
             if ground.killed_for_memory():
                 return replace(mark, took_effect_ns=began_ns)
         return mark
 
-    async def effect(self, ground: Ground, mark: Mark) -> Effect:
+    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the process was OOM-killed and whether the release is still live."""
         found = await self._deploy.effect(ground, mark)
         measured = "killed for want of memory" if found.took_effect else "it has memory enough"
-        return Effect(found.took_effect, found.took_effect_ns, found.present, measured)
+        return FaultEffect(found.took_effect, found.took_effect_ns, found.present, measured)
 
-    async def undo(self, ground: Ground, mark: Mark) -> None:
+    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
         """Redeploy the previous release if the leaking one is still live, and remove the memory limit."""
         await self._deploy.undo(ground, mark)
         ground.bound_memory(self._service, 0)

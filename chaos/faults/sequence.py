@@ -4,30 +4,39 @@ from collections.abc import Callable, Sequence
 
 from msgspec.structs import replace
 
-from chaos.faults.fault import Effect, FaultCode, Ground, Mark, OneFault, Several
+from chaos.faults.fault import (
+    FaultEffect,
+    FaultInjector,
+    FaultSequence,
+    FaultTarget,
+    InjectionState,
+    SingleFault,
+)
 
 
-class Together:
+class FaultSequenceInjector:
     """Injects a sequence of faults.
 
     The sequence has taken effect when every fault has. It is present while any fault is, and
     harmless if all remaining faults are harmless.
     """
 
-    def __init__(self, fault: Several, code_of: Callable[[OneFault], FaultCode]) -> None:
+    def __init__(
+        self, fault: FaultSequence, code_of: Callable[[SingleFault], FaultInjector]
+    ) -> None:
         """Create an injector for each part of ``fault`` with ``code_of``."""
         self._parts = [(code_of(part.fault), part.after_s) for part in fault.parts]
 
-    def mark(self, ground: Ground) -> Mark:
+    def mark(self, ground: FaultTarget) -> InjectionState:
         """Record the prior state for each fault."""
-        return Mark(None, parts=tuple(code.mark(ground) for code, _ in self._parts))
+        return InjectionState(None, parts=tuple(code.mark(ground) for code, _ in self._parts))
 
-    async def inject(self, ground: Ground, mark: Mark) -> Mark:
+    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
         """Inject the faults in order.
 
         If one has no effect, the whole sequence is reported as ineffective.
         """
-        marks: list[Mark] = []
+        marks: list[InjectionState] = []
         for (code, after_s), before in zip(self._parts, mark.parts, strict=True):
             if after_s:
                 await ground.wait(after_s)
@@ -36,11 +45,11 @@ class Together:
         began_ns = min((it.took_effect_ns for it in marks), default=0) if whole else 0
         return replace(mark, took_effect_ns=began_ns, parts=tuple(marks))
 
-    async def effect(self, ground: Ground, mark: Mark) -> Effect:
+    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report the combined effect of the faults."""
         found = await self._each(ground, mark.parts)
         left = [effect for effect in found if effect.present]
-        return Effect(
+        return FaultEffect(
             took_effect=all(effect.took_effect for effect in found),
             took_effect_ns=mark.took_effect_ns,
             present=bool(left),
@@ -48,12 +57,14 @@ class Together:
             harmless=all(effect.harmless for effect in left),
         )
 
-    async def undo(self, ground: Ground, mark: Mark) -> None:
+    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
         """Revert the faults in reverse order."""
         for (code, _), part in reversed(list(zip(self._parts, mark.parts, strict=True))):
             await code.undo(ground, part)
 
-    async def _each(self, ground: Ground, marks: Sequence[Mark]) -> list[Effect]:
+    async def _each(
+        self, ground: FaultTarget, marks: Sequence[InjectionState]
+    ) -> list[FaultEffect]:
         return [
             await code.effect(ground, part)
             for (code, _), part in zip(self._parts, marks, strict=True)

@@ -2,17 +2,17 @@
 
 from msgspec.structs import replace
 
-from chaos.faults.fault import Effect, Ground, Mark, StarveService
+from chaos.faults.fault import FaultEffect, FaultTarget, InjectionState, StarveService
 
 SLOW_S = 0.1
 """Threshold for a slow health check. An unthrottled service responds in a tenth of this time."""
-ASKED_S = 1.6
+MEASURE_DURATION_S = 1.6
 """How long to measure. A throttled service responds in bursts, with pauses in between."""
-MOST_QUESTIONS = 500
+MAX_HEALTH_CHECKS = 500
 """Limit on health checks, because a service that has exited refuses each one immediately."""
 
 
-class Starve:
+class CpuStarvationInjector:
     """Throttles a service's CPU.
 
     The fault has taken effect when slow or failed health checks take up most of the measuring time.
@@ -22,32 +22,32 @@ class Starve:
     def __init__(self, fault: StarveService) -> None:
         self._fault = fault
 
-    def mark(self, ground: Ground) -> Mark:
+    def mark(self, ground: FaultTarget) -> InjectionState:
         """Record the current process instance. The limit also applies to later instances."""
-        return Mark(ground.generation(self._fault.service))
+        return InjectionState(ground.generation(self._fault.service))
 
-    async def inject(self, ground: Ground, mark: Mark) -> Mark:
+    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
         """Throttle the service and time a series of health checks."""
         began_ns = ground.monotonic_ns()
         ground.starve(self._fault.service, self._fault.percent)
         asked_s = late_s = 0.0
-        for _ in range(MOST_QUESTIONS):
+        for _ in range(MAX_HEALTH_CHECKS):
             asked_ns = ground.monotonic_ns()
             answered = await ground.healthy(self._fault.service)
             took_s = (ground.monotonic_ns() - asked_ns) / 1e9
             asked_s += took_s
             late_s += took_s if not answered or took_s > SLOW_S else 0.0
-            if asked_s >= ASKED_S:
+            if asked_s >= MEASURE_DURATION_S:
                 break
         return replace(mark, took_effect_ns=began_ns) if 2 * late_s > asked_s else mark
 
-    async def effect(self, ground: Ground, mark: Mark) -> Effect:
+    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the service responded slowly and whether it is still throttled."""
         took_effect = mark.took_effect_ns > 0
         measured = "it answers late" if took_effect else "it answers in time"
         present = ground.starved(self._fault.service)
-        return Effect(took_effect, mark.took_effect_ns, present, measured)
+        return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 
-    async def undo(self, ground: Ground, mark: Mark) -> None:
+    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
         """Remove the CPU limit."""
         ground.starve(self._fault.service, 100)

@@ -8,7 +8,7 @@ its work is for requests that have already timed out (metastable failure, Bronso
 
 from msgspec.structs import replace
 
-from chaos.faults.fault import Effect, Ground, Mark, Storm
+from chaos.faults.fault import FaultEffect, FaultTarget, InjectionState, RetryStormFault
 
 PROVIDER_MS = 45
 """Provider time per request.
@@ -26,21 +26,21 @@ Without retries, the backlog would clear in 1.5 s.
 """
 
 
-class RetryStorm:
+class RetryStormInjector:
     """Triggers a retry storm.
 
     The fault has taken effect when requests still fail seconds after the trigger has ended. It is
     present while they fail.
     """
 
-    def __init__(self, fault: Storm) -> None:
+    def __init__(self, fault: RetryStormFault) -> None:
         self._fault = fault
 
-    def mark(self, ground: Ground) -> Mark:
+    def mark(self, ground: FaultTarget) -> InjectionState:
         """Record the process instance that is about to be overloaded."""
-        return Mark(ground.generation(self._fault.service))
+        return InjectionState(ground.generation(self._fault.service))
 
-    async def inject(self, ground: Ground, mark: Mark) -> Mark:
+    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
         """Limit the provider's capacity, enable retries, let the load settle and trigger the storm."""
         await ground.burden(self._fault.service, PROVIDER_MS)
         await ground.insist(self._fault.caller, RETRIES)
@@ -56,16 +56,16 @@ class RetryStorm:
             else mark
         )
 
-    async def effect(self, ground: Ground, mark: Mark) -> Effect:
+    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether requests failed after the trigger ended and whether they still do."""
         took_effect = mark.took_effect_ns > 0
         measured = (
             "requests fail long after what set it off" if took_effect else "it came round by itself"
         )
         present = took_effect and await ground.answers_late(self._fault.service)
-        return Effect(took_effect, mark.took_effect_ns, present, measured)
+        return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 
-    async def undo(self, ground: Ground, mark: Mark) -> None:
+    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
         """Disable the retries and remove the provider's delay."""
         await ground.insist(self._fault.caller, 0)
         await ground.burden(self._fault.service, 0)

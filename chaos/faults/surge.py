@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from chaos.faults.fault import Effect, Ground, Mark, Surge
+from chaos.faults.fault import FaultEffect, FaultTarget, InjectionState, TrafficSurge
 
 PROVIDER_MS = 55
 """Provider time per request.
@@ -10,40 +10,40 @@ PROVIDER_MS = 55
 It allows 18 requests per second per instance, 1.5 times the normal load.
 """
 SETTLE_S = 2.0
-LOOK_S = 2.0
-LOOKS = 6
+CHECK_INTERVAL_S = 2.0
+MAX_CHECKS = 6
 
 
-class TooMany:
+class TrafficSurgeInjector:
     """Overloads a service with traffic. The fault is present while test requests time out."""
 
-    def __init__(self, fault: Surge) -> None:
+    def __init__(self, fault: TrafficSurge) -> None:
         self._fault = fault
 
-    def mark(self, ground: Ground) -> Mark:
+    def mark(self, ground: FaultTarget) -> InjectionState:
         """Record the process instance that is about to be overloaded."""
-        return Mark(ground.generation(self._fault.service))
+        return InjectionState(ground.generation(self._fault.service))
 
-    async def inject(self, ground: Ground, mark: Mark) -> Mark:
+    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
         """Start the extra traffic and poll until requests queue up."""
         await ground.burden(self._fault.service, PROVIDER_MS)
         await ground.wait(SETTLE_S)
         began_ns = ground.monotonic_ns()
         await ground.crowd(self._fault.rate, to_buy=True)
-        for _ in range(LOOKS):
-            await ground.wait(LOOK_S)
+        for _ in range(MAX_CHECKS):
+            await ground.wait(CHECK_INTERVAL_S)
             if await ground.answers_late(self._fault.service):
                 return replace(mark, took_effect_ns=began_ns)
         return mark
 
-    async def effect(self, ground: Ground, mark: Mark) -> Effect:
+    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether requests queued up and whether they still do."""
         took_effect = mark.took_effect_ns > 0
         measured = "requests pile up" if took_effect else "everybody is served"
         present = took_effect and await ground.answers_late(self._fault.service)
-        return Effect(took_effect, mark.took_effect_ns, present, measured)
+        return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 
-    async def undo(self, ground: Ground, mark: Mark) -> None:
+    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
         """Stop the extra traffic and remove the provider's delay."""
         await ground.crowd(0)
         await ground.burden(self._fault.service, 0)

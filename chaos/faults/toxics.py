@@ -13,13 +13,13 @@ import msgspec
 
 MAX_TOXICS = 64
 """Maximum number of toxics on one link."""
-MOST = 1 << 40
-A_MOMENT_S = 1e-6
-SLICES_A_SECOND = 10
+MAX_ATTRIBUTE_VALUE = 1 << 40
+ORDERING_GAP_S = 1e-6
+SLICES_PER_SECOND = 10
 """A bandwidth-limited link delivers data in slices instead of all at the end."""
 
 
-class Stream(StrEnum):
+class ToxicDirection(StrEnum):
     """The direction of traffic on a link."""
 
     UPSTREAM = "upstream"
@@ -27,7 +27,7 @@ class Stream(StrEnum):
     DOWNSTREAM = "downstream"
 
 
-class End(StrEnum):
+class ConnectionEnd(StrEnum):
     """How a connection ends."""
 
     CLOSE = "close"
@@ -50,7 +50,7 @@ KINDS: Mapping[str, Mapping[str, int]] = MappingProxyType(
 """The attributes of each toxic type, with their defaults."""
 
 
-class WrongToxic(ValueError):
+class InvalidToxic(ValueError):
     """A toxic's definition is invalid. The message gives the reason."""
 
 
@@ -59,7 +59,7 @@ class Toxic(msgspec.Struct, frozen=True):
 
     type: str
     name: str = ""
-    stream: Stream = Stream.DOWNSTREAM
+    stream: ToxicDirection = ToxicDirection.DOWNSTREAM
     toxicity: float = 1.0
     """The fraction of connections that the toxic affects."""
     attributes: dict[str, int] = {}
@@ -68,45 +68,45 @@ class Toxic(msgspec.Struct, frozen=True):
         """Validate the toxic and return a copy with the default name and attributes filled in.
 
         Raises:
-            WrongToxic: The type or an attribute is unknown, or a value is out of range.
+            InvalidToxic: The type or an attribute is unknown, or a value is out of range.
         """
         known = KINDS.get(self.type)
         if known is None:
-            raise WrongToxic(f"no toxic type {self.type!r}; there are {', '.join(KINDS)}")
+            raise InvalidToxic(f"no toxic type {self.type!r}; there are {', '.join(KINDS)}")
         unknown = sorted(set(self.attributes) - set(known))
         if unknown:
-            raise WrongToxic(
+            raise InvalidToxic(
                 f"{self.type} has no attribute {unknown[0]!r}, only {', '.join(known)}"
             )
-        if not all(0 <= value <= MOST for value in self.attributes.values()):
-            raise WrongToxic("an attribute is a whole number from 0 on")
+        if not all(0 <= value <= MAX_ATTRIBUTE_VALUE for value in self.attributes.values()):
+            raise InvalidToxic("an attribute is a whole number from 0 on")
         if not 0 <= self.toxicity <= 1:
-            raise WrongToxic("toxicity is a share from 0 to 1")
+            raise InvalidToxic("toxicity is a share from 0 to 1")
         name = self.name or f"{self.type}_{self.stream}"
         attributes = {**known, **self.attributes}
         if self.type == "http_status" and not 200 <= attributes["status"] <= 599:
-            raise WrongToxic("a status is a number from 200 to 599")
+            raise InvalidToxic("a status is a number from 200 to 599")
         return msgspec.structs.replace(self, name=name, attributes=attributes)
 
 
-Toxics = Mapping[Stream, dict[str, Toxic]]
+Toxics = Mapping[ToxicDirection, dict[str, Toxic]]
 """The toxics on a link, by direction and name."""
 
 
-def whole() -> Toxics:
+def no_toxics() -> Toxics:
     """Return the empty set of toxics of a healthy link."""
-    return {stream: {} for stream in Stream}
+    return {stream: {} for stream in ToxicDirection}
 
 
-class Due(msgspec.Struct, frozen=True):
+class ScheduledDelivery(msgspec.Struct, frozen=True):
     """Data to deliver on a connection, or the end of the connection, at a given time."""
 
     at_s: float
     data: bytes = b""
-    end: End | None = None
+    end: ConnectionEnd | None = None
 
 
-class Way:
+class ToxicPipeline:
     """Applies toxics to one direction of one connection."""
 
     def __init__(self, chance: random.Random) -> None:
@@ -128,28 +128,32 @@ class Way:
                 self._concerned[name] = self._chance.random() < toxic.toxicity
         return [toxic for name, toxic in toxics.items() if self._concerned[name]]
 
-    def began(self, toxics: Mapping[str, Toxic], now_s: float) -> list[Due]:
+    def began(self, toxics: Mapping[str, Toxic], now_s: float) -> list[ScheduledDelivery]:
         """Schedule the timed closes and resets. Call it for a new connection or for new toxics."""
         return [
-            Due(now_s + toxic.attributes["timeout"] / 1_000, end=_END_AFTER[toxic.type])
+            ScheduledDelivery(
+                now_s + toxic.attributes["timeout"] / 1_000, end=_END_AFTER[toxic.type]
+            )
             for toxic in self.concerning(toxics)
             if toxic.type == "reset_peer"
             or (toxic.type == "timeout" and toxic.attributes["timeout"])
         ]
 
-    def take(self, data: bytes, toxics: Mapping[str, Toxic], now_s: float) -> list[Due]:
+    def take(
+        self, data: bytes, toxics: Mapping[str, Toxic], now_s: float
+    ) -> list[ScheduledDelivery]:
         """Return the delivery schedule for ``data`` received at ``now_s``.
 
         It is empty for dropped data.
         """
-        pieces = [Due(now_s, data)]
+        pieces = [ScheduledDelivery(now_s, data)]
         for toxic in self.concerning(toxics):
             pieces = self._through(toxic, pieces)
-        due: list[Due] = []
+        due: list[ScheduledDelivery] = []
         for piece in pieces:
             # Keep the delivery times strictly increasing so that bytes stay in order. Timers that
             # are due at the same time may fire in any order.
-            self.last_s = max(self.last_s + A_MOMENT_S, piece.at_s)
+            self.last_s = max(self.last_s + ORDERING_GAP_S, piece.at_s)
             due.append(msgspec.structs.replace(piece, at_s=self.last_s))
         return due
 
@@ -158,12 +162,12 @@ class Way:
         found = [it for it in self.concerning(toxics) if it.type == "slow_close"]
         return sum(toxic.attributes["delay"] for toxic in found) / 1_000
 
-    def _through(self, toxic: Toxic, pieces: list[Due]) -> list[Due]:
+    def _through(self, toxic: Toxic, pieces: list[ScheduledDelivery]) -> list[ScheduledDelivery]:
         has = toxic.attributes
         match toxic.type:
             case "latency":
                 delay_ms = has["latency"] + self._chance.uniform(-1, 1) * has["jitter"]
-                return [_later(piece, max(0.0, delay_ms) / 1_000) for piece in pieces]
+                return [_delayed(piece, max(0.0, delay_ms) / 1_000) for piece in pieces]
             case "bandwidth":
                 return self._slowly(pieces, has["rate"] * 1_000)
             case "slicer":
@@ -178,57 +182,61 @@ class Way:
             case _:
                 return pieces
 
-    def _slowly(self, pieces: list[Due], bytes_a_second: int) -> list[Due]:
+    def _slowly(
+        self, pieces: list[ScheduledDelivery], bytes_a_second: int
+    ) -> list[ScheduledDelivery]:
         if not bytes_a_second:
             self.lost = True
             return []
-        size = max(1, bytes_a_second // SLICES_A_SECOND)
-        slow: list[Due] = []
+        size = max(1, bytes_a_second // SLICES_PER_SECOND)
+        slow: list[ScheduledDelivery] = []
         free_s = self.last_s
         for piece in pieces:
-            for part in _parts(piece.data, size):
+            for part in _chunks(piece.data, size):
                 free_s = max(free_s, piece.at_s) + len(part) / bytes_a_second
-                slow.append(Due(free_s, part))
+                slow.append(ScheduledDelivery(free_s, part))
         return slow
 
-    def _sliced(self, pieces: list[Due], has: Mapping[str, int]) -> list[Due]:
-        sliced: list[Due] = []
+    def _sliced(
+        self, pieces: list[ScheduledDelivery], has: Mapping[str, int]
+    ) -> list[ScheduledDelivery]:
+        sliced: list[ScheduledDelivery] = []
         for piece in pieces:
             left, after_s = piece.data, 0.0
             while left:
                 vary = self._chance.randint(-has["size_variation"], has["size_variation"])
                 size = max(1, (has["average_size"] or len(left)) + vary)
-                sliced.append(Due(piece.at_s + after_s, left[:size]))
+                sliced.append(ScheduledDelivery(piece.at_s + after_s, left[:size]))
                 left = left[size:]
                 after_s += has["delay"] / 1_000_000
         return sliced
 
-    def _limited(self, pieces: list[Due], most: int) -> list[Due]:
-        passed: list[Due] = []
+    def _limited(self, pieces: list[ScheduledDelivery], most: int) -> list[ScheduledDelivery]:
+        passed: list[ScheduledDelivery] = []
         for piece in pieces:
             allowed = piece.data[: max(0, most - self._passed)]
             self._passed += len(allowed)
-            passed.append(Due(piece.at_s, allowed))
+            passed.append(ScheduledDelivery(piece.at_s, allowed))
             if self._passed >= most:
-                return [*passed, Due(piece.at_s, end=End.CLOSE)]
+                return [*passed, ScheduledDelivery(piece.at_s, end=ConnectionEnd.CLOSE)]
         return passed
 
 
-_END_AFTER = MappingProxyType({"timeout": End.CLOSE, "reset_peer": End.RESET})
+_END_AFTER = MappingProxyType({"timeout": ConnectionEnd.CLOSE, "reset_peer": ConnectionEnd.RESET})
 
 
-def _later(piece: Due, seconds: float) -> Due:
+def _delayed(piece: ScheduledDelivery, seconds: float) -> ScheduledDelivery:
     return msgspec.structs.replace(piece, at_s=piece.at_s + seconds)
 
 
-def _parts(data: bytes, size: int) -> list[bytes]:
+def _chunks(data: bytes, size: int) -> list[bytes]:
     return [data[start : start + size] for start in range(0, len(data), size)]
 
 
-def _with_status(piece: Due, status: int) -> Due:
+def _with_status(piece: ScheduledDelivery, status: int) -> ScheduledDelivery:
     """Replace the status if ``piece`` starts an HTTP response. Return other data unchanged."""
     if not piece.data.startswith(b"HTTP/1."):
         return piece
     line, end, rest = piece.data.partition(b"\r\n")
     version = line.split(b" ", 1)[0]
-    return Due(piece.at_s, b"%s %d Failed%s%s" % (version, status, end, rest))
+    return ScheduledDelivery(piece.at_s, b"%s %d Failed%s%s" % (version, status, end, rest))

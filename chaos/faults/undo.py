@@ -10,11 +10,11 @@ from pathlib import Path
 
 import msgspec
 
-from chaos.faults.fault import Fault, Mark
-from engine.core.paths import RunPaths
+from chaos.faults.fault import Fault, InjectionState
+from engine.core.paths import DataPaths
 
 
-class State(StrEnum):
+class UndoState(StrEnum):
     """The stage of a fault's life cycle."""
 
     INJECTING = "injecting"
@@ -27,19 +27,19 @@ class UndoEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     id: str
     fault: Fault
-    mark: Mark
-    state: State
+    mark: InjectionState
+    state: UndoState
 
 
 _decoder = msgspec.json.Decoder(UndoEntry)
 
 
-def ledger_path(paths: RunPaths) -> Path:
+def ledger_path(paths: DataPaths) -> Path:
     """Return the path of an instance's undo ledger."""
     return paths.secrets / "undo.jsonl"
 
 
-def newest(data: bytes) -> dict[str, UndoEntry]:
+def latest_entries(data: bytes) -> dict[str, UndoEntry]:
     """Return the latest entry of each fault, in the order in which the faults started. No I/O."""
     entries: dict[str, UndoEntry] = {}
     for line in data.split(b"\n"):
@@ -60,7 +60,7 @@ class UndoLedger:
             data = path.read_bytes()
         except FileNotFoundError:
             data = b""
-        self._entries = newest(data)
+        self._entries = latest_entries(data)
         self._descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
         if data and not data.endswith(b"\n"):
             self._append(b"\n")
@@ -81,7 +81,7 @@ class UndoLedger:
 
     def open_entries(self) -> list[UndoEntry]:
         """Return the entries of the faults that are or may be active."""
-        return [entry for entry in self._entries.values() if entry.state is not State.UNDONE]
+        return [entry for entry in self._entries.values() if entry.state is not UndoState.UNDONE]
 
     def close(self) -> None:
         """Close the file."""

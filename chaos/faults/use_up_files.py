@@ -2,16 +2,16 @@
 
 from msgspec.structs import replace
 
-from chaos.faults.fault import Effect, Ground, Mark, UseUpFiles
+from chaos.faults.fault import FaultEffect, FaultTarget, InjectionState, UseUpFiles
 
-ALLOWED = 3
+ALLOWED_FILES = 3
 """A limit that covers only the standard streams.
 
 Open files stay open, but no new ones can be opened.
 """
 
 
-class UseUp:
+class FileExhaustionInjector:
     """Lowers a service's open-file limit.
 
     The fault has taken effect when the service does not respond on a new connection. Keep-alive
@@ -22,31 +22,31 @@ class UseUp:
     def __init__(self, fault: UseUpFiles) -> None:
         self._service = fault.service
 
-    def mark(self, ground: Ground) -> Mark:
+    def mark(self, ground: FaultTarget) -> InjectionState:
         """Record the process instance that is about to be limited."""
-        return Mark(ground.generation(self._service))
+        return InjectionState(ground.generation(self._service))
 
-    async def inject(self, ground: Ground, mark: Mark) -> Mark:
+    async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
         """Set the limit, close the service's connections and run a health check on a new one."""
         began_ns = ground.monotonic_ns()
-        ground.limit_files(self._service, ALLOWED)
+        ground.limit_files(self._service, ALLOWED_FILES)
         await ground.drop_connections(self._service)
         silent = not await ground.healthy(self._service)
         return replace(mark, took_effect_ns=began_ns) if silent else mark
 
-    async def effect(self, ground: Ground, mark: Mark) -> Effect:
+    async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the service stopped responding and whether that instance is still limited."""
         took_effect = mark.took_effect_ns > 0
         measured = "takes no connection" if took_effect else "it still takes connections"
         present = took_effect and ground.generation(self._service) == mark.generation
-        return Effect(
+        return FaultEffect(
             took_effect,
             mark.took_effect_ns,
             present and not await ground.healthy(self._service),
             measured,
         )
 
-    async def undo(self, ground: Ground, mark: Mark) -> None:
+    async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
         """Restore the open-file limit if the same process instance is still running."""
         if ground.generation(self._service) == mark.generation:
             ground.limit_files(self._service, 0)

@@ -4,14 +4,14 @@ import random
 from pathlib import Path
 
 from chaos.fleet.provider import ask_provider, provider_socket
-from chaos.fleet.runtime_settings import EVERYBODY, Tuning
+from chaos.fleet.runtime_settings import ADMIT_ALL, ShopRuntimeSettings
 
 
-class TurnedAway(Exception):
+class RequestShed(Exception):
     """The service rejected a request before processing it."""
 
 
-class Gate:
+class AdmissionControl:
     """Decides which requests one service instance accepts."""
 
     def __init__(self, service: str, fleet: Path, chance: random.Random, number: int = 1) -> None:
@@ -22,9 +22,9 @@ class Gate:
         self._service = service if number == 1 else f"{service} {number}"
         self._provider = provider_socket(fleet)
         self._chance = chance
-        self._tuning = Tuning()
+        self._tuning = ShopRuntimeSettings()
 
-    def tune(self, tuning: Tuning) -> None:
+    def tune(self, tuning: ShopRuntimeSettings) -> None:
         """Apply the admission settings in ``tuning`` to later requests."""
         self._tuning = tuning
 
@@ -32,10 +32,10 @@ class Gate:
         """Admit a request, after waiting for the external provider if the service has one.
 
         Raises:
-            TurnedAway: The request was shed, or the provider's queue is full.
+            RequestShed: The request was shed, or the provider's queue is full.
         """
         admitted = self._tuning.admitted
-        if admitted < EVERYBODY and self._chance.randrange(EVERYBODY) >= admitted:
-            raise TurnedAway("shedding load")
+        if admitted < ADMIT_ALL and self._chance.randrange(ADMIT_ALL) >= admitted:
+            raise RequestShed("shedding load")
         if self._tuning.has_provider and not await ask_provider(self._provider, self._service):
-            raise TurnedAway("the provider takes no more")
+            raise RequestShed("the provider takes no more")

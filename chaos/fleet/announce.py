@@ -12,9 +12,9 @@ from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import KeyFileError
-from engine.core.types import MAX_ITEMS, Operation, Probed
+from engine.core.types import MAX_ITEMS, Operation, SloProbeReported
 
 if TYPE_CHECKING:
     from engine.consensus.client import Submitter
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 MAX_WAITING = 64
 """Maximum number of queued announcements. Beyond it, the oldest are dropped and counted."""
 RETRY_EVERY_S = 1.0
-SUBMIT_WITHIN_S = 15.0
+SUBMIT_TIMEOUT_S = 15.0
 """A submission hangs while there is no quorum.
 
 After this timeout it is retried, together with newer announcements.
@@ -32,7 +32,7 @@ After this timeout it is retried, together with newer announcements.
 log = logging.getLogger(__name__)
 
 
-class Voice(Protocol):
+class ProbeSubmitter(Protocol):
     """Interface through which the probe submits operations to the ledger."""
 
     async def submit(self, operations: Sequence[Operation]) -> int:
@@ -44,7 +44,7 @@ class Voice(Protocol):
         ...
 
 
-class SwarmVoice:
+class BusProbeSubmitter:
     """Submits the probe's operations over a dedicated bus connection."""
 
     def __init__(self, bus: "Bus", submitter: "Submitter") -> None:
@@ -61,10 +61,10 @@ class SwarmVoice:
         await self._bus.close()
 
 
-Opener = Callable[[RunPaths], Awaitable[Voice | None]]
+SubmitterFactory = Callable[[DataPaths], Awaitable[ProbeSubmitter | None]]
 
 
-async def open_voice(paths: RunPaths) -> Voice | None:
+async def connect_submitter(paths: DataPaths) -> ProbeSubmitter | None:
     """Connect the probe to the instance's swarm. Return None if there is no swarm yet.
 
     Raises:
@@ -79,7 +79,7 @@ async def open_voice(paths: RunPaths) -> Voice | None:
     from engine.consensus.bus.nats import NatsBus
     from engine.consensus.client import Submitter
     from engine.consensus.cluster import genesis as genesis_file
-    from engine.consensus.ledger.epoch_file import read_beginnings
+    from engine.consensus.ledger.epoch_file import read_unverified_epoch_proofs
     from engine.core.clock import SystemClock
     from engine.core.signing import Ed25519Signer, Ed25519Verifier
 
@@ -90,28 +90,28 @@ async def open_voice(paths: RunPaths) -> Voice | None:
     bus = await NatsBus.connect(credential)
     author, verifier, clock = genesis_file.PROBE, Ed25519Verifier(), SystemClock()
     submitter = Submitter(bus, signer, author, genesis, verifier, clock)
-    submitter.charters = partial(read_beginnings, paths.charters)
+    submitter.charters = partial(read_unverified_epoch_proofs, paths.charters)
     for began in submitter.charters():
         submitter.follow(began)
-    return SwarmVoice(bus, submitter)
+    return BusProbeSubmitter(bus, submitter)
 
 
-class Announcer:
+class ProbeAnnouncer:
     """Submits announcements in order.
 
     Those that queue up during a submission are sent as a batch.
     """
 
-    def __init__(self, paths: RunPaths, opener: Opener = open_voice) -> None:
+    def __init__(self, paths: DataPaths, opener: SubmitterFactory = connect_submitter) -> None:
         """Announce to the swarm of the instance at ``paths`` once that swarm exists."""
         self.dropped = 0
         self._paths = paths
         self._opener = opener
-        self._voice: Voice | None = None
-        self._waiting: deque[Probed] = deque()
+        self._voice: ProbeSubmitter | None = None
+        self._waiting: deque[SloProbeReported] = deque()
         self._wake = asyncio.Event()
 
-    def announce(self, probed: Probed) -> None:
+    def announce(self, probed: SloProbeReported) -> None:
         """Queue ``probed`` for submission as soon as possible."""
         if len(self._waiting) >= MAX_WAITING:
             self._waiting.popleft()
@@ -135,13 +135,13 @@ class Announcer:
         if self._voice is not None:
             await self._voice.close()
 
-    async def _say(self, announcements: tuple[Probed, ...]) -> bool:
+    async def _say(self, announcements: tuple[SloProbeReported, ...]) -> bool:
         try:
             if self._voice is None:
                 self._voice = await self._opener(self._paths)
             if self._voice is None:
                 return False
-            async with asyncio.timeout(SUBMIT_WITHIN_S):
+            async with asyncio.timeout(SUBMIT_TIMEOUT_S):
                 await self._voice.submit(announcements)
         except (OSError, Malformed, KeyFileError) as error:
             log.warning("not_announced", extra={"why": str(error)})

@@ -8,17 +8,17 @@ from collections.abc import Awaitable, Callable
 
 from aiohttp import web
 
-from engine.core.net.access import Listen
+from engine.core.net.access import ListenConfig
 
-__all__ = ["no_web_pages"]
+__all__ = ["reject_browser_requests"]
 
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
 @web.middleware
-async def no_web_pages(request: web.Request, handler: Handler) -> web.StreamResponse:
+async def reject_browser_requests(request: web.Request, handler: Handler) -> web.StreamResponse:
     """Respond with 403 to requests that have an unknown ``Host`` or any ``Origin`` header."""
     hosts = request.headers.getall("Host", [])
-    if len(hosts) != 1 or not Listen().answers_to(hosts[0]) or "Origin" in request.headers:
+    if len(hosts) != 1 or not ListenConfig().answers_to(hosts[0]) or "Origin" in request.headers:
         return web.json_response({"error": "only programs of this machine may ask"}, status=403)
     return await handler(request)

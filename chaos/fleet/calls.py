@@ -6,8 +6,8 @@ from typing import Any
 import msgspec
 from aiohttp import ClientError, ClientSession, ClientTimeout, TCPConnector
 
-from chaos.fleet.hosts_file import Names
-from chaos.fleet.spans import TRACEPARENT, current
+from chaos.fleet.hosts_file import ShopHostsFile
+from chaos.fleet.spans import TRACEPARENT, current_span
 from chaos.fleet.wiring import LOOPBACK, Wiring
 
 MAX_CONNECTIONS = 64
@@ -29,14 +29,14 @@ class CallFailed(Exception):
         self.refusal = refusal
 
 
-class Declined(Exception):
+class CallDeclined(Exception):
     """The called service rejected a request for a business reason.
 
     This is not a service failure.
     """
 
 
-class Answer(msgspec.Struct, frozen=True):
+class ShopResponse(msgspec.Struct, frozen=True):
     """A response from one shop service to another, with every field that the shop uses."""
 
     item: int = 0
@@ -44,14 +44,14 @@ class Answer(msgspec.Struct, frozen=True):
     state: str = ""
 
 
-_decoder = msgspec.json.Decoder(Answer)
+_decoder = msgspec.json.Decoder(ShopResponse)
 
 
-class Caller:
+class ShopServiceClient:
     """One service's HTTP client for its dependencies, with keep-alive connections."""
 
     def __init__(
-        self, caller: str, wiring: Wiring, timeout_s: float, names: Names | None = None
+        self, caller: str, wiring: Wiring, timeout_s: float, names: ShopHostsFile | None = None
     ) -> None:
         """Make calls as ``caller``, resolving names with ``names``.
 
@@ -77,27 +77,27 @@ class Caller:
         self._patience = ClientTimeout(total=timeout_ms / 1_000 or self._timeout_s)
         self._retries = retries
 
-    async def get(self, callee: str, target: str, request_id: str) -> Answer:
+    async def get(self, callee: str, target: str, request_id: str) -> ShopResponse:
         """Send a GET request to ``callee`` and return its response.
 
         Raises:
             CallFailed: There was no response, or a server error.
-            Declined: The callee rejected the request.
+            CallDeclined: The callee rejected the request.
         """
         return await self._insist("GET", callee, target, request_id, None)
 
-    async def post(self, callee: str, target: str, request_id: str, body: Any) -> Answer:  # noqa: ANN401 -- any msgspec value
+    async def post(self, callee: str, target: str, request_id: str, body: Any) -> ShopResponse:  # noqa: ANN401 -- any msgspec value
         """Send a POST request to ``callee`` and return its response.
 
         Raises:
             CallFailed: There was no response, or a server error.
-            Declined: The callee rejected the request.
+            CallDeclined: The callee rejected the request.
         """
         return await self._insist("POST", callee, target, request_id, msgspec.json.encode(body))
 
     async def _insist(
         self, method: str, callee: str, target: str, request_id: str, body: bytes | None
-    ) -> Answer:
+    ) -> ShopResponse:
         for _ in range(self._retries):
             try:
                 return await self._ask(method, callee, target, request_id, body)
@@ -107,14 +107,14 @@ class Caller:
 
     async def _ask(
         self, method: str, callee: str, target: str, request_id: str, body: bytes | None
-    ) -> Answer:
+    ) -> ShopResponse:
         address = LOOPBACK if self._names is None else self._names.address(callee)
         if address is None:
             raise CallFailed(callee, "name not known")
         port = self._wiring.link(self._caller, callee, self._standby)
         url = f"http://{address}:{port}{target}"
         headers = {REQUEST_ID: request_id}
-        span = current.get()
+        span = current_span.get()
         if span is not None:
             headers[TRACEPARENT] = span.traceparent
         try:
@@ -130,7 +130,7 @@ class Caller:
         if status >= 500:
             raise CallFailed(callee, f"status {status}")
         if status >= 400:
-            raise Declined(f"{callee}: status {status}")
+            raise CallDeclined(f"{callee}: status {status}")
         try:
             return _decoder.decode(content)
         except msgspec.DecodeError:

@@ -11,17 +11,17 @@ import msgspec
 from aiohttp import ClientError, ClientSession, ClientTimeout, TCPConnector
 
 from chaos.fleet.calls import REQUEST_ID
-from chaos.fleet.order_integrity import OrderNote
-from chaos.fleet.schedule import Visit
-from chaos.fleet.shop.order import Order
+from chaos.fleet.order_integrity import OrderLogEntry
+from chaos.fleet.schedule import CustomerVisit
+from chaos.fleet.shop.order import ShopOrder
 from chaos.fleet.wiring import LOOPBACK, Wiring
 
 TIMEOUT_S = 3.0
 MAX_CONNECTIONS = 128
 SETTLE_EVERY_S = 0.5
-SETTLE_AT_ONCE = 20
+MAX_SETTLE_BATCH = 20
 """Maximum retry batch, which gives at most 40 retries per second during normal traffic."""
-SETTLE_ALONE_S = 0.05
+IDLE_SETTLE_INTERVAL_S = 0.05
 """Retry interval when there is no other traffic to delay.
 
 It settles a minute's orders in a few seconds.
@@ -30,10 +30,10 @@ SLOW_S = 0.2
 """A retry batch that takes longer than this noticeably delays other customers."""
 MAX_TRIES = 240
 """An order that is still unsettled after this many attempts is abandoned and counted."""
-MAX_UNSURE = 10_000
+MAX_UNSETTLED_ORDERS = 10_000
 
 
-def next_batch(at_once: int, failed: int, took_s: float) -> int:
+def next_batch_size(at_once: int, failed: int, took_s: float) -> int:
     """Return the size of the next retry batch, given the last batch's size, failures and duration.
 
     The size is one while the shop fails, grows while it responds quickly and shrinks when it is
@@ -41,14 +41,14 @@ def next_batch(at_once: int, failed: int, took_s: float) -> int:
     """
     if failed:
         return 1
-    return max(1, at_once // 2) if took_s > SLOW_S else min(2 * at_once, SETTLE_AT_ONCE)
+    return max(1, at_once // 2) if took_s > SLOW_S else min(2 * at_once, MAX_SETTLE_BATCH)
 
 
-class _Told(msgspec.Struct):
+class _GatewayResponse(msgspec.Struct):
     state: str = ""
 
 
-_decoder = msgspec.json.Decoder(_Told)
+_decoder = msgspec.json.Decoder(_GatewayResponse)
 
 
 class Customer:
@@ -63,7 +63,7 @@ class Customer:
             connector=TCPConnector(limit=MAX_CONNECTIONS, keepalive_timeout=30),
         )
         self._notes = os.open(notes, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
-        self._unsure: deque[tuple[Order, int]] = deque()
+        self._unsure: deque[tuple[ShopOrder, int]] = deque()
         self.given_up = 0
 
     @property
@@ -71,7 +71,7 @@ class Customer:
         """Number of orders whose outcome is still unknown."""
         return len(self._unsure)
 
-    async def visit(self, visit: Visit) -> bool:
+    async def visit(self, visit: CustomerVisit) -> bool:
         """Make one visit and return whether it succeeded. An unsettled order is retried later."""
         if visit.order is None:
             return await self._ask("GET", f"/browse/{visit.item}", None) == (200, "")
@@ -79,11 +79,11 @@ class Customer:
         settled, good = await self._check_out(visit.order)
         if not settled:
             self._unsure.append((visit.order, 1))
-            if len(self._unsure) > MAX_UNSURE:
+            if len(self._unsure) > MAX_UNSETTLED_ORDERS:
                 self._give_up(*self._unsure.popleft())
         return good
 
-    async def settle(self, presence: "Presence | None" = None) -> None:
+    async def settle(self, presence: "TrafficSwitch | None" = None) -> None:
         """Retry unsettled orders with the same key until cancelled, faster once traffic has stopped."""
         loop = asyncio.get_running_loop()
         at_once, pause_s = 1, SETTLE_EVERY_S
@@ -104,10 +104,12 @@ class Customer:
                 else:
                     self._unsure.append((order, tries + 1))
             nobody_waits = presence is not None and not presence.here
-            at_once = next_batch(at_once, failed, 0.0 if nobody_waits else loop.time() - began_s)
-            pause_s = SETTLE_ALONE_S if nobody_waits and not failed else SETTLE_EVERY_S
+            at_once = next_batch_size(
+                at_once, failed, 0.0 if nobody_waits else loop.time() - began_s
+            )
+            pause_s = IDLE_SETTLE_INTERVAL_S if nobody_waits and not failed else SETTLE_EVERY_S
 
-    async def _check_out(self, order: Order) -> tuple[bool, bool]:
+    async def _check_out(self, order: ShopOrder) -> tuple[bool, bool]:
         """Send the order. Return whether its outcome is now known and whether it was confirmed."""
         status, state = await self._ask("POST", "/checkout", msgspec.json.encode(order))
         if status == 200 and state == "confirmed":
@@ -132,14 +134,14 @@ class Customer:
         except (ClientError, OSError, msgspec.DecodeError):
             return 0, ""
 
-    def _give_up(self, order: Order, _: int) -> None:
+    def _give_up(self, order: ShopOrder, _: int) -> None:
         self.given_up += 1
         self._note(order, "given-up")
 
-    def _note(self, order: Order, told: str) -> None:
+    def _note(self, order: ShopOrder, told: str) -> None:
         # Written to the OS without fsync, like the shop's own commits, so it survives a process
         # kill.
-        os.write(self._notes, msgspec.json.encode(OrderNote(order.order, told)) + b"\n")
+        os.write(self._notes, msgspec.json.encode(OrderLogEntry(order.order, told)) + b"\n")
 
     async def close(self) -> None:
         """Close the HTTP session and the order log."""
@@ -147,7 +149,7 @@ class Customer:
         os.close(self._notes)
 
 
-class Presence:
+class TrafficSwitch:
     """Tracks whether to send traffic, as commanded by lines on stdin, and whether stdin has closed."""
 
     def __init__(self) -> None:

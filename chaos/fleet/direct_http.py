@@ -8,7 +8,7 @@ MAX_HEAD_BYTES = 16 * 1024
 MAX_PAGE_BYTES = 64 * 1024
 
 
-async def ask(port: int, target: str, *, request_id: str = "", within_s: float = 1.0) -> int:
+async def get_status(port: int, target: str, *, request_id: str = "", within_s: float = 1.0) -> int:
     """Send ``GET target`` and return the HTTP status code.
 
     Raises:
@@ -32,7 +32,7 @@ async def ask(port: int, target: str, *, request_id: str = "", within_s: float =
     return int(parts[1])
 
 
-async def page(port: int, target: str, *, within_s: float = 1.0) -> bytes:
+async def get_body(port: int, target: str, *, within_s: float = 1.0) -> bytes:
     """Send ``GET target`` and return the response body, up to ``MAX_PAGE_BYTES``.
 
     Raises:
@@ -51,7 +51,7 @@ async def page(port: int, target: str, *, within_s: float = 1.0) -> bytes:
     return answer.partition(b"\r\n\r\n")[2]
 
 
-async def listens(port: int, within_s: float = 1.0) -> bool:
+async def is_listening(port: int, within_s: float = 1.0) -> bool:
     """Check whether ``port`` accepts connections.
 
     Raises:

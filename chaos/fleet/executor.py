@@ -4,30 +4,30 @@ import asyncio
 import itertools
 from typing import assert_never
 
-from chaos.fleet.service_manager import Floor, Slot, known_release
-from engine.core.interfaces import Report
+from chaos.fleet.service_manager import ShopServiceManager, ShopServiceSlot, release_exists
+from engine.core.interfaces import ExecutorReport
 from engine.core.types import (
-    Adjust,
-    Deploy,
     EndSession,
     FlushCache,
-    Knob,
     OutcomeKind,
+    RedeployRelease,
     Repair,
     RestartService,
     RollBack,
+    RuntimeParameterKind,
+    SetParameter,
 )
 
 
-class Hands:
+class ShopActionExecutor:
     """Executes one action at a time on a shop service, after checking the action's precondition."""
 
-    def __init__(self, floor: Floor) -> None:
+    def __init__(self, floor: ShopServiceManager) -> None:
         """Act on the services that ``floor`` manages."""
         self._floor = floor
         self._lapsing: set[asyncio.Task[None]] = set()
 
-    async def act(self, action: Repair) -> Report:
+    async def act(self, action: Repair) -> ExecutorReport:
         """Execute ``action`` unless its precondition no longer holds."""
         slot = self._floor.slot(action.service)
         if slot is None:
@@ -37,15 +37,15 @@ class Hands:
             case RestartService():
                 done = await self._floor.restart(slot, action.generation)
             case RollBack():
-                refused = _not_rolling_back(slot, action)
+                refused = _rollback_refusal(slot, action)
                 if refused:
                     return self.report(action, OutcomeKind.NOT_DONE, refused)
                 done = await self._floor.deploy(slot, action.to_release, action.generation)
-            case Deploy():
-                if not known_release(slot, action.to_release):
+            case RedeployRelease():
+                if not release_exists(slot, action.to_release):
                     return self.report(action, OutcomeKind.NOT_DONE, "no such release")
                 done = await self._floor.deploy(slot, action.to_release)
-            case Adjust():
+            case SetParameter():
                 return await self._adjust(slot, action)
             case EndSession():
                 return await self._end_session(slot, action)
@@ -59,14 +59,14 @@ class Hands:
             return self.report(action, OutcomeKind.UNKNOWN, "the new run did not answer in time")
         return self.report(action, OutcomeKind.DONE, "")
 
-    async def came_of(self, action: Repair) -> Report:
+    async def came_of(self, action: Repair) -> ExecutorReport:
         """Infer from the current state the outcome of an action whose result was not recorded."""
         unknown = self.report(action, OutcomeKind.UNKNOWN, "begun, end not recorded")
         slot = self._floor.slot(action.service)
         if slot is None:
             return unknown
         match action:
-            case Adjust(knob=knob, about=about, old=old, new=new):
+            case SetParameter(knob=knob, about=about, old=old, new=new):
                 now = next(
                     (
                         it.now
@@ -87,14 +87,14 @@ class Hands:
                 pass
         return unknown
 
-    def report(self, action: Repair, outcome: OutcomeKind, reason: str) -> Report:
+    def report(self, action: Repair, outcome: OutcomeKind, reason: str) -> ExecutorReport:
         """Return a report on ``action`` that includes the service's current process instance."""
         slot = self._floor.slot(action.service)
-        return Report(outcome, slot.generation if slot else None, reason)
+        return ExecutorReport(outcome, slot.generation if slot else None, reason)
 
     # --- runtime parameters -----------------------------------------------------------------------
 
-    async def _adjust(self, slot: Slot, action: Adjust) -> Report:
+    async def _adjust(self, slot: ShopServiceSlot, action: SetParameter) -> ExecutorReport:
         dials = {(it.knob, it.about): it.now for it in self._floor.dials(slot)}
         now = dials.get((action.knob, action.about))
         if now is None:
@@ -116,31 +116,33 @@ class Hands:
             )
         return self.report(action, OutcomeKind.DONE, "")
 
-    async def _turn(self, slot: Slot, knob: Knob, value: str, about: str) -> bool | None:
+    async def _turn(
+        self, slot: ShopServiceSlot, knob: RuntimeParameterKind, value: str, about: str
+    ) -> bool | None:
         async with slot.lock:
             match knob:
-                case Knob.CACHE_MB:
+                case RuntimeParameterKind.CACHE_MB:
                     return await self._floor.keeper.resize_cache(value)
-                case Knob.REPLICAS:
+                case RuntimeParameterKind.REPLICAS:
                     return await self._floor.instances.scale(slot.spec.name, value)
-                case Knob.INSTANCE:
+                case RuntimeParameterKind.INSTANCE:
                     return self._floor.instances.take(slot.spec.name, about, value)
-                case Knob.ROUTE:
+                case RuntimeParameterKind.ROUTE:
                     return await self._floor.ways.turn(slot.spec.name, about, value)
                 case _:
                     return await self._floor.tunings.turn(slot.spec.name, knob, value)
 
-    async def _lapse(self, slot: Slot, action: Adjust) -> None:
+    async def _lapse(self, slot: ShopServiceSlot, action: SetParameter) -> None:
         """Revert a temporary adjustment when it expires, unless the value has changed since.
 
         Additional replicas are removed one at a time.
         """
         await asyncio.sleep(action.lapses_s)
         steps = [action.new, action.old]
-        if action.knob is Knob.REPLICAS:
+        if action.knob is RuntimeParameterKind.REPLICAS:
             steps = [str(runs) for runs in range(int(action.new), int(action.old) - 1, -1)]
         for stands, back in itertools.pairwise(steps):
-            if action.knob is Knob.REPLICAS:
+            if action.knob is RuntimeParameterKind.REPLICAS:
                 await self._floor.instances.until_one_can_be_spared(slot.spec.name)
             now = {(it.knob, it.about): it.now for it in self._floor.dials(slot)}
             if now.get((action.knob, action.about)) != stands:
@@ -149,7 +151,7 @@ class Hands:
 
     # --- database and cache -----------------------------------------------------------------------
 
-    async def _end_session(self, slot: Slot, action: EndSession) -> Report:
+    async def _end_session(self, slot: ShopServiceSlot, action: EndSession) -> ExecutorReport:
         if slot.spec.kind != "postgres":
             return self.report(action, OutcomeKind.NOT_DONE, "this service has no sessions")
         done = await self._floor.keeper.end_session(action.session, action.started_ms)
@@ -159,7 +161,7 @@ class Hands:
             return self.report(action, OutcomeKind.UNKNOWN, "the database does not say")
         return self.report(action, OutcomeKind.DONE, "")
 
-    async def _flush(self, slot: Slot, action: FlushCache) -> Report:
+    async def _flush(self, slot: ShopServiceSlot, action: FlushCache) -> ExecutorReport:
         if slot.spec.kind != "redis":
             return self.report(action, OutcomeKind.NOT_DONE, "this service has no cache")
         if action.generation != slot.generation:
@@ -174,9 +176,9 @@ class Hands:
             task.cancel()
 
 
-def _not_rolling_back(slot: Slot, action: RollBack) -> str:
+def _rollback_refusal(slot: ShopServiceSlot, action: RollBack) -> str:
     """Return why the rollback is not possible, or ``""`` if it is."""
-    if not known_release(slot, action.to_release):
+    if not release_exists(slot, action.to_release):
         return "no such release"
     earlier = [change.release for change in slot.changes][:-1]
     if action.to_release not in earlier:

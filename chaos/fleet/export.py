@@ -6,7 +6,7 @@ from pathlib import Path
 import aiohttp
 import msgspec
 
-from chaos.fleet.spans import Spans
+from chaos.fleet.spans import ShopSpanRecorder
 
 EVERY_S = 1.0
 TIMEOUT_S = 2.0
@@ -19,7 +19,7 @@ class SpanEndpoint(msgspec.Struct, frozen=True):
     token: str
 
 
-async def export(spans: Spans, door_file: Path) -> None:
+async def export_spans(spans: ShopSpanRecorder, door_file: Path) -> None:
     """Send buffered spans once a second until cancelled.
 
     Spans that cannot be delivered are dropped.
@@ -31,7 +31,7 @@ async def export(spans: Spans, door_file: Path) -> None:
     async with aiohttp.ClientSession(timeout=timeout) as session:
         while True:
             await asyncio.sleep(EVERY_S)
-            door = _door(door_file)
+            door = _read_endpoint(door_file)
             if door is None:
                 continue
             body = spans.take()
@@ -39,7 +39,7 @@ async def export(spans: Spans, door_file: Path) -> None:
                 await _send(session, door, body)
 
 
-def _door(file: Path) -> SpanEndpoint | None:
+def _read_endpoint(file: Path) -> SpanEndpoint | None:
     try:
         return msgspec.json.decode(file.read_bytes(), type=SpanEndpoint)
     except (OSError, msgspec.DecodeError):

@@ -34,16 +34,16 @@ class Histogram:
         total = 0
         for bound, count in zip((*map(str, BOUNDS_S), "+Inf"), self.counts, strict=True):
             total += count
-            yield sample(f"{name}_bucket", {**labels, "le": bound}, total)
-        yield sample(f"{name}_sum", labels, round(self.sum_s, 6))
-        yield sample(f"{name}_count", labels, total)
+            yield format_sample(f"{name}_bucket", {**labels, "le": bound}, total)
+        yield format_sample(f"{name}_sum", labels, round(self.sum_s, 6))
+        yield format_sample(f"{name}_count", labels, total)
 
 
 def _escaped(value: str) -> str:
     return value.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
 
 
-def sample(name: str, labels: Mapping[str, str], value: float) -> str:
+def format_sample(name: str, labels: Mapping[str, str], value: float) -> str:
     """Format one sample line from a name, labels and a value."""
     if not labels:
         return f"{name} {value}"
@@ -51,7 +51,7 @@ def sample(name: str, labels: Mapping[str, str], value: float) -> str:
     return f"{name}{{{inside}}} {value}"
 
 
-def value_in(text: bytes, name: str) -> float | None:
+def sample_value(text: bytes, name: str) -> float | None:
     """Return the value of the unlabelled sample ``name`` in a metrics page, or None."""
     for line in text.decode(errors="replace").splitlines():
         known, _, value = line.partition(" ")
@@ -60,7 +60,7 @@ def value_in(text: bytes, name: str) -> float | None:
     return None
 
 
-def page(families: Iterable[tuple[str, str, Iterable[str]]]) -> str:
+def format_page(families: Iterable[tuple[str, str, Iterable[str]]]) -> str:
     """Format a metrics page from the (name, type, samples) of each metric family."""
     lines: list[str] = []
     for name, kind, samples in families:

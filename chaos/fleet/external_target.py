@@ -1,4 +1,4 @@
-"""Implementation of ``chaos.faults.external_target.OuterGround`` for the demo shop."""
+"""Implementation of ``chaos.faults.external_target.ExternalFaultTarget`` for the demo shop."""
 
 import asyncio
 import resource
@@ -11,44 +11,44 @@ from urllib.parse import quote
 import msgspec
 
 from chaos.faults.toxics import Toxic
-from chaos.fleet.direct_http import ask
-from chaos.fleet.hosts_file import Names, names_path
+from chaos.fleet.direct_http import get_status
+from chaos.fleet.hosts_file import ShopHostsFile, hosts_path
 from chaos.fleet.load import CHECKOUT_PERMILLE
-from chaos.fleet.memory_limit import MemoryBound
-from chaos.fleet.process import Run
-from chaos.fleet.routes import FIRST, STANDBY
-from chaos.fleet.service_log import Logbook
-from chaos.fleet.service_manager import Floor, Slot
+from chaos.fleet.memory_limit import CgroupMemoryLimit
+from chaos.fleet.process import ShopProcess
+from chaos.fleet.routes import PRIMARY_ROUTE, STANDBY_ROUTE
+from chaos.fleet.service_log import ShopServiceLog
+from chaos.fleet.service_manager import ShopServiceManager, ShopServiceSlot
 from chaos.fleet.small_disk import SmallDisk
-from chaos.fleet.traffic import Customers
+from chaos.fleet.traffic import ShopTrafficController
 from chaos.fleet.wiring import LOOPBACK, link_name, proxy_name
 
-TURN_S = 0.8
+THROTTLE_PERIOD_S = 0.8
 """A throttled service runs once in each period.
 
 With this one, it passes health checks but serves customers late.
 """
-CROSS_WITHIN_S = 1.5
-GREETINGS = {
+LINK_TIMEOUT_S = 1.5
+STORE_PINGS = {
     # A PostgreSQL SSLRequest and a Redis PING. Both get a reply before authentication.
     "postgres": bytes.fromhex("0000000804d2162f"),
     "redis": b"PING\r\n",
 }
 
 
-class FloorOutside:
+class ShopExternalFaultTarget:
     """Fault operations on the demo shop's processes, links, names, logs and traffic."""
 
-    def __init__(self, floor: Floor, customers: Customers) -> None:
+    def __init__(self, floor: ShopServiceManager, customers: ShopTrafficController) -> None:
         """Act on the services that ``floor`` manages, and control traffic through ``customers``."""
         self._outside = floor
         self._customers = customers
-        self._names = Names(names_path(customers.paths.fleet))
+        self._names = ShopHostsFile(hosts_path(customers.paths.fleet))
         self._disk = SmallDisk(customers.paths.fleet, floor.postgres)
-        self._memory = MemoryBound()
+        self._memory = CgroupMemoryLimit()
         self._starving: dict[str, asyncio.Task[None]] = {}
 
-    def _run(self, service: str) -> Run | None:
+    def _run(self, service: str) -> ShopProcess | None:
         slot = self._outside.slot(service)
         return slot.run if slot is not None else None
 
@@ -63,7 +63,7 @@ class FloorOutside:
     def halted(self, service: str) -> bool:
         """Check whether the service's process is suspended."""
         run = self._run(service)
-        return run is not None and run.alive and state_of(run.pid) == "T"
+        return run is not None and run.alive and process_state(run.pid) == "T"
 
     async def run_several(self, service: str, runs: int) -> bool:
         """Scale the service to ``runs`` instances. Return whether that succeeded."""
@@ -85,7 +85,7 @@ class FloorOutside:
         """Check whether instance ``number`` is suspended but still receives requests."""
         runs = self._outside.instances.more(service)[number - 2 : number - 1]
         is_asked = self._outside.instances.is_asked(service, number)
-        return is_asked and any(state_of(run.pid) == "T" for run in runs)
+        return is_asked and any(process_state(run.pid) == "T" for run in runs)
 
     def starve(self, service: str, percent: int) -> None:
         """Limit any process of the service to ``percent`` of its CPU time.
@@ -97,7 +97,7 @@ class FloorOutside:
             former.cancel()
         slot = self._outside.slot(service)
         if slot is not None and 0 < percent < 100:
-            self._starving[service] = asyncio.create_task(_in_turns(slot, percent / 100))
+            self._starving[service] = asyncio.create_task(_throttle_cpu(slot, percent / 100))
 
     def starved(self, service: str) -> bool:
         """Check whether the service's CPU time is limited."""
@@ -146,8 +146,8 @@ class FloorOutside:
 
     async def take_off(self, caller: str, service: str, name: str) -> None:
         """Remove the toxic ``name`` from both routes of a link. Do nothing if it is not there."""
-        for way in (FIRST, STANDBY):
-            path = f"{_proxy(caller, service, way)}/toxics/{quote(name, safe='')}"
+        for way in (PRIMARY_ROUTE, STANDBY_ROUTE):
+            path = f"{_proxy_path(caller, service, way)}/toxics/{quote(name, safe='')}"
             await self._control("DELETE", path)
 
     async def toxics(self, caller: str, service: str) -> frozenset[str]:
@@ -157,21 +157,21 @@ class FloorOutside:
 
     async def cross(self, caller: str, service: str) -> float | None:
         """Return the response time over a link in seconds, or None if there is no response."""
-        standby = (service,) if self._outside.ways.now(caller, service) == STANDBY else ()
+        standby = (service,) if self._outside.ways.now(caller, service) == STANDBY_ROUTE else ()
         port = self._outside.wiring.link(caller, service, standby)
         slot = self._outside.slot(service)
         began_s = time.monotonic()
         try:
-            if slot is not None and slot.spec.kind in GREETINGS:
-                answered = await _greeted(port, GREETINGS[slot.spec.kind])
+            if slot is not None and slot.spec.kind in STORE_PINGS:
+                answered = await _store_responds(port, STORE_PINGS[slot.spec.kind])
             else:
-                answered = await ask(port, "/health", within_s=CROSS_WITHIN_S) < 500
+                answered = await get_status(port, "/health", within_s=LINK_TIMEOUT_S) < 500
         except OSError:
             return None
         return time.monotonic() - began_s if answered else None
 
     def _taken(self, caller: str, service: str) -> str:
-        return _proxy(caller, service, self._outside.ways.now(caller, service))
+        return _proxy_path(caller, service, self._outside.ways.now(caller, service))
 
     async def drop_connections(self, service: str) -> None:
         """Close all connections to and from a service."""
@@ -220,7 +220,7 @@ class FloorOutside:
         slot = self._outside.slot(service)
         if slot is None:
             return
-        log = Logbook(self._customers.paths.fleet_log(slot.spec.name), service, slot.release)
+        log = ShopServiceLog(self._customers.paths.fleet_log(slot.spec.name), service, slot.release)
         log.write(level, message, **({"detail": detail} if detail else {}))
         log.close()
 
@@ -233,7 +233,7 @@ class FloorOutside:
         return self._customers.crowding()
 
 
-def state_of(pid: int) -> str:
+def process_state(pid: int) -> str:
     """Return the process's state letter from ``/proc``, or ``""`` if the process does not exist."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
@@ -241,7 +241,7 @@ def state_of(pid: int) -> str:
         return ""
 
 
-async def _in_turns(slot: Slot, share: float) -> None:
+async def _throttle_cpu(slot: ShopServiceSlot, share: float) -> None:
     """Stop and resume the process in ``slot`` so that it runs ``share`` of the time, until cancelled."""
     run = slot.run
     try:
@@ -249,18 +249,18 @@ async def _in_turns(slot: Slot, share: float) -> None:
             run = slot.run
             if run is not None:
                 run.signal(signal.SIGSTOP)
-            await asyncio.sleep(TURN_S * (1 - share))
+            await asyncio.sleep(THROTTLE_PERIOD_S * (1 - share))
             if run is not None:
                 run.signal(signal.SIGCONT)
-            await asyncio.sleep(TURN_S * share)
+            await asyncio.sleep(THROTTLE_PERIOD_S * share)
     finally:
         if run is not None:
             run.signal(signal.SIGCONT)
 
 
-async def _greeted(port: int, greeting: bytes) -> bool:
+async def _store_responds(port: int, greeting: bytes) -> bool:
     """Check whether a database or cache sends any reply to ``greeting``."""
-    async with asyncio.timeout(CROSS_WITHIN_S):
+    async with asyncio.timeout(LINK_TIMEOUT_S):
         reader, writer = await asyncio.open_connection(LOOPBACK, port)
         try:
             writer.write(greeting)
@@ -269,5 +269,5 @@ async def _greeted(port: int, greeting: bytes) -> bool:
             writer.close()
 
 
-def _proxy(caller: str, service: str, way: str) -> str:
-    return f"/proxies/{quote(proxy_name(caller, service, standby=way == STANDBY), safe='')}"
+def _proxy_path(caller: str, service: str, way: str) -> str:
+    return f"/proxies/{quote(proxy_name(caller, service, standby=way == STANDBY_ROUTE), safe='')}"

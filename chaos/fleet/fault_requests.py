@@ -9,13 +9,13 @@ from typing import Literal
 
 import msgspec
 
-from chaos.faults.fault import Effect, Fault
-from chaos.fleet.order_integrity import Integrity
+from chaos.faults.fault import Fault, FaultEffect
+from chaos.fleet.order_integrity import OrderIntegrity
 from engine.consensus.cluster.fleet_manifest import FleetStatus
-from engine.core.paths import RunPaths
-from engine.remediation.actuator.fleet_executor import MAX_LINE_BYTES, exchange
+from engine.core.paths import DataPaths
+from engine.remediation.actuator.fleet_executor import MAX_LINE_BYTES, exchange_line
 
-ANSWER_WITHIN_S = 40.0
+REPLY_TIMEOUT_S = 40.0
 """Timeout for a reply. Injecting a release takes at most about 20 s."""
 
 
@@ -27,50 +27,59 @@ probe triggers. ``rulebook`` is a fixed rule list with all of the swarm's action
 """
 
 
-class AskState(msgspec.Struct, frozen=True, tag="state", forbid_unknown_fields=True):
+class FleetStateQuery(msgspec.Struct, frozen=True, tag="state", forbid_unknown_fields=True):
     """Request for the current status of the fleet."""
 
 
-class Inject(msgspec.Struct, frozen=True, tag="inject", forbid_unknown_fields=True):
+class InjectFault(msgspec.Struct, frozen=True, tag="inject", forbid_unknown_fields=True):
     """Request to inject a fault. The client chooses the ID, and each ID is injected only once."""
 
     id: str
     fault: Fault
 
 
-class AskEffect(msgspec.Struct, frozen=True, tag="effect", forbid_unknown_fields=True):
+class FaultEffectQuery(msgspec.Struct, frozen=True, tag="effect", forbid_unknown_fields=True):
     """Request for a fault's current effect, as measured by the fault's own check."""
 
     id: str
 
 
-class Undo(msgspec.Struct, frozen=True, tag="undo", forbid_unknown_fields=True):
+class UndoFault(msgspec.Struct, frozen=True, tag="undo", forbid_unknown_fields=True):
     """Request to revert a fault if it is still active."""
 
     id: str
 
 
-class UndoAll(msgspec.Struct, frozen=True, tag="undo-all", forbid_unknown_fields=True):
+class UndoAllFaults(msgspec.Struct, frozen=True, tag="undo-all", forbid_unknown_fields=True):
     """Request to revert all active faults."""
 
 
-class Respond(msgspec.Struct, frozen=True, tag="respond", forbid_unknown_fields=True):
+class SetResponder(msgspec.Struct, frozen=True, tag="respond", forbid_unknown_fields=True):
     """Request to enable one of the fleet's baseline responders, or none."""
 
     responder: FleetResponder
 
 
-class Traffic(msgspec.Struct, frozen=True, tag="traffic", forbid_unknown_fields=True):
+class SetTraffic(msgspec.Struct, frozen=True, tag="traffic", forbid_unknown_fields=True):
     """Request to start or stop customer traffic. Pending orders are still settled."""
 
     on: bool
 
 
-class AskIntegrity(msgspec.Struct, frozen=True, tag="integrity", forbid_unknown_fields=True):
+class OrderIntegrityQuery(msgspec.Struct, frozen=True, tag="integrity", forbid_unknown_fields=True):
     """Request to compare the responses that customers received with the database."""
 
 
-DrillVerb = AskState | Inject | AskEffect | Undo | UndoAll | Respond | Traffic | AskIntegrity
+DrillVerb = (
+    FleetStateQuery
+    | InjectFault
+    | FaultEffectQuery
+    | UndoFault
+    | UndoAllFaults
+    | SetResponder
+    | SetTraffic
+    | OrderIntegrityQuery
+)
 
 
 class DrillRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -90,13 +99,13 @@ class Intervention(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """When the action ran, in CLOCK_MONOTONIC nanoseconds."""
 
 
-class DrillAnswer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class DrillReply(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """One reply line on the fault socket. The request type determines which field is set."""
 
     refused: str = ""
     status: FleetStatus | None = None
-    effect: Effect | None = None
-    integrity: Integrity | None = None
+    effect: FaultEffect | None = None
+    integrity: OrderIntegrity | None = None
     interventions: tuple[Intervention, ...] = ()
     """The most recent actions of the baseline responders."""
 
@@ -104,7 +113,7 @@ class DrillAnswer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class FaultSocketClient:
     """Client for a fleet's fault socket. It sends one request at a time."""
 
-    def __init__(self, paths: RunPaths) -> None:
+    def __init__(self, paths: DataPaths) -> None:
         """Use the fault socket and token of the instance at ``paths``."""
         self._socket = paths.chaos_socket
         self._token_file = paths.chaos_token
@@ -112,15 +121,15 @@ class FaultSocketClient:
     def _request(self, verb: DrillVerb) -> bytes:
         return msgspec.json.encode(DrillRequest(self._token_file.read_text().strip(), verb))
 
-    async def say(self, verb: DrillVerb) -> DrillAnswer:
+    async def say(self, verb: DrillVerb) -> DrillReply:
         """Send a request and return the orchestrator's reply.
 
         Raises:
             OSError: The orchestrator is unreachable or rejects the request.
         """
-        return self._answer(await exchange(self._socket, self._request(verb)))
+        return self._answer(await exchange_line(self._socket, self._request(verb)))
 
-    def say_now(self, verb: DrillVerb, within_s: float = ANSWER_WITHIN_S) -> DrillAnswer:
+    def say_now(self, verb: DrillVerb, within_s: float = REPLY_TIMEOUT_S) -> DrillReply:
         """Send a request synchronously and return the reply. The watchdog has no event loop.
 
         Raises:
@@ -138,9 +147,9 @@ class FaultSocketClient:
                 line += data
         return self._answer(line)
 
-    def _answer(self, line: bytes) -> DrillAnswer:
+    def _answer(self, line: bytes) -> DrillReply:
         try:
-            answer = msgspec.json.decode(line, type=DrillAnswer)
+            answer = msgspec.json.decode(line, type=DrillReply)
         except msgspec.DecodeError as error:
             raise ConnectionError(f"{self._socket}: not an answer: {error}") from None
         if answer.refused:

@@ -8,38 +8,38 @@ import secrets
 
 import msgspec
 
-from chaos.faults.fault import Effect, Fault, Several, SpoilLink
-from chaos.faults.injectors import code_of
-from chaos.faults.toxics import WrongToxic
-from chaos.faults.undo import State, UndoEntry, UndoLedger
-from chaos.fleet.direct_http import ask
-from chaos.fleet.external_target import FloorOutside
+from chaos.faults.fault import DegradeLink, Fault, FaultEffect, FaultSequence
+from chaos.faults.injectors import injector_for
+from chaos.faults.toxics import InvalidToxic
+from chaos.faults.undo import UndoEntry, UndoLedger, UndoState
+from chaos.fleet.direct_http import get_status
+from chaos.fleet.external_target import ShopExternalFaultTarget
 from chaos.fleet.fault_requests import (
-    AskEffect,
-    AskIntegrity,
-    AskState,
-    DrillAnswer,
+    DrillReply,
     DrillRequest,
     DrillVerb,
-    Inject,
-    Respond,
-    Traffic,
-    Undo,
-    UndoAll,
+    FaultEffectQuery,
+    FleetStateQuery,
+    InjectFault,
+    OrderIntegrityQuery,
+    SetResponder,
+    SetTraffic,
+    UndoAllFaults,
+    UndoFault,
 )
-from chaos.fleet.internal_target import READS, FloorInside
+from chaos.fleet.internal_target import READ_ONLY_PATHS, ShopInternalFaultTarget
 from chaos.fleet.line_socket import LineServer
-from chaos.fleet.order_records import check
-from chaos.fleet.responders import Responders
-from chaos.fleet.service_manager import Floor, Slot, known_release
-from chaos.fleet.shop.order import ITEMS
+from chaos.fleet.order_records import check_order_integrity
+from chaos.fleet.responders import BaselineResponders
+from chaos.fleet.service_manager import ShopServiceManager, ShopServiceSlot, release_exists
+from chaos.fleet.shop.order import ITEM_COUNT
 from chaos.fleet.shop.tables import INITIAL_STOCK
-from chaos.fleet.traffic import Customers
+from chaos.fleet.traffic import ShopTrafficController
 from engine.core.clock import Clock
-from engine.core.paths import RunPaths
-from engine.core.types import Generation
+from engine.core.paths import DataPaths
+from engine.core.types import InstanceId
 
-__all__ = ["Drills", "FaultHandler", "FloorGround", "code_of"]
+__all__ = ["FaultHandler", "FaultManager", "ShopFaultTarget", "injector_for"]
 
 PROBE_REQUESTS = 30
 """Requests per measurement.
@@ -49,38 +49,43 @@ If a third of requests fail, the chance that fewer than a fifth of 30 fail is 0.
 PROBE_GAP_S = 0.02
 
 
-class FloorGround(FloorInside, FloorOutside):
-    """Implementation of ``chaos.faults.fault.Ground`` for the demo shop."""
+class ShopFaultTarget(ShopInternalFaultTarget, ShopExternalFaultTarget):
+    """Implementation of ``chaos.faults.fault.FaultTarget`` for the demo shop."""
 
-    def __init__(self, floor: Floor, clock: Clock, customers: Customers | None = None) -> None:
+    def __init__(
+        self,
+        floor: ShopServiceManager,
+        clock: Clock,
+        customers: ShopTrafficController | None = None,
+    ) -> None:
         """Act on the services of ``floor``.
 
         Without ``customers``, create a traffic generator for it.
         """
-        FloorInside.__init__(self, floor)
-        FloorOutside.__init__(self, floor, customers or floor.customers())
+        ShopInternalFaultTarget.__init__(self, floor)
+        ShopExternalFaultTarget.__init__(self, floor, customers or floor.customers())
         self._floor = floor
         self._clock = clock
 
-    def _slot(self, service: str) -> Slot:
+    def _slot(self, service: str) -> ShopServiceSlot:
         slot = self._floor.slot(service)
         assert slot is not None, "checked when the fault was asked for"
         return slot
 
-    def generation(self, service: str) -> Generation | None:
+    def generation(self, service: str) -> InstanceId | None:
         """Return the service's current process instance, or its last one if it is down."""
         return self._slot(service).generation
 
     def exists(self, service: str, release: str | None = None) -> bool:
         """Check whether the service exists and, if ``release`` is given, has that release."""
         slot = self._floor.slot(service)
-        return slot is not None and (release is None or known_release(slot, release))
+        return slot is not None and (release is None or release_exists(slot, release))
 
     async def healthy(self, service: str) -> bool:
         """Check whether the service passes its health check."""
         return await self._floor.healthy(self._slot(service))
 
-    async def kill(self, service: str) -> tuple[Generation, bool] | None:
+    async def kill(self, service: str) -> tuple[InstanceId, bool] | None:
         """Send SIGKILL to the service. Return the process instance and whether it has exited."""
         return await self._floor.kill(self._slot(service))
 
@@ -89,18 +94,18 @@ class FloorGround(FloorInside, FloorOutside):
         return await self._floor.revive(self._slot(service))
 
     async def deploy(
-        self, service: str, release: str, instead_of: Generation | None = None
+        self, service: str, release: str, instead_of: InstanceId | None = None
     ) -> bool:
         """Deploy a release. If ``instead_of`` is given, only replace that process instance."""
         return await self._floor.deploy(self._slot(service), release, instead_of) is True
 
     async def failing(self, service: str) -> tuple[int, int]:
         """Send requests directly to the service, bypassing proxies. Return (failed, total)."""
-        port, target = self._slot(service).port, READS[service]
+        port, target = self._slot(service).port, READ_ONLY_PATHS[service]
 
         async def fails() -> bool:
             try:
-                return await ask(port, target, request_id=secrets.token_hex(8)) >= 500
+                return await get_status(port, target, request_id=secrets.token_hex(8)) >= 500
             except OSError:
                 return True
 
@@ -126,16 +131,16 @@ class FloorGround(FloorInside, FloorOutside):
         return self._clock.monotonic_ns()
 
 
-class Drills:
+class FaultManager:
     """Manages the faults on one fleet, and records each in the undo ledger before injecting it."""
 
-    def __init__(self, ground: FloorGround, ledger: UndoLedger) -> None:
+    def __init__(self, ground: ShopFaultTarget, ledger: UndoLedger) -> None:
         """Inject faults into ``ground`` and record them in ``ledger``."""
         self._ground = ground
         self._ledger = ledger
         self._lock = asyncio.Lock()
 
-    async def inject(self, fault_id: str, fault: Fault) -> Effect | str:
+    async def inject(self, fault_id: str, fault: Fault) -> FaultEffect | str:
         """Inject a fault, at most once per ID.
 
         Return its effect, or the reason for rejecting it.
@@ -145,47 +150,47 @@ class Drills:
             if objection:
                 return objection
             if self._ledger.entry(fault_id) is None:
-                code = code_of(fault)
+                code = injector_for(fault)
                 mark = code.mark(self._ground)
-                self._ledger.write(UndoEntry(fault_id, fault, mark, State.INJECTING))
+                self._ledger.write(UndoEntry(fault_id, fault, mark, UndoState.INJECTING))
                 mark = await code.inject(self._ground, mark)
-                self._ledger.write(UndoEntry(fault_id, fault, mark, State.INJECTED))
+                self._ledger.write(UndoEntry(fault_id, fault, mark, UndoState.INJECTED))
         return await self.effect(fault_id)
 
     def _objection_to(self, fault: Fault) -> str:
         """Return why the fault cannot be injected into this fleet, or ``""`` if it can."""
-        if isinstance(fault, Several):
+        if isinstance(fault, FaultSequence):
             return next((why for it in fault.parts if (why := self._objection_to(it.fault))), "")
         release = getattr(fault, "release", None)
         if not self._ground.exists(fault.service, release):
             return "no such service or release"
-        if isinstance(fault, SpoilLink):
+        if isinstance(fault, DegradeLink):
             if not self._ground.has_link(fault.caller, fault.service):
                 return "no such call"
             try:
                 fault.toxic.checked()
-            except WrongToxic as error:
+            except InvalidToxic as error:
                 return str(error)
         return ""
 
-    async def effect(self, fault_id: str) -> Effect | str:
+    async def effect(self, fault_id: str) -> FaultEffect | str:
         """Return the fault's current effect, or an error message if the ID is unknown."""
         entry = self._ledger.entry(fault_id)
         if entry is None:
             return "no such fault"
-        return await code_of(entry.fault).effect(self._ground, entry.mark)
+        return await injector_for(entry.fault).effect(self._ground, entry.mark)
 
-    async def undo(self, fault_id: str) -> Effect | str:
+    async def undo(self, fault_id: str) -> FaultEffect | str:
         """Revert a fault if it is still active."""
         async with self._lock:
             entry = self._ledger.entry(fault_id)
             if entry is None:
                 return "no such fault"
-            if entry.state is not State.UNDONE:
-                code = code_of(entry.fault)
+            if entry.state is not UndoState.UNDONE:
+                code = injector_for(entry.fault)
                 await code.undo(self._ground, entry.mark)
                 if not (await code.effect(self._ground, entry.mark)).present:
-                    self._ledger.write(msgspec.structs.replace(entry, state=State.UNDONE))
+                    self._ledger.write(msgspec.structs.replace(entry, state=UndoState.UNDONE))
         return await self.effect(fault_id)
 
     async def undo_all(self) -> None:
@@ -200,7 +205,7 @@ class Drills:
         call. Stopping or restarting the fleet therefore removes all faults.
         """
         for entry in self._ledger.open_entries():
-            self._ledger.write(msgspec.structs.replace(entry, state=State.UNDONE))
+            self._ledger.write(msgspec.structs.replace(entry, state=UndoState.UNDONE))
 
 
 class FaultHandler:
@@ -208,11 +213,11 @@ class FaultHandler:
 
     def __init__(
         self,
-        drills: Drills,
-        responders: Responders,
-        customers: Customers,
-        floor: Floor,
-        paths: RunPaths,
+        drills: FaultManager,
+        responders: BaselineResponders,
+        customers: ShopTrafficController,
+        floor: ShopServiceManager,
+        paths: DataPaths,
     ) -> None:
         """Store the components to which requests are dispatched."""
         self._drills = drills
@@ -226,45 +231,47 @@ class FaultHandler:
         try:
             request = msgspec.json.decode(line, type=DrillRequest)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-            return msgspec.json.encode(DrillAnswer(refused=f"not a request: {error}"))
+            return msgspec.json.encode(DrillReply(refused=f"not a request: {error}"))
         if not door.admits(request.token):
-            return msgspec.json.encode(DrillAnswer(refused="not the token of this door"))
+            return msgspec.json.encode(DrillReply(refused="not the token of this door"))
         return msgspec.json.encode(await self._do(request.verb))
 
-    async def _do(self, verb: DrillVerb) -> DrillAnswer:
+    async def _do(self, verb: DrillVerb) -> DrillReply:
         match verb:
-            case AskState():
-                return DrillAnswer(
+            case FleetStateQuery():
+                return DrillReply(
                     status=self._floor.status(), interventions=self._responders.interventions
                 )
-            case Inject(id=fault_id, fault=fault):
-                return _effect(await self._drills.inject(fault_id, fault))
-            case AskEffect(id=fault_id):
-                return _effect(await self._drills.effect(fault_id))
-            case Undo(id=fault_id):
-                return _effect(await self._drills.undo(fault_id))
-            case UndoAll():
+            case InjectFault(id=fault_id, fault=fault):
+                return _effect_reply(await self._drills.inject(fault_id, fault))
+            case FaultEffectQuery(id=fault_id):
+                return _effect_reply(await self._drills.effect(fault_id))
+            case UndoFault(id=fault_id):
+                return _effect_reply(await self._drills.undo(fault_id))
+            case UndoAllFaults():
                 await self._drills.undo_all()
-                return DrillAnswer()
-            case Respond(responder=responder):
+                return DrillReply()
+            case SetResponder(responder=responder):
                 self._responders.let(responder)
-                return DrillAnswer(interventions=self._responders.interventions)
-            case Traffic(on=on):
+                return DrillReply(interventions=self._responders.interventions)
+            case SetTraffic(on=on):
                 self._customers.come(on)
-                return DrillAnswer()
-            case AskIntegrity():
+                return DrillReply()
+            case OrderIntegrityQuery():
                 return await self._integrity()
 
-    async def _integrity(self) -> DrillAnswer:
+    async def _integrity(self) -> DrillReply:
         try:
-            found = await check(self._paths.fleet, self._floor.postgres, INITIAL_STOCK * ITEMS)
+            found = await check_order_integrity(
+                self._paths.fleet, self._floor.postgres, INITIAL_STOCK * ITEM_COUNT
+            )
         except OSError as error:
-            return DrillAnswer(refused=f"the database cannot be reached: {error}")
-        return DrillAnswer(integrity=found)
+            return DrillReply(refused=f"the database cannot be reached: {error}")
+        return DrillReply(integrity=found)
 
 
-def _effect(found: Effect | str) -> DrillAnswer:
-    return DrillAnswer(refused=found) if isinstance(found, str) else DrillAnswer(effect=found)
+def _effect_reply(found: FaultEffect | str) -> DrillReply:
+    return DrillReply(refused=found) if isinstance(found, str) else DrillReply(effect=found)
 
 
 DrillDesk = FaultHandler

@@ -9,12 +9,12 @@ from pathlib import Path
 from chaos.fleet.wiring import LOOPBACK
 
 
-def names_path(fleet: Path) -> Path:
+def hosts_path(fleet: Path) -> Path:
     """Return the path of the hosts file in the fleet's scratch directory."""
     return fleet / "hosts"
 
 
-class Names:
+class ShopHostsFile:
     """Reads and writes the shop's hosts file."""
 
     def __init__(self, path: Path) -> None:

@@ -12,32 +12,32 @@ from pathlib import Path
 
 import msgspec
 
-from chaos.fleet.direct_http import ask, page
-from chaos.fleet.exposition import value_in
+from chaos.fleet.direct_http import get_body, get_status
+from chaos.fleet.exposition import sample_value
 from chaos.fleet.instance_ports import instances_path
-from chaos.fleet.process import Serving
+from chaos.fleet.process import ForkedShopProcess
 from chaos.fleet.wiring import Wiring
-from engine.consensus.cluster.runtime_parameters import Dial
+from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.io.files import replace_file
-from engine.core.types import Knob
+from engine.core.types import RuntimeParameterKind
 
 IN, OUT = "in", "out"
 EVERY_S = 1.0
-HEALTH_WITHIN_S = 0.5
-FAILED_QUESTIONS = 3
-READY_WITHIN_S = 10.0
+HEALTH_TIMEOUT_S = 0.5
+FAILURE_THRESHOLD = 3
+READY_TIMEOUT_S = 10.0
 STOP_GRACE_S = 2.5
-LOOK_S = 5.0
-BUSY = "service_busy_seconds_total"
-MOST_BUSY = 0.8
+UTILIZATION_INTERVAL_S = 5.0
+BUSY_METRIC = "service_busy_seconds_total"
+MAX_UTILIZATION = 0.8
 """Maximum fraction of time that an instance may be busy. Above it, requests start to queue."""
 
 
-class Instances:
+class ShopReplicas:
     """Manages the additional instances of the shop's services, beyond the first of each."""
 
     def __init__(
-        self, fleet: Path, wiring: Wiring, start: Callable[[str, int], Awaitable[Serving]]
+        self, fleet: Path, wiring: Wiring, start: Callable[[str, int], Awaitable[ForkedShopProcess]]
     ) -> None:
         """Begin with one instance per service.
 
@@ -46,14 +46,14 @@ class Instances:
         self._path = instances_path(fleet)
         self._wiring = wiring
         self._start = start
-        self._more: defaultdict[str, list[Serving]] = defaultdict(list)
+        self._more: defaultdict[str, list[ForkedShopProcess]] = defaultdict(list)
         self._out: defaultdict[str, set[int]] = defaultdict(set)
         self._failed: defaultdict[tuple[str, int], int] = defaultdict(int)
         self._path.unlink(missing_ok=True)
 
     # --- queries ----------------------------------------------------------------------------------
 
-    def more(self, service: str) -> tuple[Serving, ...]:
+    def more(self, service: str) -> tuple[ForkedShopProcess, ...]:
         """Return the service's instances other than the first."""
         return tuple(self._more[service])
 
@@ -61,7 +61,7 @@ class Instances:
         """Return the service's total number of instances."""
         return 1 + len(self._more[service])
 
-    def dials(self, service: str) -> tuple[Dial, ...]:
+    def dials(self, service: str) -> tuple[RuntimeParameter, ...]:
         """Return the runtime parameters for scaling up and for moving instances in or out of rotation.
 
         Only an unresponsive instance may be taken out. Scaling offers the maximum count first,
@@ -69,12 +69,16 @@ class Instances:
         """
         now, most = self.count(service), 1 + len(self._wiring.more.get(service, ()))
         larger = tuple(str(it) for it in range(most, now, -1))
-        found = [Dial(Knob.REPLICAS, str(now), larger)]
+        found = [RuntimeParameter(RuntimeParameterKind.REPLICAS, str(now), larger)]
         for number in range(1, now + 1):
             if number in self._out[service]:
-                found.append(Dial(Knob.INSTANCE, OUT, (IN,), about=str(number)))
+                found.append(
+                    RuntimeParameter(RuntimeParameterKind.INSTANCE, OUT, (IN,), about=str(number))
+                )
             elif self._is_ill(service, number) and len(self._asked(service)) > 1:
-                found.append(Dial(Knob.INSTANCE, IN, (OUT,), about=str(number)))
+                found.append(
+                    RuntimeParameter(RuntimeParameterKind.INSTANCE, IN, (OUT,), about=str(number))
+                )
         return tuple(found)
 
     def ill(self, service: str) -> list[int]:
@@ -82,7 +86,7 @@ class Instances:
         return [it for it in self._asked(service) if self._is_ill(service, it)]
 
     def _is_ill(self, service: str, number: int) -> bool:
-        return self._failed[service, number] >= FAILED_QUESTIONS
+        return self._failed[service, number] >= FAILURE_THRESHOLD
 
     def _asked(self, service: str) -> list[int]:
         """Return the numbers of the instances in rotation."""
@@ -109,7 +113,7 @@ class Instances:
         more = self._more[service]
         while self.count(service) < int(runs):
             run = await self._start(service, self.count(service) + 1)
-            if not await run.ready(READY_WITHIN_S):
+            if not await run.ready(READY_TIMEOUT_S):
                 await run.stop(0.0)
                 return False
             more.append(run)
@@ -147,11 +151,13 @@ class Instances:
         """Wait until the load is low enough for the service to run with one instance fewer."""
         busy_s = await self._busy_s(service)
         while self.count(service) > 1:
-            await asyncio.sleep(LOOK_S)
+            await asyncio.sleep(UTILIZATION_INTERVAL_S)
             before_s, busy_s = busy_s, await self._busy_s(service)
             if before_s is None or busy_s is None:
                 continue
-            if busy_s - before_s <= MOST_BUSY * LOOK_S * (self.count(service) - 1):
+            if busy_s - before_s <= MAX_UTILIZATION * UTILIZATION_INTERVAL_S * (
+                self.count(service) - 1
+            ):
                 return
 
     async def _busy_s(self, service: str) -> float | None:
@@ -159,7 +165,9 @@ class Instances:
         total = 0.0
         for number in range(1, self.count(service) + 1):
             try:
-                said = value_in(await page(self.port(service, number), "/metrics"), BUSY)
+                said = sample_value(
+                    await get_body(self.port(service, number), "/metrics"), BUSY_METRIC
+                )
             except OSError:
                 return None
             if said is None:
@@ -193,7 +201,10 @@ class Instances:
 
     async def _look(self, service: str, number: int) -> None:
         try:
-            well = await ask(self.port(service, number), "/health", within_s=HEALTH_WITHIN_S) == 200
+            well = (
+                await get_status(self.port(service, number), "/health", within_s=HEALTH_TIMEOUT_S)
+                == 200
+            )
         except OSError:
             well = False
         self._failed[service, number] = 0 if well else self._failed[service, number] + 1

@@ -1,4 +1,4 @@
-"""Implementation of ``chaos.faults.internal_target.InnerGround`` for the demo shop."""
+"""Implementation of ``chaos.faults.internal_target.InternalFaultTarget`` for the demo shop."""
 
 import asyncio
 import time
@@ -6,40 +6,40 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from chaos.fleet.direct_http import ask
-from chaos.fleet.service_manager import Floor
-from chaos.fleet.shop.order import ITEMS
-from chaos.fleet.shop.tables import OUTSIDER, ROLES
-from chaos.fleet.stores import CONNECTIONS_FOR_ALL
+from chaos.fleet.direct_http import get_status
+from chaos.fleet.service_manager import ShopServiceManager
+from chaos.fleet.shop.order import ITEM_COUNT
+from chaos.fleet.shop.tables import EXTERNAL_ROLE, ROLES
+from chaos.fleet.stores import UNRESERVED_CONNECTIONS
 
-FILLING = "export:"
+FILLER_KEY_PREFIX = "export:"
 """Key prefix of the entries that fill the cache."""
-PIECE_BYTES = 1 << 20
-MOST_PIECES = 1_024
-LOCK_WITHIN_S = 5.0
-MOST_TAKEN = CONNECTIONS_FOR_ALL
-ENOUGH_TAKEN = MOST_TAKEN - 7
+FILLER_ENTRY_BYTES = 1 << 20
+MAX_FILLER_ENTRIES = 1_024
+LOCK_TIMEOUT_S = 5.0
+MAX_TAKEN_CONNECTIONS = UNRESERVED_CONNECTIONS
+MIN_TAKEN_CONNECTIONS = MAX_TAKEN_CONNECTIONS - 7
 """With this many connections taken, too few remain for the four services that need them."""
 TAKING_ROUNDS = 3
-REFUSES_WITHIN_S = 3.0
-LATE_TIMES = 3
+REFUSAL_TIMEOUT_S = 3.0
+OVERLOAD_CHECKS = 3
 
 
-READS = {
-    "gateway": f"/browse/{ITEMS}",
-    "catalog": f"/items/{ITEMS}",
+READ_ONLY_PATHS = {
+    "gateway": f"/browse/{ITEM_COUNT}",
+    "catalog": f"/items/{ITEM_COUNT}",
     "cart": "/carts/nobody",
     "orders": "/orders/none",
     "payments": "/charges/none",
-    "inventory": f"/stock/{ITEMS}",
+    "inventory": f"/stock/{ITEM_COUNT}",
 }
 """A request path without side effects for each service. A 404 response counts as success."""
 
 
-class FloorInside:
+class ShopInternalFaultTarget:
     """Fault operations on the demo shop's configuration, database sessions and cache."""
 
-    def __init__(self, floor: Floor) -> None:
+    def __init__(self, floor: ShopServiceManager) -> None:
         """Act on the services that ``floor`` manages."""
         self._inside = floor
         self._sessions: dict[str, Any] = {}  # asyncpg has no types
@@ -73,9 +73,9 @@ class FloorInside:
         slot = self._inside.slot(service)
         if slot is None:
             return False
-        for _ in range(LATE_TIMES):
+        for _ in range(OVERLOAD_CHECKS):
             try:
-                if await ask(slot.port, READS[service]) < 500:
+                if await get_status(slot.port, READ_ONLY_PATHS[service]) < 500:
                     return False
             except OSError:
                 continue
@@ -91,7 +91,7 @@ class FloorInside:
         self._sessions[table] = connection = await self._inside.postgres.connect()
         await connection.execute("begin")
         await connection.execute(
-            f"lock table {table} in access exclusive mode", timeout=LOCK_WITHIN_S
+            f"lock table {table} in access exclusive mode", timeout=LOCK_TIMEOUT_S
         )
         return True
 
@@ -113,7 +113,7 @@ class FloorInside:
         await self._take_all()
         # The services take the remaining connections, which can be slow on a busy machine. There is
         # no event for this, so poll.
-        deadline = time.monotonic() + REFUSES_WITHIN_S
+        deadline = time.monotonic() + REFUSAL_TIMEOUT_S
         while not await self.turned_away() and time.monotonic() < deadline:  # noqa: ASYNC110
             await asyncio.sleep(0.1)
 
@@ -121,13 +121,13 @@ class FloorInside:
         import asyncpg
 
         for role in ROLES * TAKING_ROUNDS:
-            if len(self._outsiders) >= ENOUGH_TAKEN:
+            if len(self._outsiders) >= MIN_TAKEN_CONNECTIONS:
                 return  # Stop here, so that ending these sessions fixes the fault for good.
             await self._inside.keeper.log_off(role)
             # Race the service for the connections that were just freed.
-            while len(self._outsiders) < MOST_TAKEN:
+            while len(self._outsiders) < MAX_TAKEN_CONNECTIONS:
                 try:
-                    self._outsiders.append(await self._inside.postgres.connect(user=OUTSIDER))
+                    self._outsiders.append(await self._inside.postgres.connect(user=EXTERNAL_ROLE))
                 except asyncpg.TooManyConnectionsError:
                     break
 
@@ -187,20 +187,20 @@ class FloorInside:
 
     async def fill_cache(self) -> None:
         """Write to the cache until it is full."""
-        for number in range(MOST_PIECES):
+        for number in range(MAX_FILLER_ENTRIES):
             # SETRANGE is a short command, so Redis accepts it, but it allocates enough to exceed
             # the limit.
-            words = ("SETRANGE", f"{FILLING}{number}", str(PIECE_BYTES), "x")
+            words = ("SETRANGE", f"{FILLER_KEY_PREFIX}{number}", str(FILLER_ENTRY_BYTES), "x")
             if not (await self._inside.redis.say(*words) or b"-").startswith(b":"):
                 break
 
     async def cache_refuses(self) -> bool:
         """Check whether the cache rejects writes."""
-        answer = await self._inside.redis.say("SET", f"{FILLING}last", "x", "PX", "1")
+        answer = await self._inside.redis.say("SET", f"{FILLER_KEY_PREFIX}last", "x", "PX", "1")
         return answer is not None and answer.startswith(b"-OOM")
 
     async def empty_filling(self) -> None:
         """Delete the entries that ``fill_cache`` wrote."""
-        for first in range(0, MOST_PIECES, 512):
-            names = [f"{FILLING}{number}" for number in range(first, first + 512)]
+        for first in range(0, MAX_FILLER_ENTRIES, 512):
+            names = [f"{FILLER_KEY_PREFIX}{number}" for number in range(first, first + 512)]
             await self._inside.redis.say("DEL", *names)

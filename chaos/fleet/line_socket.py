@@ -11,10 +11,10 @@ from engine.core.codec import Malformed
 from engine.core.io.files import PRIVATE, replace_file
 from engine.remediation.actuator.fleet_executor import MAX_LINE_BYTES
 
-LineAnswer = Callable[[bytes], Awaitable[bytes]]
-REQUEST_WITHIN_S = 5.0
+LineHandler = Callable[[bytes], Awaitable[bytes]]
+REQUEST_TIMEOUT_S = 5.0
 MIN_TOKEN_CHARACTERS = 32
-MAX_OPEN = 32
+MAX_OPEN_CONNECTIONS = 32
 """Maximum number of concurrent connections. Further ones are closed without a reply."""
 
 
@@ -44,11 +44,11 @@ class LineServer:
         """Check whether ``token`` is this socket's token."""
         return hmac.compare_digest(token.encode(), self._token.encode())
 
-    async def listen(self, answer: LineAnswer) -> None:
+    async def listen(self, answer: LineHandler) -> None:
         """Start listening, and reply to each request line with the result of ``answer``."""
 
         def admit(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            if len(self._open) >= MAX_OPEN:
+            if len(self._open) >= MAX_OPEN_CONNECTIONS:
                 writer.close()
                 return
             task = asyncio.ensure_future(self._serve(answer, reader, writer))
@@ -65,10 +65,10 @@ class LineServer:
             os.umask(mask)
 
     async def _serve(
-        self, answer: LineAnswer, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+        self, answer: LineHandler, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
         try:
-            async with asyncio.timeout(REQUEST_WITHIN_S):
+            async with asyncio.timeout(REQUEST_TIMEOUT_S):
                 line = await reader.readline()
             if line.endswith(b"\n"):
                 writer.write(await answer(line) + b"\n")

@@ -7,17 +7,19 @@ checks in a row. It does nothing else, and is off unless a drill enables it.
 import asyncio
 from collections.abc import Callable
 
-from chaos.fleet.service_manager import Floor, Slot
+from chaos.fleet.service_manager import ShopServiceManager, ShopServiceSlot
 from engine.core.types import RestartService
 
 EVERY_S = 0.5
-FAILED_QUESTIONS = 3
+FAILURE_THRESHOLD = 3
 
 
-class Liveness:
+class LivenessSupervisor:
     """Restarts dead or unhealthy services while it is enabled."""
 
-    def __init__(self, floor: Floor, note: Callable[[RestartService], None] | None = None) -> None:
+    def __init__(
+        self, floor: ShopServiceManager, note: Callable[[RestartService], None] | None = None
+    ) -> None:
         """Supervise ``floor`` and call ``note`` for each restart.
 
         The supervisor starts disabled.
@@ -37,7 +39,7 @@ class Liveness:
             else:
                 self._failed.clear()
 
-    async def _look(self, slot: Slot) -> None:
+    async def _look(self, slot: ShopServiceSlot) -> None:
         generation = slot.generation
         if slot.lock.locked() or generation is None:
             return
@@ -45,7 +47,7 @@ class Liveness:
         well = await self._floor.healthy(slot) and not self._floor.instances.ill(slot.spec.name)
         failed = 0 if well else self._failed.get(slot.spec.name, 0) + 1
         self._failed[slot.spec.name] = failed
-        if not dead and failed < FAILED_QUESTIONS:
+        if not dead and failed < FAILURE_THRESHOLD:
             return
         self._failed[slot.spec.name] = 0
         try:

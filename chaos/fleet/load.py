@@ -8,10 +8,10 @@ from pathlib import Path
 
 import msgspec
 
-from chaos.fleet.customers import Customer, Presence
-from chaos.fleet.schedule import Visit, visits
+from chaos.fleet.customers import Customer, TrafficSwitch
+from chaos.fleet.schedule import CustomerVisit, generate_visits
 from chaos.fleet.wiring import read_wiring, wiring_path
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 
 CHECKOUT_PERMILLE = 400
 MAX_IN_FLIGHT = 400
@@ -30,7 +30,7 @@ class LoadSecond(msgspec.Struct):
     given_up: int = 0
 
 
-class Load:
+class ShopLoadGenerator:
     """Sends customer visits and logs a summary for each second."""
 
     def __init__(self, customer: Customer, log: Path) -> None:
@@ -43,14 +43,14 @@ class Load:
 
     async def run(
         self,
-        presence: Presence,
+        presence: TrafficSwitch,
         rate: float,
         seed: int,
         name: str = "load",
         buying: int = CHECKOUT_PERMILLE,
     ) -> None:
         """Send visits on schedule while traffic is switched on, until stdin closes."""
-        schedule = visits(name, rate, buying, seed)
+        schedule = generate_visits(name, rate, buying, seed)
         loop = asyncio.get_running_loop()
         first_s = loop.time()
         while not presence.over.is_set():
@@ -62,7 +62,7 @@ class Load:
                 self._send(visit, first_s + visit.after_s)
             self._close_second()
 
-    def _send(self, visit: Visit, meant_s: float) -> None:
+    def _send(self, visit: CustomerVisit, meant_s: float) -> None:
         if len(self._in_flight) >= MAX_IN_FLIGHT:
             self._second.bad += 1
             return
@@ -70,7 +70,7 @@ class Load:
         self._in_flight.add(task)
         task.add_done_callback(self._in_flight.discard)
 
-    async def _visit(self, visit: Visit, meant_s: float) -> None:
+    async def _visit(self, visit: CustomerVisit, meant_s: float) -> None:
         good = await self._customer.visit(visit)
         self._took_ms.append(int(1000 * (asyncio.get_running_loop().time() - meant_s)))
         if good:
@@ -94,7 +94,7 @@ class Load:
 
 
 async def serve(
-    paths: RunPaths,
+    paths: DataPaths,
     rate: float,
     seed: int,
     ready_fd: int,
@@ -104,8 +104,8 @@ async def serve(
     """Generate load until stdin closes."""
     wiring = read_wiring(wiring_path(paths.fleet))
     customer = Customer(wiring, paths.fleet / f"orders-{name}.log", seed)
-    presence = Presence()
-    load = Load(customer, paths.fleet / f"{name}.log")
+    presence = TrafficSwitch()
+    load = ShopLoadGenerator(customer, paths.fleet / f"{name}.log")
     settling = asyncio.ensure_future(customer.settle(presence))
     os.write(ready_fd, b"\n")
     os.close(ready_fd)
@@ -131,7 +131,7 @@ def main() -> None:
     )
     parser.add_argument("--ready-fd", type=int, required=True, help="gets a byte when ready")
     given = parser.parse_args()
-    paths = RunPaths(given.run_dir)
+    paths = DataPaths(given.run_dir)
     customers = given.rate, given.seed, given.ready_fd, given.name, given.buying
     asyncio.run(serve(paths, *customers))
 

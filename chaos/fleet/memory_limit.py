@@ -10,12 +10,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-MEMORY = Path("/sys/fs/cgroup/memory")
-UNIFIED = Path("/sys/fs/cgroup")
+CGROUP_V1_MEMORY = Path("/sys/fs/cgroup/memory")
+CGROUP_V2_ROOT = Path("/sys/fs/cgroup")
 PREFIX = "incident-commander-"
 
 
-class Controller(NamedTuple):
+class CgroupMemoryController(NamedTuple):
     """The directory in which cgroups are created, and the names of their limit and event files."""
 
     folder: Path
@@ -23,18 +23,22 @@ class Controller(NamedTuple):
     events: str
 
 
-def controller(memory: Path = MEMORY, unified: Path = UNIFIED) -> Controller | None:
+def find_memory_controller(
+    memory: Path = CGROUP_V1_MEMORY, unified: Path = CGROUP_V2_ROOT
+) -> CgroupMemoryController | None:
     """Return the cgroup memory controller, or None if it is missing or not writable."""
     if (memory / "memory.limit_in_bytes").exists():
-        found = Controller(_own(memory), "memory.limit_in_bytes", "memory.oom_control")
+        found = CgroupMemoryController(
+            _own_cgroup(memory), "memory.limit_in_bytes", "memory.oom_control"
+        )
     elif "memory" in _read(unified / "cgroup.subtree_control").split():
-        found = Controller(unified, "memory.max", "memory.events")
+        found = CgroupMemoryController(unified, "memory.max", "memory.events")
     else:
         return None
     return found if os.access(found.folder, os.W_OK) else None
 
 
-def _own(memory: Path) -> Path:
+def _own_cgroup(memory: Path) -> Path:
     lines = _read(Path("/proc/self/cgroup")).splitlines()
     groups = [line.split(":", 2)[2] for line in lines if line.split(":", 2)[1] == "memory"]
     own = memory / groups[0].lstrip("/") if groups else memory
@@ -49,10 +53,12 @@ def _read(path: Path) -> str:
         return ""
 
 
-class MemoryBound:
+class CgroupMemoryLimit:
     """A cgroup memory limit that applies to one process at a time."""
 
-    def __init__(self, find: Callable[[], Controller | None] = controller) -> None:
+    def __init__(
+        self, find: Callable[[], CgroupMemoryController | None] = find_memory_controller
+    ) -> None:
         """Start without a limit."""
         self._find = find
         self._group: Path | None = None

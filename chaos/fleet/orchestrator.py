@@ -13,17 +13,17 @@ import msgspec
 
 from chaos.faults.undo import UndoLedger, ledger_path
 from chaos.fleet import shop
-from chaos.fleet.fault_socket import Drills, FaultHandler, FloorGround
-from chaos.fleet.hosts_file import Names, names_path
+from chaos.fleet.fault_socket import FaultHandler, FaultManager, ShopFaultTarget
+from chaos.fleet.hosts_file import ShopHostsFile, hosts_path
 from chaos.fleet.line_socket import LineServer
 from chaos.fleet.outputs import open_output
-from chaos.fleet.process import Serving, fork
-from chaos.fleet.repair_socket import RepairJournal, Repairs, answer_repair
-from chaos.fleet.responders import Responders
-from chaos.fleet.service_manager import ALL_READY_WITHIN_S, Floor
+from chaos.fleet.process import ForkedShopProcess, fork_module
+from chaos.fleet.repair_socket import RepairJournal, ShopRepairService, handle_repair_request
+from chaos.fleet.responders import BaselineResponders
+from chaos.fleet.service_manager import STARTUP_TIMEOUT_S, ShopServiceManager
 from chaos.fleet.small_disk import unmount_below
-from chaos.fleet.traffic import Customers, customer_seconds
-from chaos.fleet.wiring import LOOPBACK, HeldPorts, Wiring, wire, wiring_path
+from chaos.fleet.traffic import ShopTrafficController, load_log_paths
+from chaos.fleet.wiring import LOOPBACK, ReservedPorts, Wiring, build_wiring, wiring_path
 from engine.consensus.cluster.fleet_manifest import (
     Endpoints,
     Manifest,
@@ -33,46 +33,48 @@ from engine.consensus.cluster.fleet_manifest import (
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.io.files import PRIVATE, replace_file
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.process.fork_server import ForkServer
 
 if TYPE_CHECKING:
     from aiohttp import web
 
 
-FORKED = (
+PRELOADED_MODULES = (
     *("chaos.link_proxy.proxy", "chaos.fleet.load", "chaos.fleet.probe", "chaos.fleet.service"),
     *(f"{shop.__name__}.{part.name}" for part in pkgutil.iter_modules(shop.__path__)),
 )
 """The modules that the fleet's processes run. The fork server loads them in advance."""
 
 
-class Fleet:
+class ShopOrchestrator:
     """Starts, supervises and stops one demo shop."""
 
-    def __init__(self, paths: RunPaths, manifest: Manifest) -> None:
+    def __init__(self, paths: DataPaths, manifest: Manifest) -> None:
         """Choose the ports and create the files, without starting any process."""
         self._paths = paths
         self._clock = SystemClock()
-        self._ports = HeldPorts()
+        self._ports = ReservedPorts()
         self._manifest = manifest
-        self._wiring: Wiring = wire(manifest, self._ports)
+        self._wiring: Wiring = build_wiring(manifest, self._ports)
         paths.endpoints.unlink(missing_ok=True)
-        for stale in (*paths.fleet.glob("orders-*.log"), *customer_seconds(paths), paths.probe_log):
+        for stale in (*paths.fleet.glob("orders-*.log"), *load_log_paths(paths), paths.probe_log):
             stale.unlink(missing_ok=True)
-        Names(names_path(paths.fleet)).write(service.name for service in manifest.service)
+        ShopHostsFile(hosts_path(paths.fleet)).write(service.name for service in manifest.service)
         replace_file(wiring_path(paths.fleet), msgspec.json.encode(self._wiring), mode=PRIVATE)
-        self._forks = ForkServer(*FORKED)
-        self.floor = Floor(paths, manifest.service, self._wiring, self._clock, self._forks)
-        self._customers = Customers(paths, self._forks)
-        self._responders = Responders(self.floor, paths, manifest, self._clock)
+        self._forks = ForkServer(*PRELOADED_MODULES)
+        self.floor = ShopServiceManager(
+            paths, manifest.service, self._wiring, self._clock, self._forks
+        )
+        self._customers = ShopTrafficController(paths, self._forks)
+        self._responders = BaselineResponders(self.floor, paths, manifest, self._clock)
         self._ledger = UndoLedger(ledger_path(paths))
-        ground = FloorGround(self.floor, self._clock, self._customers)
-        self._drills = Drills(ground, self._ledger)
+        ground = ShopFaultTarget(self.floor, self._clock, self._customers)
+        self._drills = FaultManager(ground, self._ledger)
         self._journal = RepairJournal(paths.fleet / "repairs.jsonl")
-        self._repairs = Repairs(self.floor, self._journal)
+        self._repairs = ShopRepairService(self.floor, self._journal)
         self._sockets: list[LineServer] = []
-        self._proxy: Serving | None = None
+        self._proxy: ForkedShopProcess | None = None
         self._watch: asyncio.Task[None] | None = None
         self._status: web.AppRunner | None = None
 
@@ -88,7 +90,7 @@ class Fleet:
         self._drills.ended_with_fleet()
         # Start in parallel, so that the fork server loads its libraries while initdb runs.
         await asyncio.gather(self._start_postgres(), self._start_others(rate, seed))
-        if not await self._customers.ready(ALL_READY_WITHIN_S):
+        if not await self._customers.ready(STARTUP_TIMEOUT_S):
             raise Malformed("the load generator or the SLO probe did not start; see fleet/logs")
         self._customers.come(True)
         await self._open_status()
@@ -117,26 +119,26 @@ class Fleet:
 
     async def _start_others(self, rate: float, seed: int) -> None:
         command = ("chaos.link_proxy.proxy", "--fleet", str(self._paths.fleet))
-        self._proxy = await fork(self._forks, command, self._paths.fleet_logs / "proxy.out")
+        self._proxy = await fork_module(self._forks, command, self._paths.fleet_logs / "proxy.out")
         await self._customers.start(rate, seed)
         others = [slot for slot in self.floor.slots.values() if slot.spec.kind != "postgres"]
         up = await asyncio.gather(*(self.floor.start(slot) for slot in others))
         for slot, answers in zip(others, up, strict=True):
             if not answers:
                 raise Malformed(f"{slot.spec.name} did not come up; see fleet/logs")
-        if not await self._proxy.ready(ALL_READY_WITHIN_S):
+        if not await self._proxy.ready(STARTUP_TIMEOUT_S):
             raise Malformed("the proxies did not come up; see fleet/logs/proxy.out")
 
     async def _open_status(self) -> None:
         from aiohttp import web  # Imported late, so that it loads while the other processes start.
 
-        from chaos.fleet.browser_guard import no_web_pages
+        from chaos.fleet.browser_guard import reject_browser_requests
 
         async def status(_: web.Request) -> web.Response:
             body = msgspec.json.encode(self.floor.status())
             return web.Response(body=body, content_type="application/json")
 
-        application = web.Application(middlewares=[no_web_pages])
+        application = web.Application(middlewares=[reject_browser_requests])
         application.add_routes([web.get("/status", status)])
         runner = web.AppRunner(application, access_log=None, shutdown_timeout=0.2)
         self._status = runner
@@ -147,7 +149,7 @@ class Fleet:
 
     async def _open_sockets(self) -> None:
         repairs = LineServer(self._paths.repair_socket, self._paths.repair_token)
-        await repairs.listen(functools.partial(answer_repair, repairs, self._repairs))
+        await repairs.listen(functools.partial(handle_repair_request, repairs, self._repairs))
         self._sockets.append(repairs)
         if self._manifest.drillable:
             handler = FaultHandler(
@@ -224,16 +226,16 @@ async def run(run_dir: Path, rate: float, seed: int, *, lifeline: bool) -> None:
     Raises:
         Malformed: The manifest is invalid, the shop did not start, or an essential process exited.
     """
-    paths = RunPaths(run_dir).make()
+    paths = DataPaths(run_dir).make()
     stopping = asyncio.Event()
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
         loop.add_signal_handler(number, stopping.set)
     if lifeline:
-        _hold_lifeline(stopping)
-    fleet = Fleet(paths, read_manifest(paths.manifest))
+        _stop_on_stdin_close(stopping)
+    fleet = ShopOrchestrator(paths, read_manifest(paths.manifest))
     over = asyncio.ensure_future(stopping.wait())
-    working = asyncio.ensure_future(_work(fleet, rate, seed))
+    working = asyncio.ensure_future(_run_until_failure(fleet, rate, seed))
     try:
         await asyncio.wait((working, over), return_when=asyncio.FIRST_COMPLETED)
         if working.done():
@@ -245,7 +247,7 @@ async def run(run_dir: Path, rate: float, seed: int, *, lifeline: bool) -> None:
         await fleet.stop()
 
 
-def _hold_lifeline(stopping: asyncio.Event) -> None:
+def _stop_on_stdin_close(stopping: asyncio.Event) -> None:
     """Set ``stopping`` when stdin closes, which means that the parent process has exited."""
     loop = asyncio.get_running_loop()
     descriptor = sys.stdin.fileno()
@@ -264,6 +266,6 @@ def _hold_lifeline(stopping: asyncio.Event) -> None:
         ) from None
 
 
-async def _work(fleet: Fleet, rate: float, seed: int) -> None:
+async def _run_until_failure(fleet: ShopOrchestrator, rate: float, seed: int) -> None:
     await fleet.start(rate, seed)
     raise Malformed(await fleet.broken())

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 import msgspec
 
 
-class OrderNote(msgspec.Struct, frozen=True):
+class OrderLogEntry(msgspec.Struct, frozen=True):
     """One line of a customer's order log."""
 
     order: str
@@ -16,7 +16,7 @@ class OrderNote(msgspec.Struct, frozen=True):
     """The order's status: ``asked``, ``acknowledged``, ``declined`` or ``given-up``."""
 
 
-class Integrity(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class OrderIntegrity(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The counts from one integrity check, taken from a single database snapshot."""
 
     orders_acknowledged: int
@@ -62,10 +62,10 @@ class Integrity(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return self.sound and len(counts | {self.stock_taken, self.charged}) == 1
 
 
-_decoder = msgspec.json.Decoder(OrderNote)
+_decoder = msgspec.json.Decoder(OrderLogEntry)
 
 
-def told(lines: Iterable[bytes]) -> tuple[set[str], set[str]]:
+def parse_order_log(lines: Iterable[bytes]) -> tuple[set[str], set[str]]:
     """Return the IDs of the acknowledged orders and of the unsettled orders. No I/O."""
     acknowledged: set[str] = set()
     wondering: set[str] = set()

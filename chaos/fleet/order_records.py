@@ -7,10 +7,10 @@ the database.
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from chaos.fleet.order_integrity import Integrity, told
+from chaos.fleet.order_integrity import OrderIntegrity, parse_order_log
 
 if TYPE_CHECKING:
-    from chaos.fleet.stores import Postgres
+    from chaos.fleet.stores import ShopPostgres
 
 MAX_LOG_BYTES = 256 << 20
 
@@ -32,7 +32,9 @@ def customer_logs(fleet: Path) -> tuple[Path, ...]:
     return tuple(fleet / f"orders-{name}.log" for name in ("load", "crowd", "probe"))
 
 
-async def check(fleet: Path, postgres: "Postgres", initial_stock: int) -> Integrity:
+async def check_order_integrity(
+    fleet: Path, postgres: "ShopPostgres", initial_stock: int
+) -> OrderIntegrity:
     """Compare the customers' order logs with the database.
 
     Raises:
@@ -43,7 +45,7 @@ async def check(fleet: Path, postgres: "Postgres", initial_stock: int) -> Integr
         if path.exists():
             with path.open("rb") as file:
                 lines += file.read(MAX_LOG_BYTES).split(b"\n")
-    acknowledged, wondering = told(lines)
+    acknowledged, wondering = parse_order_log(lines)
     connection = await postgres.connect()
     try:
         async with connection.transaction(isolation="repeatable_read", readonly=True):
@@ -51,7 +53,7 @@ async def check(fleet: Path, postgres: "Postgres", initial_stock: int) -> Integr
             confirmed = {row["id"] for row in await connection.fetch(CONFIRMED)}
     finally:
         connection.terminate()
-    return Integrity(
+    return OrderIntegrity(
         orders_acknowledged=len(acknowledged),
         orders_lost=len(acknowledged - confirmed),
         orders_unsettled=len(wondering),

@@ -4,7 +4,7 @@ import asyncio
 import os
 from pathlib import Path
 
-from chaos.fleet.service_log import Logbook
+from chaos.fleet.service_log import ShopServiceLog
 
 
 def open_output(path: Path) -> int:
@@ -12,15 +12,15 @@ def open_output(path: Path) -> int:
     return os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
 
 
-class StoreLines:
+class StoreLogAdapter:
     """Converts the plain-text output of PostgreSQL or Redis into structured log lines."""
 
-    def __init__(self, log: Logbook) -> None:
+    def __init__(self, log: ShopServiceLog) -> None:
         self._log = log
         self._rest = b""
 
     @classmethod
-    def attach(cls, log: Logbook) -> int:
+    def attach(cls, log: ShopServiceLog) -> int:
         """Return a file descriptor whose lines are written to ``log``. The caller must close it."""
         read_end, write_end = os.pipe()
         os.set_blocking(read_end, False)

@@ -13,19 +13,25 @@ from pathlib import Path
 
 import msgspec
 
-from chaos.fleet.announce import Announcer
-from chaos.fleet.customers import Customer, Presence
-from chaos.fleet.schedule import Visit, probes
-from chaos.fleet.slo_evaluation import SECOND_NS, Asked, Colours, Second, judge
+from chaos.fleet.announce import ProbeAnnouncer
+from chaos.fleet.customers import Customer, TrafficSwitch
+from chaos.fleet.schedule import CustomerVisit, probe_visit
+from chaos.fleet.slo_evaluation import (
+    SECOND_NS,
+    SloAnnouncementSchedule,
+    SloProbeRequest,
+    SloProbeSecond,
+    evaluate_second,
+)
 from chaos.fleet.wiring import read_wiring, wiring_path
 from engine.consensus.cluster.fleet_manifest import Objective, read_manifest
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 
 GRACE_NS = 50_000_000
 """Extra wait after the latency deadline of a second's last request, before the second is evaluated."""
 
 
-class Probe:
+class ShopSloProbe:
     """Sends five requests per second and evaluates each second once all are complete or late."""
 
     def __init__(self, customer: Customer, objective: Objective, log: Path) -> None:
@@ -33,17 +39,17 @@ class Probe:
         self._customer = customer
         self._objective = objective
         self._log = log.open("ab", buffering=0)
-        self._colours = Colours(objective.subject, time.time_ns() // 1_000_000)
-        self._open: deque[tuple[int, list[Asked]]] = deque()
+        self._colours = SloAnnouncementSchedule(objective.subject, time.time_ns() // 1_000_000)
+        self._open: deque[tuple[int, list[SloProbeRequest]]] = deque()
         self._in_flight: set[asyncio.Task[None]] = set()
 
-    async def run(self, presence: Presence, announcer: Announcer) -> None:
+    async def run(self, presence: TrafficSwitch, announcer: ProbeAnnouncer) -> None:
         """Probe while traffic is switched on, until stdin closes."""
         loop = asyncio.get_running_loop()
         first_s = loop.time()
         number = 0
         while not presence.over.is_set():
-            visit = probes(number)
+            visit = probe_visit(number)
             number += 1
             delay_s = first_s + visit.after_s - loop.time()
             if delay_s > 0:
@@ -56,21 +62,21 @@ class Probe:
                 if probed is not None:
                     announcer.announce(probed)
 
-    def _send(self, visit: Visit, meant_ns: int, first_ns: int) -> None:
+    def _send(self, visit: CustomerVisit, meant_ns: int, first_ns: int) -> None:
         began_ns = meant_ns - (meant_ns - first_ns) % SECOND_NS
         if not self._open or self._open[-1][0] != began_ns:
             self._open.append((began_ns, []))
-        asked = Asked(meant_ns)
+        asked = SloProbeRequest(meant_ns)
         self._open[-1][1].append(asked)
         task = asyncio.ensure_future(self._visit(visit, asked))
         self._in_flight.add(task)
         task.add_done_callback(self._in_flight.discard)
 
-    async def _visit(self, visit: Visit, asked: Asked) -> None:
+    async def _visit(self, visit: CustomerVisit, asked: SloProbeRequest) -> None:
         asked.good = await self._customer.visit(visit)
         asked.ended_ns = time.monotonic_ns()
 
-    def _judged(self, now_ns: int) -> list[Second]:
+    def _judged(self, now_ns: int) -> list[SloProbeSecond]:
         """Evaluate and return the seconds whose requests are all complete or late."""
         latency_ms = self._objective.latency_ms
         seconds = []
@@ -82,18 +88,18 @@ class Probe:
                 break
             self._open.popleft()
             unix_ms = (time.time_ns() - (now_ns - began_ns)) // 1_000_000
-            seconds.append(judge(began_ns, unix_ms, asked, latency_ms))
+            seconds.append(evaluate_second(began_ns, unix_ms, asked, latency_ms))
         return seconds
 
 
-async def serve(paths: RunPaths, seed: int, ready_fd: int) -> None:
+async def serve(paths: DataPaths, seed: int, ready_fd: int) -> None:
     """Run the probe until stdin closes."""
     wiring = read_wiring(wiring_path(paths.fleet))
     objective = read_manifest(paths.manifest).objective
     customer = Customer(wiring, paths.fleet / "orders-probe.log", seed)
-    presence = Presence()
-    probe = Probe(customer, objective, paths.probe_log)
-    announcer = Announcer(paths)
+    presence = TrafficSwitch()
+    probe = ShopSloProbe(customer, objective, paths.probe_log)
+    announcer = ProbeAnnouncer(paths)
     tasks = [
         asyncio.ensure_future(customer.settle(presence)),
         asyncio.ensure_future(announcer.run()),
@@ -117,7 +123,7 @@ def main() -> None:
     parser.add_argument("--seed", type=int, required=True, help="request ids are drawn from it")
     parser.add_argument("--ready-fd", type=int, required=True, help="gets a byte when ready")
     given = parser.parse_args()
-    asyncio.run(serve(RunPaths(given.run_dir), given.seed, given.ready_fd))
+    asyncio.run(serve(DataPaths(given.run_dir), given.seed, given.ready_fd))
 
 
 if __name__ == "__main__":

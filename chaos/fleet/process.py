@@ -11,15 +11,15 @@ from pathlib import Path
 import msgspec
 
 from chaos.fleet.outputs import open_output
-from engine.consensus.cluster.fleet_manifest import Use
+from engine.consensus.cluster.fleet_manifest import ResourceUsage
 from engine.core.process.fork_server import (
-    PASSED,
-    Forked,
+    PASSED_FD,
+    ForkedProcess,
     ForkServer,
     python,
 )
-from engine.core.process.parent_watch import dying_with
-from engine.core.types import Generation, SignalKind
+from engine.core.process.parent_watch import die_with_parent_hook
+from engine.core.types import InstanceId, SignalKind
 
 UNPRIVILEGED_USER = "nobody"
 """PostgreSQL refuses to run as root."""
@@ -28,7 +28,7 @@ MAX_FILES = 256
 """Open-file limit of a service, like the one that a container would set."""
 
 
-class Launch(msgspec.Struct, frozen=True):
+class LaunchSpec(msgspec.Struct, frozen=True):
     """A command to execute and its process options."""
 
     command: tuple[str, ...]
@@ -40,13 +40,13 @@ class Launch(msgspec.Struct, frozen=True):
     """The signal that requests a clean shutdown."""
 
 
-class Run:
-    """One process instance, from start to exit. ``execute`` and ``fork`` create it."""
+class ShopProcess:
+    """One process instance, from start to exit. ``start_program`` and ``fork_module`` create it."""
 
     def __init__(
         self,
-        process: asyncio.subprocess.Process | Forked,
-        generation: Generation,
+        process: asyncio.subprocess.Process | ForkedProcess,
+        generation: InstanceId,
         stop_signal: int = signal.SIGTERM,
     ) -> None:
         """Start tracking ``process``."""
@@ -74,11 +74,13 @@ class Run:
         return self.generation.pid
 
     @property
-    def open_files(self) -> Use | None:
+    def open_files(self) -> ResourceUsage | None:
         """The number of open files and sockets, and their limit. None if unknown."""
         try:
             limit, _ = resource.prlimit(self.pid, resource.RLIMIT_NOFILE)
-            return Use(SignalKind.FILES, len(list(Path(f"/proc/{self.pid}/fd").iterdir())), limit)
+            return ResourceUsage(
+                SignalKind.FILES, len(list(Path(f"/proc/{self.pid}/fd").iterdir())), limit
+            )
         except OSError:
             return None
 
@@ -104,7 +106,9 @@ class Run:
             await self.ended(5.0)
 
 
-async def execute(launch: Launch, release: str, started_ms: int, output: int) -> Run:
+async def start_program(
+    launch: LaunchSpec, release: str, started_ms: int, output: int
+) -> ShopProcess:
     """Start a program with its stdout and stderr on the file descriptor ``output``.
 
     Call this from the main thread, because the parent-death signal is tied to the calling thread.
@@ -123,15 +127,15 @@ async def execute(launch: Launch, release: str, started_ms: int, output: int) ->
         user=UNPRIVILEGED_USER if lowered else None,
         group=pwd.getpwnam(UNPRIVILEGED_USER).pw_gid if lowered else None,
         extra_groups=[] if lowered else None,
-        preexec_fn=dying_with(os.getpid(), launch.death_signal),
+        preexec_fn=die_with_parent_hook(os.getpid(), launch.death_signal),
     )
-    return Run(process, Generation(process.pid, started_ms, release), launch.stop_signal)
+    return ShopProcess(process, InstanceId(process.pid, started_ms, release), launch.stop_signal)
 
 
-class Serving(Run):
+class ForkedShopProcess(ShopProcess):
     """A process that runs a module of this project and reports readiness on ``--ready-fd N``."""
 
-    def __init__(self, process: Forked, generation: Generation, ready: int) -> None:
+    def __init__(self, process: ForkedProcess, generation: InstanceId, ready: int) -> None:
         """Watch the file descriptor ``ready`` for the readiness signal."""
         super().__init__(process, generation)
         loop = asyncio.get_running_loop()
@@ -159,14 +163,14 @@ class Serving(Run):
                 self._stdin.write(line.encode() + b"\n")
 
 
-async def fork(
+async def fork_module(
     forks: ForkServer,
     command: tuple[str, ...],
     log_file: Path,
     release: str = "",
     started_ms: int = 0,
     max_files: int | None = None,
-) -> Serving:
+) -> ForkedShopProcess:
     """Start a module of this project from the fork server, which has it preloaded for a fast start.
 
     Args:
@@ -180,7 +184,7 @@ async def fork(
     Raises:
         OSError: The process cannot be started.
     """
-    argv = python(*command, "--ready-fd", str(PASSED))
+    argv = python(*command, "--ready-fd", str(PASSED_FD))
     output = open_output(log_file)
     ready, its = os.pipe()
     try:
@@ -194,4 +198,4 @@ async def fork(
     if max_files is not None:
         with contextlib.suppress(ProcessLookupError):
             resource.prlimit(process.pid, resource.RLIMIT_NOFILE, (max_files, max_files))
-    return Serving(process, Generation(process.pid, started_ms, release), ready)
+    return ForkedShopProcess(process, InstanceId(process.pid, started_ms, release), ready)

@@ -8,12 +8,12 @@ import asyncio
 from collections import defaultdict
 from pathlib import Path
 
-LONGEST_LINE = 60
+MAX_QUEUE_LENGTH = 60
 """Maximum number of queued requests per service instance. Further ones are rejected immediately."""
 DONE = b"done\n"
 
 
-class Provider:
+class SimulatedExternalProvider:
     """The simulated external provider, which listens on a Unix socket."""
 
     def __init__(self, socket: Path) -> None:
@@ -33,7 +33,7 @@ class Provider:
     async def _answer(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
             run = (await reader.readline()).decode(errors="replace").strip()
-            if self._waiting[run] >= LONGEST_LINE:
+            if self._waiting[run] >= MAX_QUEUE_LENGTH:
                 return
             self._waiting[run] += 1
             try:

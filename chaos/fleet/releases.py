@@ -11,7 +11,7 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import IO
 
-Step = Callable[[str], object]
+ReleaseHook = Callable[[str], object]
 """A function that takes the request ID. An exception from it fails the request."""
 
 _REGIONS = ("eu", "uk", "us")
@@ -95,7 +95,7 @@ def _stockroom_or_any(request_id: str) -> object:
     return stockroom[0] if stockroom else "any"
 
 
-def _audited(one_in: int) -> Step:
+def _audit_hook(one_in: int) -> ReleaseHook:
     """Return a hook that audits one in ``one_in`` requests and leaks a file descriptor each time."""
 
     def step(request_id: str) -> object:
@@ -108,7 +108,7 @@ def _audited(one_in: int) -> Step:
     return step
 
 
-def _checked(milliseconds: int) -> Step:
+def _checksum_hook(milliseconds: int) -> ReleaseHook:
     """Return a hook that spends ``milliseconds`` of CPU time on a checksum, without failing."""
 
     def step(request_id: str) -> object:
@@ -120,7 +120,7 @@ def _checked(milliseconds: int) -> Step:
     return step
 
 
-def _remembered(kilobytes: int) -> Step:
+def _caching_hook(kilobytes: int) -> ReleaseHook:
     """Return a hook that caches ``kilobytes`` for each request and never evicts anything."""
 
     def step(request_id: str) -> object:
@@ -130,47 +130,47 @@ def _remembered(kilobytes: int) -> Step:
     return step
 
 
-RELEASES: Mapping[str, Mapping[str, Step]] = MappingProxyType(
+RELEASES: Mapping[str, Mapping[str, ReleaseHook]] = MappingProxyType(
     {
         "gateway": {
             "1.0.0": _plain,
             "1.0.1": _layout_for_all,
             "1.1.0": _locale,
             "1.2.0": _layout_of_cohort,
-            "1.3.0": _audited(5),
-            "1.4.0": _checked(120),
+            "1.3.0": _audit_hook(5),
+            "1.4.0": _checksum_hook(120),
         },
         "catalog": {
             "1.0.0": _plain,
             "1.0.1": _locale,
             "1.1.0": _price_step,
-            "1.3.0": _audited(6),
-            "1.4.0": _checked(120),
+            "1.3.0": _audit_hook(6),
+            "1.4.0": _checksum_hook(120),
         },
         "cart": {"1.0.0": _plain, "1.0.1": _discount, "1.1.0": _discount_total},
         "orders": {
             "1.0.0": _plain,
             "1.1.0": _shard_in_hex,
             "1.2.0": _shard,
-            "1.3.0": _audited(2),
-            "1.4.0": _checked(180),
+            "1.3.0": _audit_hook(2),
+            "1.4.0": _checksum_hook(180),
         },
         "payments": {
             "1.0.0": _plain,
             "1.0.1": _currency_by_region,
             "1.1.0": _rounding_by_rate,
-            "1.5.0": _remembered(512),
+            "1.5.0": _caching_hook(512),
         },
         "inventory": {
             "1.0.0": _plain,
             "1.0.1": _stockroom,
             "1.1.0": _stockroom_or_any,
-            "1.5.0": _remembered(512),
+            "1.5.0": _caching_hook(512),
         },
     }
 )
 
 
-def step_of(service: str, release: str) -> Step | None:
+def release_hook(service: str, release: str) -> ReleaseHook | None:
     """Return the hook of a service's release, or None if there is no such release."""
     return RELEASES.get(service, {}).get(release)

@@ -10,23 +10,23 @@ from pathlib import Path
 
 import msgspec
 
-from chaos.fleet.executor import Hands
+from chaos.fleet.executor import ShopActionExecutor
 from chaos.fleet.line_socket import LineServer
-from chaos.fleet.service_manager import Floor
-from engine.core.interfaces import ActionKey, Report
+from chaos.fleet.service_manager import ShopServiceManager
+from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.types import OutcomeKind, Repair
-from engine.remediation.actuator.fleet_executor import RepairAnswer, RepairRequest, Verb
+from engine.remediation.actuator.fleet_executor import RepairAnswer, RepairRequest, RepairVerb
 
 
-class JournalLine(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class RepairJournalEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A journal entry: the intent to run an action (no ``report``), or the action's outcome."""
 
     key: ActionKey
     action: Repair
-    report: Report | None = None
+    report: ExecutorReport | None = None
 
 
-_decoder = msgspec.json.Decoder(JournalLine)
+_decoder = msgspec.json.Decoder(RepairJournalEntry)
 
 
 class RepairJournal:
@@ -34,7 +34,7 @@ class RepairJournal:
 
     def __init__(self, path: Path) -> None:
         """Open or create the journal at ``path``. An incomplete last line is ignored."""
-        self._lines: dict[ActionKey, JournalLine] = {}
+        self._lines: dict[ActionKey, RepairJournalEntry] = {}
         try:
             data = path.read_bytes()
         except FileNotFoundError:
@@ -49,11 +49,11 @@ class RepairJournal:
         if data and not data.endswith(b"\n"):
             self._append(b"\n")
 
-    def find(self, key: ActionKey) -> JournalLine | None:
+    def find(self, key: ActionKey) -> RepairJournalEntry | None:
         """Return the latest entry for ``key``, if any."""
         return self._lines.get(key)
 
-    def write(self, line: JournalLine) -> None:
+    def write(self, line: RepairJournalEntry) -> None:
         """Append ``line`` and sync it to disk before returning."""
         self._append(msgspec.json.encode(line) + b"\n")
         self._lines[line.key] = line
@@ -68,16 +68,16 @@ class RepairJournal:
         os.close(self._descriptor)
 
 
-class Repairs:
+class ShopRepairService:
     """Executes actions on the shop's services and reports their outcomes."""
 
-    def __init__(self, floor: Floor, journal: RepairJournal) -> None:
+    def __init__(self, floor: ShopServiceManager, journal: RepairJournal) -> None:
         """Act on the services of ``floor`` and record action keys in ``journal``."""
-        self._hands = Hands(floor)
+        self._hands = ShopActionExecutor(floor)
         self._journal = journal
-        self._under_way: dict[ActionKey, asyncio.Task[Report]] = {}
+        self._under_way: dict[ActionKey, asyncio.Task[ExecutorReport]] = {}
 
-    async def perform(self, key: ActionKey, action: Repair) -> Report:
+    async def perform(self, key: ActionKey, action: Repair) -> ExecutorReport:
         """Execute ``action`` at most once for ``key``. See ``engine.core.interfaces.Executor``."""
         former = self._journal.find(key)
         if former is not None and former.action != action:
@@ -86,13 +86,13 @@ class Repairs:
         if task is None:
             if former is not None:
                 return await self._known(former)
-            self._journal.write(JournalLine(key, action))
+            self._journal.write(RepairJournalEntry(key, action))
             task = asyncio.ensure_future(self._carry_out(key, action))
             self._under_way[key] = task
         # Finish and record the action even if the client disconnects.
         return await asyncio.shield(task)
 
-    async def observe(self, key: ActionKey, action: Repair) -> Report:
+    async def observe(self, key: ActionKey, action: Repair) -> ExecutorReport:
         """Return the outcome for ``key``, waiting if it is in progress.
 
         See ``engine.core.interfaces.Executor``.
@@ -109,18 +109,18 @@ class Repairs:
             return await asyncio.shield(task)
         return await self._known(former)
 
-    async def _known(self, former: JournalLine) -> Report:
+    async def _known(self, former: RepairJournalEntry) -> ExecutorReport:
         if former.report is None:
             return await self._hands.came_of(former.action)
         return self._hands.report(former.action, former.report.outcome, former.report.reason)
 
-    async def _carry_out(self, key: ActionKey, action: Repair) -> Report:
+    async def _carry_out(self, key: ActionKey, action: Repair) -> ExecutorReport:
         try:
             try:
                 report = await self._hands.act(action)
             except OSError:
                 report = self._hands.report(action, OutcomeKind.UNKNOWN, "the fleet is stopping")
-            self._journal.write(JournalLine(key, action, report))
+            self._journal.write(RepairJournalEntry(key, action, report))
             return report
         finally:
             del self._under_way[key]
@@ -132,7 +132,7 @@ class Repairs:
         self._hands.close()
 
 
-async def answer_repair(door: LineServer, repairs: Repairs, line: bytes) -> bytes:
+async def handle_repair_request(door: LineServer, repairs: ShopRepairService, line: bytes) -> bytes:
     """Authenticate and handle one request line on the repair socket, and return the reply line."""
     try:
         request = msgspec.json.decode(line, type=RepairRequest)
@@ -140,7 +140,7 @@ async def answer_repair(door: LineServer, repairs: Repairs, line: bytes) -> byte
         return msgspec.json.encode(RepairAnswer(refused=f"not a request: {error}"))
     if not door.admits(request.token):
         return msgspec.json.encode(RepairAnswer(refused="not the token of this door"))
-    if request.verb is Verb.PERFORM:
+    if request.verb is RepairVerb.PERFORM:
         report = await repairs.perform(request.key, request.action)
     else:
         report = await repairs.observe(request.key, request.action)

@@ -7,28 +7,30 @@ import asyncio
 from collections import deque
 
 from chaos.fleet.fault_requests import FleetResponder, Intervention
-from chaos.fleet.liveness import Liveness
+from chaos.fleet.liveness import LivenessSupervisor
 from chaos.fleet.rulebook_responder import RulebookResponder
 from chaos.fleet.runbook import RunbookResponder
-from chaos.fleet.service_manager import Floor
+from chaos.fleet.service_manager import ShopServiceManager
 from engine.consensus.cluster.action_catalogue import tag_of
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.clock import Clock
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.types import Repair
 
-MOST_KEPT = 256
+MAX_RECORDED_ACTIONS = 256
 """Enough actions for a whole drill, and few enough to keep replies short after a day of running."""
 
 
-class Responders:
+class BaselineResponders:
     """The liveness supervisor, scripted runbook and rulebook responders of one fleet."""
 
-    def __init__(self, floor: Floor, paths: RunPaths, manifest: Manifest, clock: Clock) -> None:
+    def __init__(
+        self, floor: ShopServiceManager, paths: DataPaths, manifest: Manifest, clock: Clock
+    ) -> None:
         """Create the responders for ``floor``, all disabled."""
         self._clock = clock
-        self._done: deque[Intervention] = deque(maxlen=MOST_KEPT)
-        self._liveness = Liveness(floor, self._note)
+        self._done: deque[Intervention] = deque(maxlen=MAX_RECORDED_ACTIONS)
+        self._liveness = LivenessSupervisor(floor, self._note)
         self._runbook = RunbookResponder(floor, paths, manifest, clock, self._note)
         self._rulebook = RulebookResponder(floor, paths, manifest, clock, self._note)
 

@@ -5,21 +5,21 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from chaos.fleet.settings_manager import Tunings
+from chaos.fleet.settings_manager import ShopSettingsManager
 from engine.consensus.cluster.fleet_manifest import CallSpec
-from engine.consensus.cluster.runtime_parameters import Dial
-from engine.core.types import Knob
+from engine.consensus.cluster.runtime_parameters import RuntimeParameter
+from engine.core.types import RuntimeParameterKind
 
-FIRST, STANDBY = "first", "standby"
+PRIMARY_ROUTE, STANDBY_ROUTE = "first", "standby"
 
 
-class Ways:
+class ShopRouteSelector:
     """Tracks and switches the routes between shop services.
 
     Customers always use the primary route.
     """
 
-    def __init__(self, tunings: Tunings, calls: Sequence[CallSpec]) -> None:
+    def __init__(self, tunings: ShopSettingsManager, calls: Sequence[CallSpec]) -> None:
         """Start with all ``calls`` on their primary route."""
         self._tunings = tunings
         self._callers: defaultdict[str, list[str]] = defaultdict(list)
@@ -27,25 +27,30 @@ class Ways:
             if call.caller in tunings.services:
                 self._callers[call.callee].append(call.caller)
 
-    def dials(self, service: str) -> tuple[Dial, ...]:
+    def dials(self, service: str) -> tuple[RuntimeParameter, ...]:
         """Return a runtime parameter per caller of ``service``, with its current and alternative route."""
         return tuple(
-            Dial(Knob.ROUTE, now, (STANDBY if now == FIRST else FIRST,), about=caller)
+            RuntimeParameter(
+                RuntimeParameterKind.ROUTE,
+                now,
+                (STANDBY_ROUTE if now == PRIMARY_ROUTE else PRIMARY_ROUTE,),
+                about=caller,
+            )
             for caller in self._callers[service]
             for now in (self.now(caller, service),)
         )
 
     def now(self, caller: str, service: str) -> str:
         """Return the route that ``caller`` currently uses to reach ``service``."""
-        return STANDBY if service in self._tunings.of(caller).standby else FIRST
+        return STANDBY_ROUTE if service in self._tunings.of(caller).standby else PRIMARY_ROUTE
 
     async def turn(self, service: str, caller: str, way: str) -> bool | None:
         """Switch ``caller`` to the route ``way``.
 
         Return whether it switched, or None if it cannot.
         """
-        if way not in (FIRST, STANDBY) or caller not in self._callers[service]:
+        if way not in (PRIMARY_ROUTE, STANDBY_ROUTE) or caller not in self._callers[service]:
             return None
         others = [it for it in self._tunings.of(caller).standby if it != service]
-        standby = (*others, service) if way == STANDBY else tuple(others)
+        standby = (*others, service) if way == STANDBY_ROUTE else tuple(others)
         return await self._tunings.change(caller, lambda it: replace(it, standby=standby))

@@ -7,37 +7,37 @@ that helped.
 
 from collections.abc import Iterator, Sequence
 
-from engine.agents.logged_causes import line_of_cause
+from engine.agents.logged_causes import find_cause_line
 from engine.agents.repair_planning import SHED_S
-from engine.agents.routes import ill_ways
+from engine.agents.routes import degraded_callers
 from engine.consensus.cluster.action_catalogue import tag_of
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceStatus
 from engine.core.types import (
-    Adjust,
     EndSession,
     FlushCache,
-    Knob,
     Repair,
     RestartService,
     RollBack,
+    RuntimeParameterKind,
     ServiceName,
+    SetParameter,
 )
-from engine.telemetry.samples import HealthAnswer
+from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.sliding_window import SlidingWindow
 
-ILL_ANSWERS = 3
+FAILURE_THRESHOLD = 3
 """Consecutive failed health checks before a restart, like Kubernetes' ``failureThreshold``."""
 RECENT_MS = 15 * 60_000
 """A change older than this is not considered the cause of a current failure."""
-LOOKS_MS = 10_000
+STEP_WAIT_MS = 10_000
 """How long to wait for a step to take effect."""
-PAGED_SPAN_MS, PAGED_SHARE, LEAST_PAGED = 5_000, 0.05, 3
+PAGED_SPAN_MS, PAGED_SHARE, MIN_PAGED_REQUESTS = 5_000, 0.05, 3
 """The paging threshold: time window, share of bad requests and minimum number of them.
 
 This burn rate would exhaust any monthly error budget, and is more than a single blip.
 """
-FLOODED_TIMES = 1.5
-OWN_TIMES = 10
+OVERLOAD_FACTOR = 1.5
+HEALTHY_REQUESTS_PER_ERROR = 10
 """A service counts as healthy if it reports fewer than one error in this many requests."""
 
 
@@ -54,44 +54,44 @@ class Rulebook:
         """Return the next action, or None if no rule applies or the last step may still take effect."""
         if now_ms < self._waits_until_ms or window.is_stale(now_ms):
             return None
-        for action in rules(window, self._manifest, now_ms):
-            about = action.about if isinstance(action, Adjust) else ""
+        for action in applicable_actions(window, self._manifest, now_ms):
+            about = action.about if isinstance(action, SetParameter) else ""
             step = action.service, tag_of(action), about
             if step not in self._tried:
                 self._tried.add(step)
-                self._waits_until_ms = now_ms + LOOKS_MS
+                self._waits_until_ms = now_ms + STEP_WAIT_MS
                 return action
         return None
 
 
-def rules(window: SlidingWindow, manifest: Manifest, now_ms: int) -> Iterator[Repair]:
+def applicable_actions(window: SlidingWindow, manifest: Manifest, now_ms: int) -> Iterator[Repair]:
     """Yield the actions of all rules that currently apply, in priority order."""
     known = [window.status(spec.name) for spec in manifest.service]
     services = [it for it in known if it is not None and it.generation is not None]
-    if any(line_of_cause(window, it.name, now_ms) for it in services):
+    if any(find_cause_line(window, it.name, now_ms) for it in services):
         return  # A service's log shows a cause that only a person can fix.
-    yield from _of_runs(services, window, now_ms)
-    if is_paged(window, manifest, now_ms):
-        yield from _of_stores(services)
-        yield from _of_changes(services, now_ms)
-        if is_paged(window, manifest, now_ms - PAGED_SPAN_MS):
+    yield from _process_actions(services, window, now_ms)
+    if should_page(window, manifest, now_ms):
+        yield from _store_actions(services)
+        yield from _revert_actions(services, now_ms)
+        if should_page(window, manifest, now_ms - PAGED_SPAN_MS):
             # By now a failing service has recorded the failures in its own metrics.
-            yield from _of_calls(services, window, manifest, now_ms)
+            yield from _call_failure_actions(services, window, manifest, now_ms)
 
 
-def _of_runs(
+def _process_actions(
     services: Sequence[ServiceStatus], window: SlidingWindow, now_ms: int
 ) -> Iterator[Repair]:
     """Yield a restart, then a rollback, for each service that is down or failed three checks."""
     for status in services:
-        answers = window.answers(status.name, now_ms - LOOKS_MS, now_ms)[-ILL_ANSWERS:]
-        is_silent = len(answers) == ILL_ANSWERS and HealthAnswer.WELL not in answers
+        answers = window.answers(status.name, now_ms - STEP_WAIT_MS, now_ms)[-FAILURE_THRESHOLD:]
+        is_silent = len(answers) == FAILURE_THRESHOLD and HealthCheckResult.WELL not in answers
         if status.generation is not None and (not status.alive or is_silent):
             yield RestartService(status.name, status.generation)
-            yield from back_of(status, now_ms)
+            yield from rollback_actions(status, now_ms)
 
 
-def _of_stores(services: Sequence[ServiceStatus]) -> Iterator[Repair]:
+def _store_actions(services: Sequence[ServiceStatus]) -> Iterator[Repair]:
     """Yield actions that end the worst blocking session and that enlarge, then flush, a full cache."""
     for status in services:
         waited_for = [it for it in status.blockers if it.waiting]
@@ -99,56 +99,64 @@ def _of_stores(services: Sequence[ServiceStatus]) -> Iterator[Repair]:
             yield EndSession(status.name, blocker.session, blocker.started_ms)
         for dial in status.dials:
             if dial.is_full and dial.may_be:
-                yield Adjust(status.name, dial.knob, dial.now, dial.may_be[0])
+                yield SetParameter(status.name, dial.knob, dial.now, dial.may_be[0])
             if dial.is_full and status.generation is not None:
                 yield FlushCache(status.name, status.generation)
 
 
-def _of_changes(services: Sequence[ServiceStatus], now_ms: int) -> Iterator[Repair]:
+def _revert_actions(services: Sequence[ServiceStatus], now_ms: int) -> Iterator[Repair]:
     """Yield actions that revert recent releases and configuration changes, newest first."""
     found: list[tuple[int, Repair]] = []
     for status in services:
-        dial = status.dial(Knob.SETTINGS)
+        dial = status.dial(RuntimeParameterKind.SETTINGS)
         if dial is not None and dial.may_be and now_ms - dial.since_ms <= RECENT_MS:
-            turned = Adjust(status.name, Knob.SETTINGS, dial.now, dial.may_be[0])
+            turned = SetParameter(
+                status.name, RuntimeParameterKind.SETTINGS, dial.now, dial.may_be[0]
+            )
             found.append((dial.since_ms, turned))
-        found += [(status.changes[-1].live_since_ms, it) for it in back_of(status, now_ms)]
+        found += [(status.changes[-1].live_since_ms, it) for it in rollback_actions(status, now_ms)]
     yield from (action for _, action in sorted(found, key=lambda it: -it[0]))
 
 
-def _of_calls(
+def _call_failure_actions(
     services: Sequence[ServiceStatus], window: SlidingWindow, manifest: Manifest, now_ms: int
 ) -> Iterator[Repair]:
     """Yield load shedding, rerouting and restarts for services with failing calls, deepest first."""
     for status in sorted(services, key=lambda it: -len(manifest.callers_of(it.name))):
-        failing = ill_ways(window, status.name, now_ms)
+        failing = degraded_callers(window, status.name, now_ms)
         into = [it for (_, callee), it in window.links.items() if callee == status.name]
         counts = [it.counts(now_ms - PAGED_SPAN_MS, now_ms) for it in into]
         asked = sum(it.attempts * 1_000 / max(1, it.span_ms) for it in counts)
-        admitted = status.dial(Knob.ADMITTED)
-        is_flooded = asked > FLOODED_TIMES * sum(it.habit.per_second for it in into)
+        admitted = status.dial(RuntimeParameterKind.ADMITTED)
+        is_flooded = asked > OVERLOAD_FACTOR * sum(it.habit.per_second for it in into)
         if failing and is_flooded and admitted is not None and admitted.may_be:
             turned = (admitted.now, admitted.may_be[0])
-            yield Adjust(status.name, Knob.ADMITTED, *turned, lapses_s=SHED_S)
-        ways = list(_ways(status, failing))
-        served = window.served(status.name, now_ms - LOOKS_MS)
+            yield SetParameter(status.name, RuntimeParameterKind.ADMITTED, *turned, lapses_s=SHED_S)
+        ways = list(_reroute_actions(status, failing))
+        served = window.served(status.name, now_ms - STEP_WAIT_MS)
         spec = manifest.spec(status.name)
-        if spec is None or spec.stateful or (served and OWN_TIMES * served[1] < served[0]):
+        if (
+            spec is None
+            or spec.stateful
+            or (served and HEALTHY_REQUESTS_PER_ERROR * served[1] < served[0])
+        ):
             yield from ways  # The service's own metrics look healthy, so try rerouting first.
         if failing and status.generation is not None and spec is not None and not spec.stateful:
             yield RestartService(status.name, status.generation)
         yield from ways
 
 
-def _ways(status: ServiceStatus, callers: Sequence[str]) -> Iterator[Repair]:
+def _reroute_actions(status: ServiceStatus, callers: Sequence[str]) -> Iterator[Repair]:
     """Yield a switch to the alternative route for each of ``callers`` that has one."""
     for caller in callers:
-        way = status.dial(Knob.ROUTE, caller)
+        way = status.dial(RuntimeParameterKind.ROUTE, caller)
         if way is not None and way.may_be:
-            yield Adjust(status.name, Knob.ROUTE, way.now, way.may_be[0], caller)
+            yield SetParameter(
+                status.name, RuntimeParameterKind.ROUTE, way.now, way.may_be[0], caller
+            )
 
 
-def back_of(status: ServiceStatus, now_ms: int) -> Iterator[Repair]:
+def rollback_actions(status: ServiceStatus, now_ms: int) -> Iterator[Repair]:
     """Yield a rollback to the previous release if the live release is recent."""
     ran = [it.release for it in status.changes]
     earlier = ran[: ran.index(ran[-1])] if ran else []
@@ -156,9 +164,9 @@ def back_of(status: ServiceStatus, now_ms: int) -> Iterator[Repair]:
         yield RollBack(status.name, status.generation, earlier[-1])
 
 
-def is_paged(window: SlidingWindow, manifest: Manifest, now_ms: int) -> bool:
+def should_page(window: SlidingWindow, manifest: Manifest, now_ms: int) -> bool:
     """Check whether enough customer requests fail or are slow to page someone."""
     asked = [it for (caller, _), it in window.links.items() if manifest.spec(caller) is None]
     counts = [it.counts(now_ms - PAGED_SPAN_MS, now_ms) for it in asked]
     bad = sum(max(it.failures, it.late) for it in counts)
-    return bad >= LEAST_PAGED and bad >= PAGED_SHARE * sum(it.attempts for it in counts)
+    return bad >= MIN_PAGED_REQUESTS and bad >= PAGED_SHARE * sum(it.attempts for it in counts)

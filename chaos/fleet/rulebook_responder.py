@@ -6,12 +6,12 @@ No diagnosis or vote is involved.
 import asyncio
 from collections.abc import Callable
 
-from chaos.fleet.executor import Hands
+from chaos.fleet.executor import ShopActionExecutor
 from chaos.fleet.rulebook import Rulebook
-from chaos.fleet.service_manager import Floor
+from chaos.fleet.service_manager import ShopServiceManager
 from engine.consensus.cluster.fleet_manifest import Manifest, read_endpoints
 from engine.core.clock import Clock
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.types import OutcomeKind, Repair
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -23,8 +23,8 @@ class RulebookResponder:
 
     def __init__(
         self,
-        floor: Floor,
-        paths: RunPaths,
+        floor: ShopServiceManager,
+        paths: DataPaths,
         manifest: Manifest,
         clock: Clock,
         note: Callable[[Repair], None],
@@ -33,7 +33,7 @@ class RulebookResponder:
 
         The responder starts disabled.
         """
-        self._hands = Hands(floor)
+        self._hands = ShopActionExecutor(floor)
         self._paths, self._manifest, self._clock, self._note = paths, manifest, clock, note
         self._on = asyncio.Event()
 

@@ -9,16 +9,16 @@ does no diagnosis and asks for no approval.
 import asyncio
 from collections.abc import Callable, Sequence
 
-from chaos.fleet.service_manager import Floor
-from chaos.fleet.slo_evaluation import Second, read_probe_log
+from chaos.fleet.service_manager import ShopServiceManager
+from chaos.fleet.slo_evaluation import SloProbeSecond, read_probe_log
 from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest, ServiceStatus
 from engine.core.clock import Clock
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.types import RestartService, RollBack, ServiceName
 
 EVERY_S = 1.0
-LOOKED_AT = 10
-PAGED_BY = 5
+WINDOW_SECONDS = 10
+PAGE_THRESHOLD_SECONDS = 5
 """Number of red seconds in the last ten that triggers a page.
 
 This burn rate would exhaust any monthly error budget, and is more than a single blip.
@@ -33,7 +33,7 @@ def deepest_first(manifest: Manifest) -> tuple[ServiceName, ...]:
     return tuple(sorted(stateless, key=lambda name: -len(manifest.callers_of(name))))
 
 
-class Runbook:
+class ScriptedRunbook:
     """Selects the next runbook step from the probe's results and the fleet's status. No I/O."""
 
     def __init__(self, services: Sequence[ServiceName]) -> None:
@@ -44,11 +44,16 @@ class Runbook:
         self._since_ns = 0
 
     def step(
-        self, seconds: Sequence[Second], status: FleetStatus, now_ms: int
+        self, seconds: Sequence[SloProbeSecond], status: FleetStatus, now_ms: int
     ) -> RollBack | RestartService | None:
         """Return the next action for the probe's results and the fleet's status, or None if not paged."""
-        fresh = [second for second in seconds if second.monotonic_ns > self._since_ns][-LOOKED_AT:]
-        if len(fresh) < LOOKED_AT or sum(not second.green for second in fresh) < PAGED_BY:
+        fresh = [second for second in seconds if second.monotonic_ns > self._since_ns][
+            -WINDOW_SECONDS:
+        ]
+        if (
+            len(fresh) < WINDOW_SECONDS
+            or sum(not second.green for second in fresh) < PAGE_THRESHOLD_SECONDS
+        ):
             return None
         # Judge this step only by probe results that come after it.
         self._since_ns = fresh[-1].monotonic_ns
@@ -86,8 +91,8 @@ class RunbookResponder:
 
     def __init__(
         self,
-        floor: Floor,
-        paths: RunPaths,
+        floor: ShopServiceManager,
+        paths: DataPaths,
         manifest: Manifest,
         clock: Clock,
         note: Callable[[RestartService | RollBack], None] | None = None,
@@ -101,13 +106,13 @@ class RunbookResponder:
         self._services = deepest_first(manifest)
         self._clock = clock
         self._note = note
-        self._runbook: Runbook | None = None
+        self._runbook: ScriptedRunbook | None = None
         self.steps = 0
         """Number of steps executed."""
 
     def follow(self, on: bool) -> None:
         """Enable or disable the responder. Once enabled, it starts from the first step."""
-        self._runbook = Runbook(self._services) if on else None
+        self._runbook = ScriptedRunbook(self._services) if on else None
 
     async def watch(self) -> None:
         """Evaluate the runbook every second until cancelled."""
@@ -116,7 +121,7 @@ class RunbookResponder:
             if self._runbook is not None:
                 await self._look(self._runbook)
 
-    async def _look(self, runbook: Runbook) -> None:
+    async def _look(self, runbook: ScriptedRunbook) -> None:
         try:
             seconds = read_probe_log(self._probe_log.read_bytes())
         except FileNotFoundError:

@@ -13,13 +13,13 @@ import msgspec
 from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
 
-EVERYBODY = 1_000
+ADMIT_ALL = 1_000
 """The admission rate that accepts all requests, in requests per thousand."""
-FIRST = "r1"
+INITIAL_CONFIGURATION = "r1"
 """The configuration that every service starts with."""
 
 
-class Settings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class ShopConfiguration(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """One named configuration of a service. Unset fields use the service's defaults."""
 
     call_timeout_ms: int = 0
@@ -28,51 +28,51 @@ class Settings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The database that the service uses on its PostgreSQL or Redis server."""
 
 
-CONFIGURATIONS: Mapping[str, Mapping[str, Settings]] = MappingProxyType(
+CONFIGURATIONS: Mapping[str, Mapping[str, ShopConfiguration]] = MappingProxyType(
     {
         "gateway": {
-            FIRST: Settings(),
-            "r2": Settings(call_timeout_ms=2_400),
+            INITIAL_CONFIGURATION: ShopConfiguration(),
+            "r2": ShopConfiguration(call_timeout_ms=2_400),
             # Meant as two seconds by someone who mistook the unit.
-            "r3": Settings(call_timeout_ms=2),
+            "r3": ShopConfiguration(call_timeout_ms=2),
         },
         "catalog": {
-            FIRST: Settings(),
-            "r2": Settings(database="catalogue"),
-            "r3": Settings(database="shop"),
+            INITIAL_CONFIGURATION: ShopConfiguration(),
+            "r2": ShopConfiguration(database="catalogue"),
+            "r3": ShopConfiguration(database="shop"),
         },
         "cart": {
-            FIRST: Settings(),
-            "r2": Settings(database="0"),
-            "r3": Settings(database="64"),
+            INITIAL_CONFIGURATION: ShopConfiguration(),
+            "r2": ShopConfiguration(database="0"),
+            "r3": ShopConfiguration(database="64"),
         },
         "orders": {
-            FIRST: Settings(),
-            "r2": Settings(database="sales"),
-            "r3": Settings(call_timeout_ms=1_100),
+            INITIAL_CONFIGURATION: ShopConfiguration(),
+            "r2": ShopConfiguration(database="sales"),
+            "r3": ShopConfiguration(call_timeout_ms=1_100),
         },
         "payments": {
-            FIRST: Settings(),
-            "r2": Settings(database="shop"),
-            "r3": Settings(database="payments"),
+            INITIAL_CONFIGURATION: ShopConfiguration(),
+            "r2": ShopConfiguration(database="shop"),
+            "r3": ShopConfiguration(database="payments"),
         },
         "inventory": {
-            FIRST: Settings(),
-            "r2": Settings(database="stock"),
-            "r3": Settings(database="shop"),
+            INITIAL_CONFIGURATION: ShopConfiguration(),
+            "r2": ShopConfiguration(database="stock"),
+            "r3": ShopConfiguration(database="shop"),
         },
     }
 )
 
 
-class Tuning(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class ShopRuntimeSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The current runtime settings of one service."""
 
-    settings: str = FIRST
+    settings: str = INITIAL_CONFIGURATION
     """The name of the live configuration."""
     retries: int = 0
     """Number of retries after a failed call to another service."""
-    admitted: int = EVERYBODY
+    admitted: int = ADMIT_ALL
     """Number of requests per thousand that the service accepts."""
     standby: tuple[str, ...] = ()
     """The services that this service reaches through their standby route."""
@@ -81,38 +81,38 @@ class Tuning(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     revision: int = 0
     """A counter that increases with every change."""
 
-    def of(self, service: str) -> Settings:
+    def of(self, service: str) -> ShopConfiguration:
         """Return the values of the live configuration for ``service``."""
-        return CONFIGURATIONS.get(service, {}).get(self.settings, Settings())
+        return CONFIGURATIONS.get(service, {}).get(self.settings, ShopConfiguration())
 
 
-def knows_configuration(service: str, name: str) -> bool:
+def configuration_exists(service: str, name: str) -> bool:
     """Check whether ``service`` has a configuration called ``name``."""
     return name in CONFIGURATIONS.get(service, {})
 
 
-def tuning_path(fleet: Path, service: str) -> Path:
+def runtime_settings_path(fleet: Path, service: str) -> Path:
     """Return the path of a service's runtime settings file in the fleet's scratch directory."""
     return fleet / "tuning" / f"{service}.json"
 
 
-def write_tuning(fleet: Path, service: str, tuning: Tuning) -> None:
+def write_runtime_settings(fleet: Path, service: str, tuning: ShopRuntimeSettings) -> None:
     """Write the runtime settings that the service reads at its next start or reload."""
-    path = tuning_path(fleet, service)
+    path = runtime_settings_path(fleet, service)
     path.parent.mkdir(exist_ok=True)
     replace_file(path, msgspec.json.encode(tuning))
 
 
-def read_tuning(fleet: Path, service: str) -> Tuning:
+def read_runtime_settings(fleet: Path, service: str) -> ShopRuntimeSettings:
     """Read a service's runtime settings, or return the defaults if there is no file.
 
     Raises:
         Malformed: The file is invalid.
     """
-    path = tuning_path(fleet, service)
+    path = runtime_settings_path(fleet, service)
     try:
-        return msgspec.json.decode(path.read_bytes(), type=Tuning)
+        return msgspec.json.decode(path.read_bytes(), type=ShopRuntimeSettings)
     except FileNotFoundError:
-        return Tuning()
+        return ShopRuntimeSettings()
     except msgspec.DecodeError as error:
         raise Malformed(f"{path}: {error}; start the fleet anew") from None

@@ -9,35 +9,37 @@ from collections.abc import Iterator
 
 import msgspec
 
-from chaos.fleet.shop.order import ITEMS, Order
+from chaos.fleet.shop.order import ITEM_COUNT, ShopOrder
 
 
-class Visit(msgspec.Struct, frozen=True):
+class CustomerVisit(msgspec.Struct, frozen=True):
     """One customer's request."""
 
     after_s: float
     """The scheduled start time, in seconds after the first visit."""
-    order: Order | None
+    order: ShopOrder | None
     """The order to place, or None if the customer only browses."""
     item: int
 
 
-def visits(prefix: str, rate: float, checkout_permille: int, seed: int) -> Iterator[Visit]:
+def generate_visits(
+    prefix: str, rate: float, checkout_permille: int, seed: int
+) -> Iterator[CustomerVisit]:
     """Yield visits indefinitely at ``rate`` per second, with a jitter of half the interval."""
     chance = random.Random(f"{prefix}:{seed}")
     number = 0
     while True:
         after_s = (number + chance.random() / 2) / rate
-        item = chance.randint(1, ITEMS)
+        item = chance.randint(1, ITEM_COUNT)
         buys = chance.randrange(1000) < checkout_permille
         customer = f"{prefix}-{chance.randrange(1000)}"
-        order = Order(f"{prefix}-{number}", item, customer) if buys else None
-        yield Visit(after_s, order, item)
+        order = ShopOrder(f"{prefix}-{number}", item, customer) if buys else None
+        yield CustomerVisit(after_s, order, item)
         number += 1
 
 
-def probes(number: int) -> Visit:
+def probe_visit(number: int) -> CustomerVisit:
     """Return the SLO probe's visit ``number``. There are five per second, and one only browses."""
-    item = 1 + number % ITEMS
-    order = None if number % 5 == 2 else Order(f"probe-{number}", item, f"probe-{number % 10}")
-    return Visit(number / 5, order, item)
+    item = 1 + number % ITEM_COUNT
+    order = None if number % 5 == 2 else ShopOrder(f"probe-{number}", item, f"probe-{number % 10}")
+    return CustomerVisit(number / 5, order, item)

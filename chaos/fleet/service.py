@@ -13,19 +13,19 @@ from pathlib import Path
 from aiohttp import web
 from aiohttp.typedefs import Middleware
 
-from chaos.fleet.admission import Gate, TurnedAway
-from chaos.fleet.calls import REQUEST_ID, Caller, CallFailed, Declined
-from chaos.fleet.export import export
-from chaos.fleet.exposition import CONTENT_TYPE, Histogram, page, sample
-from chaos.fleet.hosts_file import Names, names_path
-from chaos.fleet.releases import Step, step_of
-from chaos.fleet.service_log import Logbook
-from chaos.fleet.settings_reload import Retuning
-from chaos.fleet.shop.stage import REQUEST_ID_KEY, Stage
-from chaos.fleet.spans import TRACEPARENT, Spans, current
+from chaos.fleet.admission import AdmissionControl, RequestShed
+from chaos.fleet.calls import REQUEST_ID, CallDeclined, CallFailed, ShopServiceClient
+from chaos.fleet.export import export_spans
+from chaos.fleet.exposition import CONTENT_TYPE, Histogram, format_page, format_sample
+from chaos.fleet.hosts_file import ShopHostsFile, hosts_path
+from chaos.fleet.releases import ReleaseHook, release_hook
+from chaos.fleet.service_log import ShopServiceLog
+from chaos.fleet.settings_reload import ShopSettingsReloader
+from chaos.fleet.shop.stage import REQUEST_ID_KEY, ShopServiceHost
+from chaos.fleet.spans import TRACEPARENT, ShopSpanRecorder, current_span
 from chaos.fleet.wiring import LOOPBACK, read_wiring, wiring_path
 from engine.core.codec import Malformed
-from engine.core.paths import DOOR
+from engine.core.paths import INGEST_ENDPOINT_FILE_NAME
 
 CALL_TIMEOUT_S = {"gateway": 2.5, "orders": 1.0}
 """The outer timeout exceeds the two inner ones combined, so that the innermost failure is reported."""
@@ -33,7 +33,7 @@ DRAIN_S = 2.0
 """Time that in-flight requests get to finish when the service is stopped."""
 
 
-class Meter:
+class ShopServiceMetrics:
     """The request metrics that a service reports about itself."""
 
     def __init__(self, service: str, release: str) -> None:
@@ -67,25 +67,25 @@ class Meter:
         """Return the metrics as Prometheus text."""
         latency, busy = "service_latency_seconds", "service_busy_seconds_total"
         self._work(0)
-        return page(
+        return format_page(
             (
-                ("service_info", "gauge", [sample("service_info", self._info, 1)]),
+                ("service_info", "gauge", [format_sample("service_info", self._info, 1)]),
                 (
                     "process_start_time_seconds",
                     "gauge",
-                    [sample("process_start_time_seconds", {}, round(self._started, 3))],
+                    [format_sample("process_start_time_seconds", {}, round(self._started, 3))],
                 ),
                 (
                     "service_requests_total",
                     "counter",
-                    [sample("service_requests_total", {}, self._requests)],
+                    [format_sample("service_requests_total", {}, self._requests)],
                 ),
                 (
                     "service_errors_total",
                     "counter",
-                    [sample("service_errors_total", {}, self._errors)],
+                    [format_sample("service_errors_total", {}, self._errors)],
                 ),
-                (busy, "counter", [sample(busy, {}, round(self._busy, 3))]),
+                (busy, "counter", [format_sample(busy, {}, round(self._busy, 3))]),
                 (latency, "histogram", self._latency.lines(latency, {})),
             )
         )
@@ -94,12 +94,16 @@ class Meter:
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
-UNMEASURED = ("/health", "/metrics", "/tuned/")
+UNMEASURED_PATHS = ("/health", "/metrics", "/tuned/")
 """Path prefixes of internal endpoints, which are left out of the metrics."""
 
 
-def measured(
-    meter: Meter, spans: Spans, log: Logbook, step: Step, gate: Gate | None = None
+def request_middleware(
+    meter: ShopServiceMetrics,
+    spans: ShopSpanRecorder,
+    log: ShopServiceLog,
+    step: ReleaseHook,
+    gate: AdmissionControl | None = None,
 ) -> Middleware:
     """Return middleware that applies admission control and the release hook to customer requests.
 
@@ -108,12 +112,12 @@ def measured(
 
     @web.middleware
     async def middleware(request: web.Request, handler: Handler) -> web.StreamResponse:
-        if request.path.startswith(UNMEASURED):
+        if request.path.startswith(UNMEASURED_PATHS):
             return await handler(request)
         started, began_ns = time.perf_counter(), time.time_ns()
         meter.begin()
         span = spans.begin(request.headers.get(TRACEPARENT, ""))
-        current.set(span)
+        current_span.set(span)
         request_id = request.headers.get(REQUEST_ID) or secrets.token_hex(8)
         request[REQUEST_ID_KEY] = request_id
         status = 500
@@ -123,7 +127,7 @@ def measured(
             step(request_id)
             response = await handler(request)
             status = response.status
-        except Declined as error:
+        except CallDeclined as error:
             status = 409
             response = web.json_response({"error": str(error)}, status=status)
         except CallFailed as error:
@@ -131,7 +135,7 @@ def measured(
             said = {"exception": error.refusal} if error.refusal else {}
             log.write("warning", "call failed", callee=error.callee, reason=error.reason, **said)
             response = web.json_response({"error": str(error)}, status=status)
-        except TurnedAway as error:
+        except RequestShed as error:
             status = 503
             response = web.json_response({"error": str(error)}, status=status)
         except web.HTTPException as error:
@@ -170,19 +174,21 @@ async def serve(name: str, release: str, fleet: Path, ready_fd: int, number: int
     Raises:
         Malformed: The release does not exist, or the wiring file is unreadable.
     """
-    step = step_of(name, release)
+    step = release_hook(name, release)
     if step is None:
         raise Malformed(f"release {release!r} of {name!r} does not exist; see chaos.fleet.releases")
     wiring = read_wiring(wiring_path(fleet))
-    log = Logbook(fleet / "logs" / f"{name}.log", name, release)
-    retuning = Retuning(name, fleet, log)
+    log = ShopServiceLog(fleet / "logs" / f"{name}.log", name, release)
+    retuning = ShopSettingsReloader(name, fleet, log)
     asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, retuning.say)
-    meter = Meter(name, release)
-    spans = Spans(name, release, random.Random(secrets.randbits(64)))
-    caller = Caller(name, wiring, CALL_TIMEOUT_S.get(name, 1.0), Names(names_path(fleet)))
-    stage = Stage.of(name, wiring, caller, log)
-    gate = Gate(name, fleet, random.Random(secrets.randbits(64)), number)
-    application = web.Application(middlewares=[measured(meter, spans, log, step, gate)])
+    meter = ShopServiceMetrics(name, release)
+    spans = ShopSpanRecorder(name, release, random.Random(secrets.randbits(64)))
+    caller = ShopServiceClient(
+        name, wiring, CALL_TIMEOUT_S.get(name, 1.0), ShopHostsFile(hosts_path(fleet))
+    )
+    stage = ShopServiceHost.of(name, wiring, caller, log)
+    gate = AdmissionControl(name, fleet, random.Random(secrets.randbits(64)), number)
+    application = web.Application(middlewares=[request_middleware(meter, spans, log, step, gate)])
 
     async def health(_: web.Request) -> web.Response:
         return web.json_response({"ok": True})
@@ -206,7 +212,7 @@ async def serve(name: str, release: str, fleet: Path, ready_fd: int, number: int
     log.write("info", "service started", pid=os.getpid())
     os.write(ready_fd, b"\n")
     os.close(ready_fd)
-    exporting = asyncio.create_task(export(spans, fleet / DOOR))
+    exporting = asyncio.create_task(export_spans(spans, fleet / INGEST_ENDPOINT_FILE_NAME))
     following = asyncio.create_task(retuning.follow(caller, gate, stage))
     stopping = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):

@@ -10,7 +10,7 @@ MAX_BYTES = 8 << 20
 MAX_FIELD_CHARACTERS = 200
 
 
-class Logbook:
+class ShopServiceLog:
     """Appends lines to a log file and rotates it at a size limit."""
 
     def __init__(self, path: Path, service: str, release: str) -> None:

@@ -9,44 +9,50 @@ import os
 import signal
 from collections import deque
 
-from chaos.fleet.direct_http import ask, listens
-from chaos.fleet.instances import Instances
-from chaos.fleet.outputs import StoreLines
-from chaos.fleet.process import MAX_FILES, Run, Serving, execute, fork
-from chaos.fleet.provider import Provider, provider_socket
-from chaos.fleet.releases import step_of
-from chaos.fleet.routes import Ways
-from chaos.fleet.service_log import Logbook
-from chaos.fleet.settings_manager import Tunings
-from chaos.fleet.store_admin import StoreKeeper
-from chaos.fleet.stores import Postgres, Redis
-from chaos.fleet.traffic import Customers
+from chaos.fleet.direct_http import get_status, is_listening
+from chaos.fleet.instances import ShopReplicas
+from chaos.fleet.outputs import StoreLogAdapter
+from chaos.fleet.process import (
+    MAX_FILES,
+    ForkedShopProcess,
+    ShopProcess,
+    fork_module,
+    start_program,
+)
+from chaos.fleet.provider import SimulatedExternalProvider, provider_socket
+from chaos.fleet.releases import release_hook
+from chaos.fleet.routes import ShopRouteSelector
+from chaos.fleet.service_log import ShopServiceLog
+from chaos.fleet.settings_manager import ShopSettingsManager
+from chaos.fleet.store_admin import ShopStoreAdmin
+from chaos.fleet.stores import ShopPostgres, ShopRedis
+from chaos.fleet.traffic import ShopTrafficController
 from chaos.fleet.wiring import Wiring
 from engine.consensus.cluster.fleet_manifest import (
     FleetStatus,
     ReleaseChange,
+    ResourceUsage,
     ServiceSpec,
     ServiceStatus,
-    Use,
 )
-from engine.consensus.cluster.runtime_parameters import Dial
+from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.clock import Clock
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.process.fork_server import ForkServer
-from engine.core.types import Generation, ServiceName
+from engine.core.types import InstanceId, ServiceName
 
-READY_WITHIN_S = 10.0
+READY_TIMEOUT_S = 10.0
 """Time that a new process instance has to become ready. The actuator's timeout is based on it."""
-ALL_READY_WITHIN_S = 30.0
+STARTUP_TIMEOUT_S = 30.0
 """Readiness timeout per service when the whole fleet starts. An exit is detected immediately."""
 STOP_GRACE_S = 2.5
-HEALTH_WITHIN_S = 0.5
-REMEMBERED_CHANGES = 16
-USES_EVERY_MS = 500
+HEALTH_TIMEOUT_S = 0.5
+MAX_RELEASE_HISTORY = 16
+USAGE_INTERVAL_MS = 500
 POLL_S = 0.05
 
 
-class Slot:
+class ShopServiceSlot:
     """The state of one service: its port, current process and release history."""
 
     def __init__(self, spec: ServiceSpec, port: int) -> None:
@@ -54,9 +60,9 @@ class Slot:
         self.spec = spec
         self.port = port
         self.lock = asyncio.Lock()
-        self.run: Run | None = None
-        self.changes: deque[ReleaseChange] = deque(maxlen=REMEMBERED_CHANGES)
-        self.uses: tuple[Use, ...] = ()
+        self.run: ShopProcess | None = None
+        self.changes: deque[ReleaseChange] = deque(maxlen=MAX_RELEASE_HISTORY)
+        self.uses: tuple[ResourceUsage, ...] = ()
         """The resource usage last measured for the process ``counted_pid``."""
         self.counted_ms = self.counted_pid = 0
 
@@ -66,17 +72,17 @@ class Slot:
         return self.changes[-1].release if self.changes else self.spec.release
 
     @property
-    def generation(self) -> Generation | None:
+    def generation(self) -> InstanceId | None:
         """The current process instance, or the last one if the service is down."""
         return self.run.generation if self.run else None
 
 
-class Floor:
+class ShopServiceManager:
     """Manages all services of the demo shop, by name."""
 
     def __init__(
         self,
-        paths: RunPaths,
+        paths: DataPaths,
         specs: tuple[ServiceSpec, ...],
         wiring: Wiring,
         clock: Clock,
@@ -87,21 +93,23 @@ class Floor:
         self._paths = paths
         self._clock = clock
         self.wiring = wiring
-        self.slots = {spec.name: Slot(spec, wiring.services[spec.name]) for spec in specs}
-        self.postgres = Postgres(paths.fleet, wiring)
-        self.redis = Redis(paths.fleet, wiring)
-        self.provider = Provider(provider_socket(paths.fleet))
-        self.keeper = StoreKeeper(self.postgres, self.redis)
+        self.slots = {
+            spec.name: ShopServiceSlot(spec, wiring.services[spec.name]) for spec in specs
+        }
+        self.postgres = ShopPostgres(paths.fleet, wiring)
+        self.redis = ShopRedis(paths.fleet, wiring)
+        self.provider = SimulatedExternalProvider(provider_socket(paths.fleet))
+        self.keeper = ShopStoreAdmin(self.postgres, self.redis)
         http = {str(n): slot for n, slot in self.slots.items() if slot.spec.kind == "http"}
-        self.tunings = Tunings(paths.fleet, clock, http)
-        self.ways = Ways(self.tunings, wiring.calls)
-        self.instances = Instances(paths.fleet, wiring, self._one_more)
+        self.tunings = ShopSettingsManager(paths.fleet, clock, http)
+        self.ways = ShopRouteSelector(self.tunings, wiring.calls)
+        self.instances = ShopReplicas(paths.fleet, wiring, self._one_more)
         self.tunings.others = self.instances.more
         self._stopping = False
 
-    def customers(self) -> Customers:
+    def customers(self) -> ShopTrafficController:
         """Return a new traffic generator for this fleet, separate from any that is already running."""
-        return Customers(self._paths, self._forks)
+        return ShopTrafficController(self._paths, self._forks)
 
     # --- queries ----------------------------------------------------------------------------------
 
@@ -123,7 +131,7 @@ class Floor:
             )
         )
 
-    def dials(self, slot: Slot) -> tuple[Dial, ...]:
+    def dials(self, slot: ShopServiceSlot) -> tuple[RuntimeParameter, ...]:
         """Return a service's adjustable runtime parameters."""
         ways = self.ways.dials(slot.spec.name)
         match slot.spec.kind:
@@ -135,22 +143,22 @@ class Floor:
             case _:
                 return ways
 
-    def _uses(self, slot: Slot) -> tuple[Use, ...]:
+    def _uses(self, slot: ShopServiceSlot) -> tuple[ResourceUsage, ...]:
         """Return the process's resource usage and limits, measured at most twice a second."""
         if slot.run is None or not slot.run.alive:
             return ()
         now_ms = self._clock.unix_ms()
-        if slot.counted_ms <= now_ms - USES_EVERY_MS or slot.counted_pid != slot.run.pid:
+        if slot.counted_ms <= now_ms - USAGE_INTERVAL_MS or slot.counted_pid != slot.run.pid:
             files = slot.run.open_files
             slot.uses = () if files is None else (files,)
             slot.counted_ms, slot.counted_pid = now_ms, slot.run.pid
         return slot.uses
 
-    def slot(self, service: str) -> Slot | None:
+    def slot(self, service: str) -> ShopServiceSlot | None:
         """Return the state of the named service, or None if there is no such service."""
         return self.slots.get(ServiceName(service))
 
-    async def healthy(self, slot: Slot) -> bool:
+    async def healthy(self, slot: ShopServiceSlot) -> bool:
         """Check whether the service passes its health check."""
         if slot.run is None or not slot.run.alive:
             return False
@@ -161,18 +169,18 @@ class Floor:
                 return await self.redis.answers()
             case _:
                 try:
-                    return await ask(slot.port, "/health", within_s=HEALTH_WITHIN_S) == 200
+                    return await get_status(slot.port, "/health", within_s=HEALTH_TIMEOUT_S) == 200
                 except OSError:
                     return False
 
     # --- actions ----------------------------------------------------------------------------------
 
-    async def start(self, slot: Slot) -> bool:
+    async def start(self, slot: ShopServiceSlot) -> bool:
         """Start a service during fleet startup. Return whether it became ready in time."""
         async with slot.lock:
-            return await self._start(slot, slot.release, ALL_READY_WITHIN_S)
+            return await self._start(slot, slot.release, STARTUP_TIMEOUT_S)
 
-    async def restart(self, slot: Slot, named: Generation | None = None) -> bool | None:
+    async def restart(self, slot: ShopServiceSlot, named: InstanceId | None = None) -> bool | None:
         """Stop the current process instance and start a new one of the same release.
 
         Do nothing and return None if ``named`` is no longer the current process instance.
@@ -182,7 +190,7 @@ class Floor:
                 return None
             return await self._renew(slot)
 
-    async def revive(self, slot: Slot) -> bool:
+    async def revive(self, slot: ShopServiceSlot) -> bool:
         """Restart the service if it is down or unresponsive.
 
         Return whether it is healthy afterwards.
@@ -193,7 +201,7 @@ class Floor:
             return await self.healthy(slot) or await self._renew(slot)
 
     async def deploy(
-        self, slot: Slot, release: str, named: Generation | None = None
+        self, slot: ShopServiceSlot, release: str, named: InstanceId | None = None
     ) -> bool | None:
         """Deploy a release. The old process instance keeps serving until the new one is ready.
 
@@ -207,7 +215,7 @@ class Floor:
             if former is None or not former.alive:
                 return await self._start(slot, release)
             fresh = await self._serve(slot, release)
-            if not await fresh.ready(READY_WITHIN_S):
+            if not await fresh.ready(READY_TIMEOUT_S):
                 await fresh.stop(0.0)
                 return False
             self._went_live(slot, fresh, release)
@@ -215,7 +223,7 @@ class Floor:
             await self.instances.renew(slot.spec.name)
             return await self._answers(slot)
 
-    async def kill(self, slot: Slot) -> tuple[Generation, bool] | None:
+    async def kill(self, slot: ShopServiceSlot) -> tuple[InstanceId, bool] | None:
         """Send SIGKILL to the service. Return the process instance and whether it has exited.
 
         It counts as exited when the kernel reports signal 9 and connections are refused.
@@ -227,7 +235,7 @@ class Floor:
             run.signal(signal.SIGKILL)
             gone = await run.ended(2.0) and run.exit == "signal 9"
             try:
-                return run.generation, gone and not await listens(slot.port)
+                return run.generation, gone and not await is_listening(slot.port)
             except OSError:
                 return run.generation, False
 
@@ -247,17 +255,19 @@ class Floor:
 
     # --- internals --------------------------------------------------------------------------------
 
-    async def _one_more(self, service: str, number: int) -> Serving:
+    async def _one_more(self, service: str, number: int) -> ForkedShopProcess:
         """Start an additional instance of a service."""
         slot = self.slots[ServiceName(service)]
         return await self._serve(slot, slot.release, number)
 
-    async def _serve(self, slot: Slot, release: str, number: int = 1) -> Serving:
+    async def _serve(
+        self, slot: ShopServiceSlot, release: str, number: int = 1
+    ) -> ForkedShopProcess:
         """Start a process instance of one of the shop's HTTP services."""
         self._check_open()
         name, paths = slot.spec.name, self._paths
         arguments = ("--name", name, "--release", release, "--fleet", str(paths.fleet))
-        return await fork(
+        return await fork_module(
             self._forks,
             ("chaos.fleet.service", *arguments, "--number", str(number)),
             paths.fleet_logs / f"{name}.out",
@@ -266,14 +276,16 @@ class Floor:
             MAX_FILES,
         )
 
-    async def _store(self, slot: Slot, release: str) -> Run:
+    async def _store(self, slot: ShopServiceSlot, release: str) -> ShopProcess:
         """Start PostgreSQL or Redis, with its output converted to the service's log."""
         self._check_open()
         store = self.postgres if slot.spec.kind == "postgres" else self.redis
-        log = Logbook(self._paths.fleet_log(slot.spec.name), slot.spec.name, slot.spec.release)
-        output = StoreLines.attach(log)
+        log = ShopServiceLog(
+            self._paths.fleet_log(slot.spec.name), slot.spec.name, slot.spec.release
+        )
+        output = StoreLogAdapter.attach(log)
         try:
-            return await execute(store.launch(), release, self._clock.unix_ms(), output)
+            return await start_program(store.launch(), release, self._clock.unix_ms(), output)
         finally:
             os.close(output)
 
@@ -281,14 +293,16 @@ class Floor:
         if self._stopping:
             raise ConnectionAbortedError("the fleet is stopping")
 
-    async def _renew(self, slot: Slot) -> bool:
+    async def _renew(self, slot: ShopServiceSlot) -> bool:
         if slot.run is not None and slot.run.alive:
             await slot.run.stop(STOP_GRACE_S)
         answers = await self._start(slot, slot.release)
         await self.instances.renew(slot.spec.name)
         return answers
 
-    async def _start(self, slot: Slot, release: str, within_s: float = READY_WITHIN_S) -> bool:
+    async def _start(
+        self, slot: ShopServiceSlot, release: str, within_s: float = READY_TIMEOUT_S
+    ) -> bool:
         if slot.spec.kind == "http":
             serving = await self._serve(slot, release)
             self._went_live(slot, serving, release)
@@ -306,19 +320,19 @@ class Floor:
             await asyncio.sleep(POLL_S)
         return False
 
-    async def _answers(self, slot: Slot) -> bool:
+    async def _answers(self, slot: ShopServiceSlot) -> bool:
         for _ in range(20):
             if await self.healthy(slot):
                 return True
             await asyncio.sleep(POLL_S)
         return False
 
-    def _went_live(self, slot: Slot, run: Run, release: str) -> None:
+    def _went_live(self, slot: ShopServiceSlot, run: ShopProcess, release: str) -> None:
         slot.run = run
         if not slot.changes or slot.changes[-1].release != release:
             slot.changes.append(ReleaseChange(release, self._clock.unix_ms()))
 
 
-def known_release(slot: Slot, release: str) -> bool:
+def release_exists(slot: ShopServiceSlot, release: str) -> bool:
     """Check whether the service has a release named ``release``."""
-    return step_of(slot.spec.name, release) is not None
+    return release_hook(slot.spec.name, release) is not None

@@ -9,87 +9,93 @@ from typing import Protocol
 
 import msgspec
 
-from chaos.fleet.direct_http import ask
-from chaos.fleet.process import Run
+from chaos.fleet.direct_http import get_status
+from chaos.fleet.process import ShopProcess
 from chaos.fleet.runtime_settings import (
+    ADMIT_ALL,
     CONFIGURATIONS,
-    EVERYBODY,
-    FIRST,
-    Tuning,
-    knows_configuration,
-    tuning_path,
-    write_tuning,
+    INITIAL_CONFIGURATION,
+    ShopRuntimeSettings,
+    configuration_exists,
+    runtime_settings_path,
+    write_runtime_settings,
 )
-from engine.consensus.cluster.runtime_parameters import Dial
+from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.clock import Clock
-from engine.core.types import Knob
+from engine.core.types import RuntimeParameterKind
 
-REMEMBERED = 8
+MAX_CONFIGURATION_HISTORY = 8
 SHED_TO = "150"
 """Requests admitted per thousand when shedding load.
 
 At four times the normal load, this lets a service catch up within seconds.
 """
-TAKEN_WITHIN_S = 4.0
+APPLY_TIMEOUT_S = 4.0
 POLL_S = 0.05
 
 
-class Tuned(Protocol):
+class ConfigurableShopService(Protocol):
     """The attributes of a service that are needed to change its runtime settings."""
 
     port: int
 
     @property
-    def run(self) -> Run | None:
+    def run(self) -> ShopProcess | None:
         """The current process instance, or the last one if the service is down."""
         ...
 
 
-class Tunings:
+class ShopSettingsManager:
     """Manages the runtime settings of all HTTP services."""
 
-    def __init__(self, fleet: Path, clock: Clock, services: Mapping[str, Tuned]) -> None:
+    def __init__(
+        self, fleet: Path, clock: Clock, services: Mapping[str, ConfigurableShopService]
+    ) -> None:
         """Reset all services to the defaults, deleting any settings left by an earlier fleet."""
         self._fleet = fleet
         self._clock = clock
         self._services = services
-        self.others: Callable[[str], Iterable[Run]] = lambda _: ()
+        self.others: Callable[[str], Iterable[ShopProcess]] = lambda _: ()
         """Function that returns a service's instances other than the first."""
-        self._tunings: dict[str, Tuning] = {}
+        self._tunings: dict[str, ShopRuntimeSettings] = {}
         self._since_ms: dict[str, int] = {}
-        self._ran: dict[str, deque[str]] = defaultdict(lambda: deque([FIRST], maxlen=REMEMBERED))
+        self._ran: dict[str, deque[str]] = defaultdict(
+            lambda: deque([INITIAL_CONFIGURATION], maxlen=MAX_CONFIGURATION_HISTORY)
+        )
         for service in services:
-            tuning_path(fleet, service).unlink(missing_ok=True)
+            runtime_settings_path(fleet, service).unlink(missing_ok=True)
 
     @property
     def services(self) -> frozenset[str]:
         """The names of the services whose settings can be changed."""
         return frozenset(self._services)
 
-    def of(self, service: str) -> Tuning:
+    def of(self, service: str) -> ShopRuntimeSettings:
         """Return a service's current runtime settings."""
-        return self._tunings.get(service, Tuning())
+        return self._tunings.get(service, ShopRuntimeSettings())
 
-    def dials(self, service: str) -> tuple[Dial, ...]:
+    def dials(self, service: str) -> tuple[RuntimeParameter, ...]:
         """Return a service's adjustable runtime parameters and their allowed values."""
         if service not in CONFIGURATIONS:
             return ()
         tuning = self.of(service)
         found = [
-            Dial(
-                Knob.SETTINGS,
+            RuntimeParameter(
+                RuntimeParameterKind.SETTINGS,
                 tuning.settings,
                 self._earlier(service),
                 since_ms=self._since_ms.get(service, 0),
             ),
-            Dial(
-                Knob.ADMITTED,
+            RuntimeParameter(
+                RuntimeParameterKind.ADMITTED,
                 str(tuning.admitted),
-                (SHED_TO if tuning.admitted == EVERYBODY else str(EVERYBODY),),
+                (SHED_TO if tuning.admitted == ADMIT_ALL else str(ADMIT_ALL),),
             ),
         ]
         if tuning.retries:
-            found.append(Dial(Knob.RETRIES, str(tuning.retries), ("0",)))
+            found.append(
+                RuntimeParameter(RuntimeParameterKind.RETRIES, str(tuning.retries), ("0",))
+            )
         return tuple(found)
 
     def _earlier(self, service: str) -> tuple[str, ...]:
@@ -97,18 +103,20 @@ class Tunings:
         ran = list(self._ran[service])
         return tuple(dict.fromkeys(reversed(ran[: ran.index(ran[-1])])))
 
-    async def turn(self, service: str, knob: Knob, value: str) -> bool | None:
+    async def turn(self, service: str, knob: RuntimeParameterKind, value: str) -> bool | None:
         """Set a runtime parameter.
 
         Return whether the service applied it, or None if it is invalid.
         """
         tuning = self.of(service)
         match knob:
-            case Knob.SETTINGS:
+            case RuntimeParameterKind.SETTINGS:
                 return await self.configure(service, value)
-            case Knob.ADMITTED if value.isdecimal() and int(value) <= EVERYBODY:
+            case RuntimeParameterKind.ADMITTED if value.isdecimal() and int(value) <= ADMIT_ALL:
                 return await self.change(service, lambda it: _with(it, admitted=int(value)))
-            case Knob.RETRIES if value.isdecimal() and int(value) <= max(3, tuning.retries):
+            case RuntimeParameterKind.RETRIES if value.isdecimal() and int(value) <= max(
+                3, tuning.retries
+            ):
                 return await self.change(service, lambda it: _with(it, retries=int(value)))
             case _:
                 return None
@@ -118,13 +126,15 @@ class Tunings:
 
         Return whether it was applied, or None if it is unknown.
         """
-        if not knows_configuration(service, name):
+        if not configuration_exists(service, name):
             return None
         self._ran[service].append(name)
         self._since_ms[service] = self._clock.unix_ms()
         return await self.change(service, lambda it: _with(it, settings=name))
 
-    async def change(self, service: str, how: Callable[[Tuning], Tuning]) -> bool:
+    async def change(
+        self, service: str, how: Callable[[ShopRuntimeSettings], ShopRuntimeSettings]
+    ) -> bool:
         """Change a service's runtime settings with ``how``.
 
         Return whether the service applied them.
@@ -132,7 +142,7 @@ class Tunings:
         before = self.of(service)
         tuning = _with(how(before), revision=before.revision + 1)
         self._tunings[service] = tuning
-        write_tuning(self._fleet, service, tuning)
+        write_runtime_settings(self._fleet, service, tuning)
         slot = self._services[service]
         if slot.run is None or not slot.run.alive:
             return True  # The next process instance reads the settings at startup.
@@ -140,12 +150,12 @@ class Tunings:
             run.signal(signal.SIGHUP)
         return await self._taken(slot, tuning.revision)
 
-    async def _taken(self, slot: Tuned, revision: int) -> bool:
+    async def _taken(self, slot: ConfigurableShopService, revision: int) -> bool:
         try:
-            async with asyncio.timeout(TAKEN_WITHIN_S):
+            async with asyncio.timeout(APPLY_TIMEOUT_S):
                 while True:
                     try:
-                        if await ask(slot.port, f"/tuned/{revision}") == 200:
+                        if await get_status(slot.port, f"/tuned/{revision}") == 200:
                             return True
                     except OSError:
                         pass  # The service is hung or has just exited. Retry until the timeout.
@@ -154,5 +164,5 @@ class Tunings:
             return False
 
 
-def _with(tuning: Tuning, **changes: str | int) -> Tuning:
+def _with(tuning: ShopRuntimeSettings, **changes: str | int) -> ShopRuntimeSettings:
     return msgspec.structs.replace(tuning, **changes)

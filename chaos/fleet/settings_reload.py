@@ -3,23 +3,23 @@
 import asyncio
 from pathlib import Path
 
-from chaos.fleet.admission import Gate
-from chaos.fleet.calls import Caller
-from chaos.fleet.runtime_settings import Tuning, read_tuning
-from chaos.fleet.service_log import Logbook
-from chaos.fleet.shop.stage import Stage
+from chaos.fleet.admission import AdmissionControl
+from chaos.fleet.calls import ShopServiceClient
+from chaos.fleet.runtime_settings import ShopRuntimeSettings, read_runtime_settings
+from chaos.fleet.service_log import ShopServiceLog
+from chaos.fleet.shop.stage import ShopServiceHost
 
 
-class Retuning:
+class ShopSettingsReloader:
     """Applies changed runtime settings to the service's components."""
 
-    def __init__(self, name: str, fleet: Path, log: Logbook) -> None:
+    def __init__(self, name: str, fleet: Path, log: ShopServiceLog) -> None:
         """Read the runtime settings of the service ``name`` from the directory ``fleet``."""
         self._name = name
         self._fleet = fleet
         self._log = log
         self._said = asyncio.Event()
-        self.tuning: Tuning = read_tuning(fleet, name)
+        self.tuning: ShopRuntimeSettings = read_runtime_settings(fleet, name)
         self.live = -1
         """The settings revision that all components have applied."""
 
@@ -27,7 +27,9 @@ class Retuning:
         """Trigger a reload. Called on SIGHUP."""
         self._said.set()
 
-    async def apply(self, caller: Caller, gate: Gate, stage: Stage) -> None:
+    async def apply(
+        self, caller: ShopServiceClient, gate: AdmissionControl, stage: ShopServiceHost
+    ) -> None:
         """Apply the current settings to ``caller``, ``gate`` and ``stage``."""
         settings = self.tuning.of(self._name)
         caller.tune(settings.call_timeout_ms, self.tuning.retries, self.tuning.standby)
@@ -35,12 +37,14 @@ class Retuning:
         await stage.use(settings.database, self.tuning.standby)
         self.live = self.tuning.revision
 
-    async def follow(self, caller: Caller, gate: Gate, stage: Stage) -> None:
+    async def follow(
+        self, caller: ShopServiceClient, gate: AdmissionControl, stage: ShopServiceHost
+    ) -> None:
         """Reload and apply the settings after each SIGHUP, until cancelled."""
         while True:
             await self._said.wait()
             self._said.clear()
-            before, self.tuning = self.tuning, read_tuning(self._fleet, self._name)
+            before, self.tuning = self.tuning, read_runtime_settings(self._fleet, self._name)
             await self.apply(caller, gate, stage)
             if before.settings != self.tuning.settings:
                 self._log.write("info", "settings loaded", settings=self.tuning.settings)

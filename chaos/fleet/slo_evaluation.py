@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from engine.core.types import Probed
+from engine.core.types import SloProbeReported
 
 SECOND_NS = 1_000_000_000
 ANNOUNCED_S = (1, 2, 5, 10, 30, 60, 120, 300, 600, 1800)
@@ -16,7 +16,7 @@ It is long because the ledger keeps each one permanently.
 """
 
 
-class Asked(msgspec.Struct):
+class SloProbeRequest(msgspec.Struct):
     """One request sent by the SLO probe."""
 
     started_ns: int
@@ -27,7 +27,7 @@ class Asked(msgspec.Struct):
     """Whether the response was the expected one."""
 
 
-class Second(msgspec.Struct, frozen=True):
+class SloProbeSecond(msgspec.Struct, frozen=True):
     """The SLO probe's result for one second, stored as one line of its log."""
 
     monotonic_ns: int
@@ -43,15 +43,15 @@ class Second(msgspec.Struct, frozen=True):
     """
 
 
-_second = msgspec.json.Decoder(Second)
+_second = msgspec.json.Decoder(SloProbeSecond)
 
 
-def read_probe_log(text: bytes) -> list[Second]:
+def read_probe_log(text: bytes) -> list[SloProbeSecond]:
     """Parse a probe log into its per-second results, skipping incomplete lines.
 
     Skipping cannot improve a result: it leaves a gap, and a gap ends a streak of healthy seconds.
     """
-    seconds: list[Second] = []
+    seconds: list[SloProbeSecond] = []
     for line in text.split(b"\n")[:-1]:
         try:
             seconds.append(_second.decode(line))
@@ -60,7 +60,9 @@ def read_probe_log(text: bytes) -> list[Second]:
     return seconds
 
 
-def judge(began_ns: int, unix_ms: int, asked: Sequence[Asked], latency_ms: int) -> Second:
+def evaluate_second(
+    began_ns: int, unix_ms: int, asked: Sequence[SloProbeRequest], latency_ms: int
+) -> SloProbeSecond:
     """Evaluate the requests that were scheduled to start in one second.
 
     The second is green if all requests succeeded within ``latency_ms``. A second without requests
@@ -76,10 +78,10 @@ def judge(began_ns: int, unix_ms: int, asked: Sequence[Asked], latency_ms: int) 
             bad_ns.append(request.ended_ns)
     green = bool(asked) and not bad_ns
     good = len(asked) - len(bad_ns)
-    return Second(began_ns, unix_ms, good, len(bad_ns), green, min(bad_ns, default=None))
+    return SloProbeSecond(began_ns, unix_ms, good, len(bad_ns), green, min(bad_ns, default=None))
 
 
-class Colours:
+class SloAnnouncementSchedule:
     """Decides when to announce the SLO status to the swarm."""
 
     def __init__(self, subject: str, counter: int) -> None:
@@ -90,7 +92,7 @@ class Colours:
         self._since_ns = 0
         self._next_s = 0
 
-    def step(self, second: Second) -> Probed | None:
+    def step(self, second: SloProbeSecond) -> SloProbeReported | None:
         """Process the next second's result and return the announcement that is due, if any."""
         if second.green is not self._green:
             self._green = second.green
@@ -103,4 +105,4 @@ class Colours:
         later = (mark for mark in ANNOUNCED_S if mark > held_s)
         self._next_s = next(later, held_s - held_s % ANNOUNCED_EVERY_S + ANNOUNCED_EVERY_S)
         self._counter += 1
-        return Probed(self._subject, self._counter, second.green, held_ns // 1_000_000)
+        return SloProbeReported(self._subject, self._counter, second.green, held_ns // 1_000_000)

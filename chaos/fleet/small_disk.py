@@ -12,19 +12,19 @@ from contextlib import suppress
 from pathlib import Path
 
 from chaos.fleet.process import UNPRIVILEGED_USER
-from chaos.fleet.stores import Postgres
+from chaos.fleet.stores import ShopPostgres
 
 SIZE = "8m"
 TABLE = "orders"
-SPACE = "small_disk"
-TRIAL = "create table trial tablespace small_disk as select repeat('x', 2000) from generate_series(1, 500)"
-PIECE = b"\0" * 4_096
+TABLESPACE = "small_disk"
+TEST_WRITE = "create table trial tablespace small_disk as select repeat('x', 2000) from generate_series(1, 500)"
+FILL_BLOCK = b"\0" * 4_096
 
 
 class SmallDisk:
     """A small tmpfs that holds one table of a database."""
 
-    def __init__(self, fleet: Path, postgres: Postgres) -> None:
+    def __init__(self, fleet: Path, postgres: ShopPostgres) -> None:
         """Use a mount point in the directory ``fleet``. Nothing is mounted yet."""
         self._folder = fleet / "disk"
         self._postgres = postgres
@@ -38,18 +38,18 @@ class SmallDisk:
         self._folder.mkdir(exist_ok=True)
         owner = pwd.getpwnam(UNPRIVILEGED_USER)
         options = f"size={SIZE},mode=0700,uid={owner.pw_uid},gid={owner.pw_gid}"
-        await _run("mount", "-t", "tmpfs", "-o", options, SPACE, str(self._folder))
+        await _run("mount", "-t", "tmpfs", "-o", options, TABLESPACE, str(self._folder))
         space = self._folder / "tables"
         space.mkdir(mode=0o700)
         os.chown(space, owner.pw_uid, owner.pw_gid)
         await self._say(
-            f"create tablespace {SPACE} location '{space}'",
+            f"create tablespace {TABLESPACE} location '{space}'",
             # A low fill factor makes pages fill up early, so the next few orders need a new page.
             f"alter table {TABLE} set (fillfactor = 10)",
-            f"alter table {TABLE} set tablespace {SPACE}",
+            f"alter table {TABLE} set tablespace {TABLESPACE}",
         )
         with self._ballast.open("wb", buffering=0) as ballast, suppress(OSError):
-            while ballast.write(PIECE) == len(PIECE):
+            while ballast.write(FILL_BLOCK) == len(FILL_BLOCK):
                 pass
 
     async def is_full(self) -> bool:
@@ -59,7 +59,7 @@ class SmallDisk:
         connection = await self._postgres.connect()
         try:
             async with connection.transaction():
-                await connection.execute(TRIAL)
+                await connection.execute(TEST_WRITE)
                 await connection.execute("drop table trial")
         except asyncpg.DiskFullError:
             return True
@@ -81,7 +81,7 @@ class SmallDisk:
         await self._say(
             f"alter table {TABLE} set tablespace pg_default",
             f"alter table {TABLE} reset (fillfactor)",
-            f"drop tablespace if exists {SPACE}",
+            f"drop tablespace if exists {TABLESPACE}",
         )
         unmount_below(self._folder)
 

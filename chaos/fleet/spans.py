@@ -23,7 +23,7 @@ STATUS_ERROR = 2
 _TRACEPARENT = re.compile(r"[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-[0-9a-f]{2}\Z")
 
 
-class Span(msgspec.Struct, frozen=True):
+class ShopSpanContext(msgspec.Struct, frozen=True):
     """The trace context of a request in progress."""
 
     trace_id: str
@@ -37,11 +37,11 @@ class Span(msgspec.Struct, frozen=True):
         return f"00-{self.trace_id}-{self.span_id}-01"
 
 
-current: ContextVar[Span | None] = ContextVar("current span", default=None)
+current_span: ContextVar[ShopSpanContext | None] = ContextVar("current span", default=None)
 """The span of the request that the current task is handling."""
 
 
-class Spans:
+class ShopSpanRecorder:
     """Starts and ends the spans of one service instance, and buffers them for export."""
 
     def __init__(self, service: str, release: str, rng: random.Random) -> None:
@@ -55,15 +55,17 @@ class Spans:
         self._rng = rng
         self._waiting: deque[dict[str, object]] = deque(maxlen=MAX_WAITING)
 
-    def begin(self, traceparent: str) -> Span:
+    def begin(self, traceparent: str) -> ShopSpanContext:
         """Start a span for a request with the header value ``traceparent``, which may be empty."""
         match = _TRACEPARENT.match(traceparent)
         span_id = f"{self._rng.getrandbits(64) or 1:016x}"
         if match is None:
-            return Span(f"{self._rng.getrandbits(128) or 1:032x}", span_id, "")
-        return Span(match[1], span_id, match[2])
+            return ShopSpanContext(f"{self._rng.getrandbits(128) or 1:032x}", span_id, "")
+        return ShopSpanContext(match[1], span_id, match[2])
 
-    def end(self, span: Span, name: str, began_ns: int, ended_ns: int, *, error: bool) -> None:
+    def end(
+        self, span: ShopSpanContext, name: str, began_ns: int, ended_ns: int, *, error: bool
+    ) -> None:
         """Buffer a finished span. ``name`` must be a route pattern, never user input."""
         self.dropped += len(self._waiting) == MAX_WAITING
         row: dict[str, object] = {

@@ -7,25 +7,29 @@ import asyncio
 from datetime import datetime
 from typing import Any
 
-from chaos.fleet.stores import CACHE_MB, CONNECTIONS_FOR_ALL, Postgres, Redis
-from engine.consensus.cluster.runtime_parameters import MAX_BLOCKERS, Blocker, Dial
-from engine.core.types import Knob
+from chaos.fleet.stores import CACHE_MB, UNRESERVED_CONNECTIONS, ShopPostgres, ShopRedis
+from engine.consensus.cluster.runtime_parameters import (
+    MAX_BLOCKERS,
+    BlockingSession,
+    RuntimeParameter,
+)
+from engine.core.types import RuntimeParameterKind
 
 EVERY_S = 1.0
-WITHIN_S = 2.0
-LOOKS, LOOK_EVERY_S = 20, 0.1
+QUERY_TIMEOUT_S = 2.0
+MAX_END_CHECKS, END_CHECK_INTERVAL_S = 20, 0.1
 """Number and interval of the checks that a terminated session has ended."""
-FULL = 0.97
+CACHE_FULL_RATIO = 0.97
 """Fraction of its memory limit at which Redis counts as full.
 
 Redis rejects writes that would exceed the limit, and the last keys that fit are small.
 """
-MOST_HELD = 0.85
+MAX_CONNECTION_USAGE = 0.85
 """Fraction of all connections.
 
 Above it, a client that holds most of the used connections is starving the others.
 """
-MOST_CACHE_MB = 4 * CACHE_MB
+MAX_CACHE_MB = 4 * CACHE_MB
 """The largest cache size that the machine can provide."""
 BLOCKERS = """
 select b.pid, b.backend_start, b.xact_start, count(*) as waiting
@@ -37,11 +41,11 @@ and cardinality(pg_blocking_pids(b.pid)) = 0
 group by 1, 2, 3 order by 4 desc limit $1
 """
 """Query for the root blockers of lock queues. No transaction of the shop itself lasts a second."""
-END = """
+END_SESSION = """
 select pg_terminate_backend(pid) from pg_stat_activity
 where pid = $1 and floor(extract(epoch from backend_start) * 1000)::bigint = $2
 """
-HOLDER = """
+TOP_CLIENT = """
 select usename as client, min(backend_start) as backend_start, max(backend_start) as newest,
     count(*) as held, (sum(count(*)) over ())::int as all_held
 from pg_stat_activity where backend_type = 'client backend' and pid <> pg_backend_pid()
@@ -53,35 +57,39 @@ select pg_terminate_backend(pid) from pg_stat_activity where usename = $1
 and (select floor(extract(epoch from min(backend_start)) * 1000)::bigint
     from pg_stat_activity where usename = $1) = $2
 """
-IS_CLIENT_THERE = """
+CLIENT_EXISTS = """
 select 1 from pg_stat_activity where usename = $1
 having floor(extract(epoch from min(backend_start)) * 1000)::bigint = $2
 """
-IS_THERE = """
+SESSION_EXISTS = """
 select 1 from pg_stat_activity
 where pid = $1 and floor(extract(epoch from backend_start) * 1000)::bigint = $2
 """
 
 
-class StoreKeeper:
+class ShopStoreAdmin:
     """Polls PostgreSQL and Redis every second, and runs administrative actions on request."""
 
-    def __init__(self, postgres: Postgres, redis: Redis) -> None:
+    def __init__(self, postgres: ShopPostgres, redis: ShopRedis) -> None:
         self._postgres = postgres
         self._redis = redis
         self._connection: Any = None  # asyncpg has no types
         self._asking = asyncio.Lock()
-        self.blockers: tuple[Blocker, ...] = ()
+        self.blockers: tuple[BlockingSession, ...] = ()
         """The sessions at the head of lock queues, plus the top client if connections are running out."""
         self._cache_mb = CACHE_MB
         self._is_full = False
 
     @property
-    def dials(self) -> tuple[Dial, ...]:
+    def dials(self) -> tuple[RuntimeParameter, ...]:
         """The cache's adjustable runtime parameter: its memory limit."""
-        larger = min(2 * self._cache_mb, MOST_CACHE_MB)
+        larger = min(2 * self._cache_mb, MAX_CACHE_MB)
         may_be = (str(larger),) if larger > self._cache_mb else ()
-        return (Dial(Knob.CACHE_MB, str(self._cache_mb), may_be, is_full=self._is_full),)
+        return (
+            RuntimeParameter(
+                RuntimeParameterKind.CACHE_MB, str(self._cache_mb), may_be, is_full=self._is_full
+            ),
+        )
 
     async def watch(self) -> None:
         """Poll both data stores every second until cancelled."""
@@ -93,18 +101,18 @@ class StoreKeeper:
         """Refresh ``blockers`` from PostgreSQL. It is empty while PostgreSQL does not respond."""
         found = await self._ask(BLOCKERS, MAX_BLOCKERS)
         self.blockers = tuple(
-            Blocker(
+            BlockingSession(
                 str(row["pid"]), _ms(row["backend_start"]), row["waiting"], _ms(row["xact_start"])
             )
             for row in found or ()
         )
-        for row in await self._ask(HOLDER) or ():
+        for row in await self._ask(TOP_CLIENT) or ():
             if (
-                row["all_held"] > MOST_HELD * CONNECTIONS_FOR_ALL
+                row["all_held"] > MAX_CONNECTION_USAGE * UNRESERVED_CONNECTIONS
                 and 2 * row["held"] > row["all_held"]
             ):
                 began_ms, newest_ms = _ms(row["backend_start"]), _ms(row["newest"])
-                self.blockers += (Blocker(row["client"], began_ms, 0, newest_ms),)
+                self.blockers += (BlockingSession(row["client"], began_ms, 0, newest_ms),)
 
     async def look_at_cache(self) -> None:
         """Refresh the cache's memory limit and usage from Redis."""
@@ -112,7 +120,7 @@ class StoreKeeper:
         if memory is not None:
             used, most = memory
             self._cache_mb = most >> 20
-            self._is_full = used >= FULL * most
+            self._is_full = used >= CACHE_FULL_RATIO * most
 
     async def end_session(self, session: str, started_ms: int) -> bool | None:
         """Terminate one session, or all sessions of one client.
@@ -127,11 +135,11 @@ class StoreKeeper:
             return None
         await self._ask(end, *meant)
         left: list[Any] | None = there
-        for _ in range(LOOKS):
+        for _ in range(MAX_END_CHECKS):
             left = await self._ask(is_there, *meant)
             if left is not None and not left:
                 break
-            await asyncio.sleep(LOOK_EVERY_S)
+            await asyncio.sleep(END_CHECK_INTERVAL_S)
         await self.look_for_blockers()
         return left is not None and not left
 
@@ -153,7 +161,7 @@ class StoreKeeper:
 
     async def resize_cache(self, megabytes: str) -> bool | None:
         """Set the cache's memory limit. Return success, or None if the size is not allowed."""
-        if not megabytes.isdecimal() or not CACHE_MB <= int(megabytes) <= MOST_CACHE_MB:
+        if not megabytes.isdecimal() or not CACHE_MB <= int(megabytes) <= MAX_CACHE_MB:
             return None
         done = await self._redis.resize(int(megabytes))
         await self.look_at_cache()
@@ -171,7 +179,7 @@ class StoreKeeper:
 
         async with self._asking:
             try:
-                async with asyncio.timeout(WITHIN_S):
+                async with asyncio.timeout(QUERY_TIMEOUT_S):
                     if self._connection is None or self._connection.is_closed():
                         self._connection = await self._postgres.connect()
                     return list(await self._connection.fetch(statement, *arguments))
@@ -189,8 +197,8 @@ class StoreKeeper:
 def _statements(session: str, started_ms: int) -> tuple[str, str, tuple[int | str, int]]:
     """Return the lookup query, the termination query and their arguments for a session or client."""
     if session.isdecimal():
-        return IS_THERE, END, (int(session), started_ms)
-    return IS_CLIENT_THERE, END_CLIENT, (session, started_ms)
+        return SESSION_EXISTS, END_SESSION, (int(session), started_ms)
+    return CLIENT_EXISTS, END_CLIENT, (session, started_ms)
 
 
 def _ms(at: datetime) -> int:

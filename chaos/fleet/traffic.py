@@ -6,28 +6,28 @@ from pathlib import Path
 import msgspec
 
 from chaos.fleet.load import CHECKOUT_PERMILLE, LoadSecond
-from chaos.fleet.process import Serving, fork
-from engine.core.paths import RunPaths
+from chaos.fleet.process import ForkedShopProcess, fork_module
+from engine.core.paths import DataPaths
 from engine.core.process.fork_server import ForkServer
 
 STOP_GRACE_S = 1.0
-READY_WITHIN_S = 10.0
+READY_TIMEOUT_S = 10.0
 
 
-def customer_seconds(paths: RunPaths) -> tuple[Path, Path]:
+def load_log_paths(paths: DataPaths) -> tuple[Path, Path]:
     """Return the paths of the per-second logs of the normal load and of the extra load."""
     return paths.fleet / "load.log", paths.fleet / "crowd.log"
 
 
-class Customers:
+class ShopTrafficController:
     """Controls the load generator and SLO probe processes, which use the shop only as customers."""
 
-    def __init__(self, paths: RunPaths, forks: ForkServer) -> None:
+    def __init__(self, paths: DataPaths, forks: ForkServer) -> None:
         """Set up the controller without starting any process."""
         self.paths = paths
         self._forks = forks
-        self._runs: list[Serving] = []
-        self._crowds: list[Serving] = []
+        self._runs: list[ForkedShopProcess] = []
+        self._crowds: list[ForkedShopProcess] = []
         """The extra load generators.
 
         They keep settling their orders after their traffic has stopped.
@@ -41,7 +41,7 @@ class Customers:
         probe = ("chaos.fleet.probe", *run_dir, "--seed", str(seed + 1))
         for command in (load, probe):
             log_file = self.paths.fleet_logs / f"{command[0].rsplit('.', 1)[-1]}.out"
-            self._runs.append(await fork(self._forks, command, log_file))
+            self._runs.append(await fork_module(self._forks, command, log_file))
 
     async def ready(self, within_s: float) -> bool:
         """Wait up to ``within_s`` for each of the two processes. Return whether both are ready."""
@@ -68,16 +68,16 @@ class Customers:
         log_file = self.paths.fleet_logs / "crowd.out"
         who = ("--name", "crowd", "--buying", str(buying))
         command = ("chaos.fleet.load", *run_dir, *who)
-        run = await fork(self._forks, command, log_file)
+        run = await fork_module(self._forks, command, log_file)
         self._crowds.append(run)
-        if await run.ready(READY_WITHIN_S):
+        if await run.ready(READY_TIMEOUT_S):
             run.tell("come")
 
     def crowding(self) -> int:
         """Return the number of extra customer requests in the last second, including failed ones."""
         if not self._crowded:
             return 0
-        _, log = customer_seconds(self.paths)
+        _, log = load_log_paths(self.paths)
         try:
             last = msgspec.json.decode(log.read_bytes().splitlines()[-1], type=LoadSecond)
         except (OSError, IndexError, msgspec.DecodeError):
@@ -86,7 +86,7 @@ class Customers:
         return last.good + last.bad if fresh else 0
 
     @property
-    def runs(self) -> tuple[Serving, ...]:
+    def runs(self) -> tuple[ForkedShopProcess, ...]:
         """The load generator and SLO probe processes."""
         return tuple(self._runs)
 

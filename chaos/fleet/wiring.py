@@ -15,7 +15,7 @@ from engine.core.io.files import PRIVATE, replace_file
 LOOPBACK = "127.0.0.1"
 DATABASE = "shop"
 """Name of the database and of its user."""
-MOST_RUNS = 3
+MAX_INSTANCES = 3
 """Maximum number of instances per service, limited by the machine's capacity."""
 
 
@@ -64,7 +64,7 @@ def proxy_name(caller: str, callee: str, *, standby: bool = False) -> str:
     return f"{name} (standby)" if standby else name
 
 
-class HeldPorts:
+class ReservedPorts:
     """Reserves free ports until this object is closed.
 
     Each port is held by a socket that is bound but not listening. The service can bind the same
@@ -92,12 +92,12 @@ class HeldPorts:
         self._sockets.clear()
 
 
-def wire(manifest: Manifest, ports: HeldPorts) -> Wiring:
+def build_wiring(manifest: Manifest, ports: ReservedPorts) -> Wiring:
     """Assign ports to the services and links in ``manifest``, and generate new passwords."""
     return Wiring(
         services={service.name: ports.take() for service in manifest.service},
         more={
-            service.name: tuple(ports.take() for _ in range(MOST_RUNS - 1))
+            service.name: tuple(ports.take() for _ in range(MAX_INSTANCES - 1))
             for service in manifest.service
             if service.kind == "http"
         },

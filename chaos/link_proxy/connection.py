@@ -9,18 +9,25 @@ import time
 from collections.abc import Callable
 from typing import cast
 
-from chaos.faults.toxics import Due, End, Stream, Toxics, Way, whole
+from chaos.faults.toxics import (
+    ConnectionEnd,
+    ScheduledDelivery,
+    ToxicDirection,
+    ToxicPipeline,
+    Toxics,
+    no_toxics,
+)
 from chaos.fleet.wiring import LOOPBACK
-from chaos.link_proxy.exchange import Exchange, Failure, Finding
-from chaos.link_proxy.http1 import Garbled
-from chaos.link_proxy.metrics import Link
+from chaos.link_proxy.exchange import HttpExchangeTracker, LinkFailureReason, LinkRequestResult
+from chaos.link_proxy.http1 import InvalidHttp
+from chaos.link_proxy.metrics import ProxiedLink
 
-CONNECT_WITHIN_S = 1.0
+CONNECT_TIMEOUT_S = 1.0
 MAX_CONNECTIONS = 512
 """Maximum connections per link. Further ones are closed at once and counted as connect failures."""
 MAX_EARLY_BYTES = 256 * 1024
 """Maximum data buffered from a caller while the connection to the callee is being opened."""
-MAX_BYTES_ON_WAY = 256 * 1024
+MAX_DELAYED_BYTES = 256 * 1024
 """Maximum data per direction that toxics may delay. Above it, reading from the sender pauses."""
 NO_LINGERING = struct.pack("ii", 1, 0)
 """SO_LINGER value that makes closing a socket send a TCP reset."""
@@ -28,10 +35,10 @@ NO_LINGERING = struct.pack("ii", 1, 0)
 _chance = random.Random()
 
 
-class Outward(asyncio.Protocol):
+class CalleeConnection(asyncio.Protocol):
     """The proxy's connection to the callee."""
 
-    def __init__(self, inward: "Inward") -> None:
+    def __init__(self, inward: "CallerConnection") -> None:
         """Attach to the caller's connection ``inward``."""
         self._inward = inward
         self._transport: asyncio.Transport | None = None
@@ -62,15 +69,17 @@ class Outward(asyncio.Protocol):
         self._inward.resume()
 
 
-class Inward(asyncio.Protocol):
+class CallerConnection(asyncio.Protocol):
     """A caller's connection to the proxy, which owns the matching connection to the callee."""
 
-    def __init__(self, link: Link, open_now: "set[Inward]", toxics: Toxics | None = None) -> None:
+    def __init__(
+        self, link: ProxiedLink, open_now: "set[CallerConnection]", toxics: Toxics | None = None
+    ) -> None:
         """Create a connection on ``link``, tracked in ``open_now``. ``toxics`` may change later."""
-        self._toxics: Toxics = toxics if toxics is not None else whole()
+        self._toxics: Toxics = toxics if toxics is not None else no_toxics()
         self._link = link
         self._open = open_now
-        self.exchange = Exchange() if link.http else None
+        self.exchange = HttpExchangeTracker() if link.http else None
         self._caller: asyncio.Transport | None = None
         self._callee: asyncio.Transport | None = None
         self._connecting: asyncio.Task[None] | None = None
@@ -78,8 +87,8 @@ class Inward(asyncio.Protocol):
         self._over = False
         self._port: int | None = None
         """Port of the callee instance that received the last request."""
-        self._ways = {stream: Way(_chance) for stream in Stream}
-        self._on_way = dict.fromkeys(Stream, 0)
+        self._ways = {stream: ToxicPipeline(_chance) for stream in ToxicDirection}
+        self._on_way = dict.fromkeys(ToxicDirection, 0)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Accept a caller.
@@ -103,15 +112,15 @@ class Inward(asyncio.Protocol):
     async def _reach(self) -> None:
         loop = asyncio.get_running_loop()
         try:
-            async with asyncio.timeout(CONNECT_WITHIN_S):
+            async with asyncio.timeout(CONNECT_TIMEOUT_S):
                 port = self._port or self._link.port
-                await loop.create_connection(lambda: Outward(self), LOOPBACK, port)
+                await loop.create_connection(lambda: CalleeConnection(self), LOOPBACK, port)
         except TimeoutError:
             self._link.connect_failures += 1
-            self.over(Failure.TIMED_OUT)
+            self.over(LinkFailureReason.TIMED_OUT)
         except OSError:
             self._link.connect_failures += 1
-            self.over(Failure.REFUSED)
+            self.over(LinkFailureReason.REFUSED)
 
     def connected(self, transport: asyncio.Transport) -> None:
         """Store the new connection to the callee and forward the data buffered so far."""
@@ -131,11 +140,11 @@ class Inward(asyncio.Protocol):
                 self._choose()
             try:
                 self.exchange.asked(data, time.monotonic_ns())
-            except Garbled:
-                self._link.count([Finding(0.0, Failure.GARBLED)])
-                self.over(Failure.GARBLED)
+            except InvalidHttp:
+                self._link.count([LinkRequestResult(0.0, LinkFailureReason.GARBLED)])
+                self.over(LinkFailureReason.GARBLED)
                 return
-        self._send(Stream.UPSTREAM, data, self._hand_on)
+        self._send(ToxicDirection.UPSTREAM, data, self._hand_on)
 
     def _choose(self) -> None:
         """Select the callee instance for the next request, in round-robin order."""
@@ -154,13 +163,13 @@ class Inward(asyncio.Protocol):
             return
         self._early += data
         if len(self._early) > MAX_EARLY_BYTES:
-            self.over(Failure.RESET)
+            self.over(LinkFailureReason.RESET)
         elif self._connecting is None:
             self._connect()
 
     def pass_back(self, data: bytes) -> None:
         """Send response data to the caller through the link's toxics."""
-        self._send(Stream.DOWNSTREAM, data, self._hand_back)
+        self._send(ToxicDirection.DOWNSTREAM, data, self._hand_back)
 
     def _hand_back(self, data: bytes) -> None:
         """Count response data and write it to the caller."""
@@ -170,8 +179,8 @@ class Inward(asyncio.Protocol):
         if self.exchange is not None:
             try:
                 self._link.count(self.exchange.answered(data, time.monotonic_ns()))
-            except Garbled:
-                self.over(Failure.GARBLED)
+            except InvalidHttp:
+                self.over(LinkFailureReason.GARBLED)
                 return
         self._caller.write(data)
 
@@ -182,21 +191,21 @@ class Inward(asyncio.Protocol):
         """
         if transport is not self._callee:
             return
-        if self._on_way[Stream.DOWNSTREAM] and not self._over:
+        if self._on_way[ToxicDirection.DOWNSTREAM] and not self._over:
             # First deliver the delayed data that the callee sent before it closed.
             asyncio.get_running_loop().call_at(
-                self._ways[Stream.DOWNSTREAM].last_s, self.left, transport
+                self._ways[ToxicDirection.DOWNSTREAM].last_s, self.left, transport
             )
             return
         if self.exchange is None or not self.exchange.reusable:
-            self.over(Failure.RESET)
+            self.over(LinkFailureReason.RESET)
             return
         self._callee = self._connecting = None
         self.resume()
 
     def connection_lost(self, exc: Exception | None) -> None:
         """Handle the caller disconnecting. Pending requests count as timed out."""
-        self.over(Failure.TIMED_OUT)
+        self.over(LinkFailureReason.TIMED_OUT)
 
     def pause_writing(self) -> None:
         """Pause reading from the callee because the caller is reading slowly."""
@@ -218,7 +227,7 @@ class Inward(asyncio.Protocol):
         if self._caller is not None and not self._caller.is_closing():
             self._caller.resume_reading()
 
-    def over(self, failure: Failure) -> None:
+    def over(self, failure: LinkFailureReason) -> None:
         """Close both connections and count pending requests as failed with ``failure``.
 
         Idempotent.
@@ -236,9 +245,9 @@ class Inward(asyncio.Protocol):
     # --- toxics ---------------------------------------------------------------------------------
 
     @property
-    def _ends(self) -> tuple[tuple[asyncio.Transport | None, Stream], ...]:
+    def _ends(self) -> tuple[tuple[asyncio.Transport | None, ToxicDirection], ...]:
         """Both transports, each with the direction of the data written to it."""
-        return (self._caller, Stream.DOWNSTREAM), (self._callee, Stream.UPSTREAM)
+        return (self._caller, ToxicDirection.DOWNSTREAM), (self._callee, ToxicDirection.UPSTREAM)
 
     def afflict(self) -> None:
         """Schedule the toxics' timed closes and resets.
@@ -250,11 +259,11 @@ class Inward(asyncio.Protocol):
             toxics = self._toxics[stream]
             if way.lost and not way.concerning(toxics):
                 # A removed toxic dropped bytes, so the rest of the stream is unusable.
-                self.over(Failure.RESET)
+                self.over(LinkFailureReason.RESET)
             for due in way.began(toxics, now_s) if toxics else ():
                 asyncio.get_running_loop().call_at(due.at_s, self._end, due, stream)
 
-    def _send(self, stream: Stream, data: bytes, arrive: Callable[[bytes], None]) -> None:
+    def _send(self, stream: ToxicDirection, data: bytes, arrive: Callable[[bytes], None]) -> None:
         """Pass ``data`` to ``arrive``, immediately or as delayed and altered by the link's toxics."""
         toxics = self._toxics[stream]
         if not toxics and not self._on_way[stream]:
@@ -264,33 +273,35 @@ class Inward(asyncio.Protocol):
         for due in self._ways[stream].take(data, toxics, loop.time()):
             self._on_way[stream] += len(due.data)
             loop.call_at(due.at_s, self._arrive, due, stream, arrive)
-        if self._on_way[stream] > MAX_BYTES_ON_WAY:
+        if self._on_way[stream] > MAX_DELAYED_BYTES:
             self._hold_up(stream, wait=True)
 
-    def _arrive(self, due: Due, stream: Stream, arrive: Callable[[bytes], None]) -> None:
-        held_up = self._on_way[stream] > MAX_BYTES_ON_WAY
+    def _arrive(
+        self, due: ScheduledDelivery, stream: ToxicDirection, arrive: Callable[[bytes], None]
+    ) -> None:
+        held_up = self._on_way[stream] > MAX_DELAYED_BYTES
         self._on_way[stream] -= len(due.data)
         if due.end is not None:
             self._end(due, stream)
         elif due.data:
             arrive(due.data)
-        if held_up and self._on_way[stream] <= MAX_BYTES_ON_WAY:
+        if held_up and self._on_way[stream] <= MAX_DELAYED_BYTES:
             self._hold_up(stream, wait=False)
 
-    def _hold_up(self, stream: Stream, *, wait: bool) -> None:
-        if stream is Stream.UPSTREAM:
+    def _hold_up(self, stream: ToxicDirection, *, wait: bool) -> None:
+        if stream is ToxicDirection.UPSTREAM:
             (self.pause if wait else self.resume)()
         else:
             (self.pause_writing if wait else self.resume_writing)()
 
-    def _end(self, due: Due, stream: Stream) -> None:
+    def _end(self, due: ScheduledDelivery, stream: ToxicDirection) -> None:
         """End the connection for a toxic, unless the toxic has been removed in the meantime."""
         if self._over or not self._ways[stream].concerning(self._toxics[stream]):
             return
-        if due.end is End.RESET:
+        if due.end is ConnectionEnd.RESET:
             self.abort()
         else:
-            self.over(Failure.RESET)
+            self.over(LinkFailureReason.RESET)
 
     def abort(self) -> None:
         """Close both connections immediately with a TCP reset."""
@@ -300,9 +311,9 @@ class Inward(asyncio.Protocol):
                 with contextlib.suppress(OSError):
                     found.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, NO_LINGERING)
                 transport.abort()
-        self.over(Failure.RESET)
+        self.over(LinkFailureReason.RESET)
 
-    def _close(self, transport: asyncio.Transport, stream: Stream) -> None:
+    def _close(self, transport: asyncio.Transport, stream: ToxicDirection) -> None:
         """Close ``transport`` after its delayed data is delivered and any ``slow_close`` delay ends."""
         if not self._on_way[stream] and not self._toxics[stream]:
             transport.close()

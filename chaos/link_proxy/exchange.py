@@ -5,13 +5,13 @@ from enum import StrEnum
 
 import msgspec
 
-from chaos.link_proxy.http1 import Begun, Garbled, Reader
+from chaos.link_proxy.http1 import HttpFramingParser, HttpMessageStart, InvalidHttp
 
 MAX_OUTSTANDING = 16
 """Maximum number of pipelined requests that may await a response on one connection."""
 
 
-class Request(msgspec.Struct):
+class PendingLinkRequest(msgspec.Struct):
     """A request whose response is not complete yet."""
 
     began_ns: int
@@ -19,7 +19,7 @@ class Request(msgspec.Struct):
     """The response's status code, or 0 until the response header has arrived."""
 
 
-class Failure(StrEnum):
+class LinkFailureReason(StrEnum):
     """Why a request counts as failed on its link."""
 
     STATUS = "status"
@@ -34,21 +34,21 @@ class Failure(StrEnum):
     """The data was not valid HTTP."""
 
 
-class Finding(msgspec.Struct, frozen=True):
+class LinkRequestResult(msgspec.Struct, frozen=True):
     """The latency and outcome of one finished request on a link."""
 
     seconds: float
-    failure: Failure | None
+    failure: LinkFailureReason | None
 
 
-class Exchange:
+class HttpExchangeTracker:
     """Matches requests with responses on one proxied connection."""
 
     def __init__(self) -> None:
-        self._outstanding: deque[Request] = deque()
+        self._outstanding: deque[PendingLinkRequest] = deque()
         self._methods: deque[str] = deque()
-        self._requests = Reader()
-        self._answers = Reader(self._methods)
+        self._requests = HttpFramingParser()
+        self._answers = HttpFramingParser(self._methods)
 
     @property
     def oldest_ns(self) -> int | None:
@@ -65,35 +65,35 @@ class Exchange:
         """Process data from the caller.
 
         Raises:
-            Garbled: The data is not HTTP/1.1, or too many requests are pipelined.
+            InvalidHttp: The data is not HTTP/1.1, or too many requests are pipelined.
         """
         for event in self._requests.feed(data):
-            if isinstance(event, Begun):
+            if isinstance(event, HttpMessageStart):
                 if len(self._outstanding) >= MAX_OUTSTANDING:
-                    raise Garbled(f"more than {MAX_OUTSTANDING} requests sent ahead")
-                self._outstanding.append(Request(now_ns))
+                    raise InvalidHttp(f"more than {MAX_OUTSTANDING} requests sent ahead")
+                self._outstanding.append(PendingLinkRequest(now_ns))
                 self._methods.append(event.method)
 
-    def answered(self, data: bytes, now_ns: int) -> list[Finding]:
+    def answered(self, data: bytes, now_ns: int) -> list[LinkRequestResult]:
         """Process data from the callee and return the results of the requests that it completes.
 
         Raises:
-            Garbled: The data is not HTTP/1.1, or is a response without a request.
+            InvalidHttp: The data is not HTTP/1.1, or is a response without a request.
         """
         findings = []
         if not self._outstanding and data:
-            raise Garbled("an answer to no request")
+            raise InvalidHttp("an answer to no request")
         for event in self._answers.feed(data):
             if not self._outstanding:
-                raise Garbled("an answer to no request")
-            if isinstance(event, Begun):
+                raise InvalidHttp("an answer to no request")
+            if isinstance(event, HttpMessageStart):
                 self._outstanding[0].status = event.status
             else:
                 self._methods.popleft()
-                findings.append(_finding(self._outstanding.popleft(), now_ns, None))
+                findings.append(_request_result(self._outstanding.popleft(), now_ns, None))
         return findings
 
-    def ended(self, now_ns: int, failure: Failure) -> list[Finding]:
+    def ended(self, now_ns: int, failure: LinkFailureReason) -> list[LinkRequestResult]:
         """Handle the end of the connection, and return the pending requests as failed.
 
         The exception is a response without a declared length, which is complete when the callee
@@ -102,12 +102,14 @@ class Exchange:
         findings = []
         while self._outstanding:
             request = self._outstanding.popleft()
-            complete = failure is Failure.RESET and self._answers.ends_with_connection
-            findings.append(_finding(request, now_ns, None if complete else failure))
+            complete = failure is LinkFailureReason.RESET and self._answers.ends_with_connection
+            findings.append(_request_result(request, now_ns, None if complete else failure))
         return findings
 
 
-def _finding(request: Request, now_ns: int, failure: Failure | None) -> Finding:
+def _request_result(
+    request: PendingLinkRequest, now_ns: int, failure: LinkFailureReason | None
+) -> LinkRequestResult:
     if failure is None and request.status >= 500:
-        failure = Failure.STATUS
-    return Finding((now_ns - request.began_ns) / 1e9, failure)
+        failure = LinkFailureReason.STATUS
+    return LinkRequestResult((now_ns - request.began_ns) / 1e9, failure)

@@ -1,7 +1,7 @@
 """Finds the message boundaries in proxied HTTP/1.1 traffic. No I/O.
 
 The parser follows one direction, tracks only where messages start and end (RFC 9112 §6), and keeps
-no bodies. Ambiguous input raises ``Garbled``, because a proxy must not guess. Examples are two
+no bodies. Ambiguous input raises ``InvalidHttp``, because a proxy must not guess. Examples are two
 conflicting length headers, an unknown transfer coding and a bare line feed.
 """
 
@@ -16,11 +16,11 @@ _MAX_DIGITS = 12
 _TOKEN = frozenset(b"!#$%&'*+-.^_`|~0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ")
 
 
-class Garbled(ValueError):
+class InvalidHttp(ValueError):
     """The data is not HTTP/1.1, or uses a feature that the parser does not support."""
 
 
-class _At(Enum):
+class _ParserState(Enum):
     HEAD = 1
     BODY = 2
     CHUNK_SIZE = 3
@@ -30,7 +30,7 @@ class _At(Enum):
     UNTIL_CLOSE = 7
 
 
-class Begun(msgspec.Struct, frozen=True):
+class HttpMessageStart(msgspec.Struct, frozen=True):
     """Parser event: a message's header is complete."""
 
     method: str
@@ -39,17 +39,17 @@ class Begun(msgspec.Struct, frozen=True):
     """The response status. 0 for a request."""
 
 
-class Ended(msgspec.Struct, frozen=True):
+class HttpMessageEnd(msgspec.Struct, frozen=True):
     """Parser event: the current message is complete."""
 
 
-class Reader:
+class HttpFramingParser:
     """Parses the message boundaries in one direction of one connection."""
 
     def __init__(self, asked: Sequence[str] | None = None) -> None:
         """Parse requests, or responses if ``asked`` gives the pending request methods, oldest first."""
         self._answers_to = asked
-        self._at = _At.HEAD
+        self._at = _ParserState.HEAD
         self._buffer = bytearray()
         self._sought = 0
         """Buffer offset up to which the end of the header has already been searched for."""
@@ -60,79 +60,79 @@ class Reader:
     @property
     def idle(self) -> bool:
         """Whether the parser is between two messages."""
-        return self._at is _At.HEAD and not self._buffer
+        return self._at is _ParserState.HEAD and not self._buffer
 
     @property
     def ends_with_connection(self) -> bool:
         """Whether the current message ends only when the connection closes."""
-        return self._at is _At.UNTIL_CLOSE
+        return self._at is _ParserState.UNTIL_CLOSE
 
-    def feed(self, data: bytes) -> "list[Begun | Ended]":
+    def feed(self, data: bytes) -> "list[HttpMessageStart | HttpMessageEnd]":
         """Parse ``data`` and return the message starts and ends in it, in order.
 
         Raises:
-            Garbled: The data is not HTTP/1.1. The parser is unusable afterwards.
+            InvalidHttp: The data is not HTTP/1.1. The parser is unusable afterwards.
         """
-        found: list[Begun | Ended] = []
+        found: list[HttpMessageStart | HttpMessageEnd] = []
         self._buffer += data
         while self._buffer and self._step(found):
             pass
         return found
 
-    def _step(self, found: "list[Begun | Ended]") -> bool:
+    def _step(self, found: "list[HttpMessageStart | HttpMessageEnd]") -> bool:
         """Parse the next part of a message. Return False if more data is needed."""
         match self._at:
-            case _At.HEAD:
+            case _ParserState.HEAD:
                 return self._head(found)
-            case _At.BODY | _At.CHUNK:
+            case _ParserState.BODY | _ParserState.CHUNK:
                 return self._body(found)
-            case _At.UNTIL_CLOSE:
+            case _ParserState.UNTIL_CLOSE:
                 self._buffer.clear()
                 return False
-            case _At.CHUNK_SIZE | _At.CHUNK_END | _At.TRAILERS:
+            case _ParserState.CHUNK_SIZE | _ParserState.CHUNK_END | _ParserState.TRAILERS:
                 line = self._line()
                 if line is not None:
                     self._chunk_line(line, found)
                 return line is not None
 
-    def _body(self, found: "list[Begun | Ended]") -> bool:
+    def _body(self, found: "list[HttpMessageStart | HttpMessageEnd]") -> bool:
         taken = min(self._left, len(self._buffer))
         del self._buffer[:taken]
         self._left -= taken
         if self._left == 0:
-            if self._at is _At.BODY:
+            if self._at is _ParserState.BODY:
                 self._end(found)
             else:
-                self._at = _At.CHUNK_END
+                self._at = _ParserState.CHUNK_END
         return True
 
-    def _chunk_line(self, line: bytes, found: "list[Begun | Ended]") -> None:
+    def _chunk_line(self, line: bytes, found: "list[HttpMessageStart | HttpMessageEnd]") -> None:
         """Process a line of a chunked body: a chunk size, the end of a chunk, or a trailer."""
-        if self._at is _At.CHUNK_SIZE:
+        if self._at is _ParserState.CHUNK_SIZE:
             self._left = _hexadecimal(line.split(b";", 1)[0].strip(b" \t"))
-            self._at = _At.CHUNK if self._left else _At.TRAILERS
-        elif self._at is _At.CHUNK_END:
+            self._at = _ParserState.CHUNK if self._left else _ParserState.TRAILERS
+        elif self._at is _ParserState.CHUNK_END:
             if line:
-                raise Garbled("a chunk is longer than it says")
-            self._at = _At.CHUNK_SIZE
+                raise InvalidHttp("a chunk is longer than it says")
+            self._at = _ParserState.CHUNK_SIZE
         elif not line:
             self._end(found)
 
-    def _end(self, found: "list[Begun | Ended]") -> None:
-        self._at = _At.HEAD
-        found.append(Ended())
+    def _end(self, found: "list[HttpMessageStart | HttpMessageEnd]") -> None:
+        self._at = _ParserState.HEAD
+        found.append(HttpMessageEnd())
 
     def _line(self) -> bytes | None:
         end = self._buffer.find(b"\r\n", 0, MAX_LINE_BYTES + 2)
         if end < 0:
             if len(self._buffer) > MAX_LINE_BYTES:
-                raise Garbled(f"a line over {MAX_LINE_BYTES} bytes")
+                raise InvalidHttp(f"a line over {MAX_LINE_BYTES} bytes")
             return None
         line = bytes(self._buffer[:end])
         del self._buffer[: end + 2]
         return line
 
-    def _head(self, found: "list[Begun | Ended]") -> bool:
+    def _head(self, found: "list[HttpMessageStart | HttpMessageEnd]") -> bool:
         if self._answers_to is None:
             # RFC 9112 §2.2: empty lines before a request are to be ignored.
             while self._buffer.startswith(b"\r\n"):
@@ -141,19 +141,19 @@ class Reader:
         self._sought = max(0, len(self._buffer) - 3) if end < 0 else 0
         if end < 0:
             if len(self._buffer) > MAX_HEAD_BYTES:
-                raise Garbled(f"a head over {MAX_HEAD_BYTES} bytes")
+                raise InvalidHttp(f"a head over {MAX_HEAD_BYTES} bytes")
             if len(self._buffer) > 16 and not self._plausible():
-                raise Garbled("not HTTP/1.1")
+                raise InvalidHttp("not HTTP/1.1")
             return False
         first, *lines = bytes(self._buffer[:end]).split(b"\r\n")
         del self._buffer[: end + 4]
         begun, version = self._first_line(first)
         length, chunked = _framing(lines)
         if chunked and version == b"HTTP/1.0":
-            raise Garbled("chunks in HTTP/1.0")
+            raise InvalidHttp("chunks in HTTP/1.0")
         if 100 <= begun.status < 200:
             if begun.status == 101:
-                raise Garbled("a switch to another protocol")
+                raise InvalidHttp("a switch to another protocol")
             return True
         self.last = _is_last(lines, version)
         found.append(begun)
@@ -161,19 +161,23 @@ class Reader:
         return True
 
     def _begin_body(
-        self, begun: Begun, length: int | None, chunked: bool, found: "list[Begun | Ended]"
+        self,
+        begun: HttpMessageStart,
+        length: int | None,
+        chunked: bool,
+        found: "list[HttpMessageStart | HttpMessageEnd]",
     ) -> None:
         if begun.status and self._has_no_body(begun.status):
             self._end(found)
         elif chunked:
-            self._at = _At.CHUNK_SIZE
+            self._at = _ParserState.CHUNK_SIZE
         elif length is not None:
             self._left = length
-            self._at = _At.BODY
+            self._at = _ParserState.BODY
             if length == 0:
                 self._end(found)
         elif begun.status:
-            self._at = _At.UNTIL_CLOSE
+            self._at = _ParserState.UNTIL_CLOSE
         else:
             self._end(found)
 
@@ -187,31 +191,31 @@ class Reader:
         method = self._buffer[:21].split(b" ", 1)[0][:20]
         return bool(method) and all(byte in _TOKEN for byte in method)
 
-    def _first_line(self, line: bytes) -> tuple[Begun, bytes]:
+    def _first_line(self, line: bytes) -> tuple[HttpMessageStart, bytes]:
         parts = line.split(b" ", 2)
         if self._answers_to is None:
             if len(parts) != 3 or parts[2] not in (b"HTTP/1.1", b"HTTP/1.0") or not parts[1]:
-                raise Garbled("not a request line")
+                raise InvalidHttp("not a request line")
             method = parts[0]
             if not method or len(method) > 20 or not all(byte in _TOKEN for byte in method):
-                raise Garbled("not a method")
+                raise InvalidHttp("not a method")
             if method == b"CONNECT":
-                raise Garbled("a tunnel")
-            return Begun(method.decode(), 0), parts[2]
+                raise InvalidHttp("a tunnel")
+            return HttpMessageStart(method.decode(), 0), parts[2]
         code = parts[1] if len(parts) > 1 else b""
         if parts[0] not in (b"HTTP/1.1", b"HTTP/1.0") or len(code) != 3 or not code.isdigit():
-            raise Garbled("not a status line")
+            raise InvalidHttp("not a status line")
         status = int(code)
         if not 100 <= status <= 599:
-            raise Garbled("not a status")
-        return Begun("", status), parts[0]
+            raise InvalidHttp("not a status")
+        return HttpMessageStart("", status), parts[0]
 
 
 def _hexadecimal(text: bytes) -> int:
     if not 0 < len(text) <= _MAX_DIGITS or any(
         byte not in b"0123456789abcdefABCDEF" for byte in text
     ):
-        raise Garbled("not the size of a chunk")
+        raise InvalidHttp("not the size of a chunk")
     return int(text, 16)
 
 
@@ -232,17 +236,17 @@ def _framing(lines: list[bytes]) -> tuple[int | None, bool]:
     for line in lines:
         name, colon, value = line.partition(b":")
         if not colon or not name or not all(byte in _TOKEN for byte in name) or b"\n" in value:
-            raise Garbled("not a header")
+            raise InvalidHttp("not a header")
         lowered = name.lower()
         if lowered == b"content-length":
             text = value.strip(b" \t")
             if not 0 < len(text) <= _MAX_DIGITS or not text.isdigit() or length is not None:
-                raise Garbled("not one content length")
+                raise InvalidHttp("not one content length")
             length = int(text)
         elif lowered == b"transfer-encoding":
             if value.strip(b" \t").lower() != b"chunked" or chunked:
-                raise Garbled("an unknown transfer coding")
+                raise InvalidHttp("an unknown transfer coding")
             chunked = True
     if chunked and length is not None:
-        raise Garbled("two lengths")
+        raise InvalidHttp("two lengths")
     return length, chunked

@@ -5,13 +5,13 @@ import functools
 
 import msgspec
 
-from chaos.faults.toxics import MAX_TOXICS, Stream, Toxic, WrongToxic, whole
+from chaos.faults.toxics import MAX_TOXICS, InvalidToxic, Toxic, ToxicDirection, no_toxics
 from chaos.fleet.wiring import LOOPBACK
-from chaos.link_proxy.connection import Inward
-from chaos.link_proxy.metrics import Link
+from chaos.link_proxy.connection import CallerConnection
+from chaos.link_proxy.metrics import ProxiedLink
 
 
-class Row(msgspec.Struct, frozen=True):
+class ToxiproxyProxyInfo(msgspec.Struct, frozen=True):
     """A proxy's description in the format of Toxiproxy's API."""
 
     name: str
@@ -21,10 +21,10 @@ class Row(msgspec.Struct, frozen=True):
     toxics: tuple[Toxic, ...]
 
 
-class Front:
+class ProxyListener:
     """The listening socket, connections and toxics of one proxy."""
 
-    def __init__(self, name: str, link: Link, port: int) -> None:
+    def __init__(self, name: str, link: ProxiedLink, port: int) -> None:
         """Prepare a proxy for ``link`` on ``port``, or on any free port if that is 0.
 
         A link can have two proxies, one per route, each with its own toxics.
@@ -32,14 +32,14 @@ class Front:
         self.name = name
         self.link = link
         self.port = port
-        self.connections: set[Inward] = set()
-        self._toxics = whole()
+        self.connections: set[CallerConnection] = set()
+        self._toxics = no_toxics()
         self._server: asyncio.Server | None = None
 
     @property
-    def row(self) -> Row:
+    def row(self) -> ToxiproxyProxyInfo:
         """The proxy's description for the control API."""
-        return Row(
+        return ToxiproxyProxyInfo(
             name=self.name,
             listen=f"{LOOPBACK}:{self.port}",
             upstream=f"{LOOPBACK}:{self.link.port}",
@@ -61,7 +61,7 @@ class Front:
         if self._server is not None:
             return
         self._server = await asyncio.get_running_loop().create_server(
-            functools.partial(Inward, self.link, self.connections, self._toxics),
+            functools.partial(CallerConnection, self.link, self.connections, self._toxics),
             LOOPBACK,
             self.port,
             reuse_address=True,
@@ -81,10 +81,10 @@ class Front:
         """Add ``toxic``, replacing any toxic with the same name.
 
         Raises:
-            WrongToxic: The proxy already has the maximum number of toxics.
+            InvalidToxic: The proxy already has the maximum number of toxics.
         """
         if toxic.name not in self.toxics and len(self.toxics) >= MAX_TOXICS:
-            raise WrongToxic(f"a proxy has {MAX_TOXICS} toxics at most")
+            raise InvalidToxic(f"a proxy has {MAX_TOXICS} toxics at most")
         self._without(toxic.name)
         self._toxics[toxic.stream][toxic.name] = toxic
         self._tell()
@@ -96,12 +96,12 @@ class Front:
 
     def heal(self) -> None:
         """Remove all toxics."""
-        for stream in Stream:
+        for stream in ToxicDirection:
             self._toxics[stream].clear()
         self._tell()
 
     def _without(self, name: str) -> None:
-        for stream in Stream:
+        for stream in ToxicDirection:
             self._toxics[stream].pop(name, None)
 
     def _tell(self) -> None:

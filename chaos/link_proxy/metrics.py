@@ -2,11 +2,11 @@
 
 from collections.abc import Callable, Iterable, Sequence
 
-from chaos.fleet.exposition import Histogram, page, sample
-from chaos.link_proxy.exchange import Failure, Finding
+from chaos.fleet.exposition import Histogram, format_page, format_sample
+from chaos.link_proxy.exchange import LinkFailureReason, LinkRequestResult
 
 
-class Link:
+class ProxiedLink:
     """One caller-to-callee link: its counters and the callee's ports."""
 
     def __init__(
@@ -29,7 +29,7 @@ class Link:
         self.http = http
         self.latency = Histogram()
         self.requests = 0
-        self.failures = dict.fromkeys(Failure, 0)
+        self.failures = dict.fromkeys(LinkFailureReason, 0)
         self.connections = 0
         self.connect_failures = 0
         self.bytes_asked = 0
@@ -41,7 +41,7 @@ class Link:
         self._turn += 1
         return ports[self._turn % len(ports)]
 
-    def count(self, findings: Iterable[Finding]) -> None:
+    def count(self, findings: Iterable[LinkRequestResult]) -> None:
         """Add finished requests to the counters."""
         for finding in findings:
             self.requests += 1
@@ -50,20 +50,20 @@ class Link:
                 self.failures[finding.failure] += 1
 
 
-def text_of(links: Iterable[Link]) -> str:
+def format_link_metrics(links: Iterable[ProxiedLink]) -> str:
     """Return the counters of all links as Prometheus text."""
     links = tuple(links)
     http = [link for link in links if link.http]
     latency = "link_latency_seconds"
 
     def counted(
-        name: str, of: list[Link], value: Callable[[Link], int]
+        name: str, of: list[ProxiedLink], value: Callable[[ProxiedLink], int]
     ) -> tuple[str, str, list[str]]:
-        return name, "counter", [sample(name, link.labels, value(link)) for link in of]
+        return name, "counter", [format_sample(name, link.labels, value(link)) for link in of]
 
     every = list(links)
     reasons = "link_failures_total"
-    return page(
+    return format_page(
         (
             counted("link_requests_total", http, lambda link: link.requests),
             counted("link_errors_total", http, lambda link: sum(link.failures.values())),
@@ -71,7 +71,7 @@ def text_of(links: Iterable[Link]) -> str:
                 reasons,
                 "counter",
                 [
-                    sample(reasons, {**link.labels, "reason": failure.value}, count)
+                    format_sample(reasons, {**link.labels, "reason": failure.value}, count)
                     for link in http
                     for failure, count in link.failures.items()
                 ],

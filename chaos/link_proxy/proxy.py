@@ -18,38 +18,38 @@ from pathlib import Path
 
 from aiohttp import web
 
-from chaos.fleet.browser_guard import no_web_pages
+from chaos.fleet.browser_guard import reject_browser_requests
 from chaos.fleet.exposition import CONTENT_TYPE
 from chaos.fleet.instance_ports import InstancePorts, instances_path
 from chaos.fleet.wiring import LOOPBACK, Wiring, link_name, proxy_name, read_wiring, wiring_path
-from chaos.link_proxy.connection import Inward, Outward
-from chaos.link_proxy.exchange import Failure
-from chaos.link_proxy.listener import Front
-from chaos.link_proxy.metrics import Link, text_of
-from chaos.link_proxy.toxiproxy_api import Api
+from chaos.link_proxy.connection import CalleeConnection, CallerConnection
+from chaos.link_proxy.exchange import LinkFailureReason
+from chaos.link_proxy.listener import ProxyListener
+from chaos.link_proxy.metrics import ProxiedLink, format_link_metrics
+from chaos.link_proxy.toxiproxy_api import ToxiproxyApi
 
-__all__ = ["Inward", "Outward", "links_of", "main", "serve", "sweep"]
+__all__ = ["CalleeConnection", "CallerConnection", "close_timed_out", "links_of", "main", "serve"]
 
-ANSWER_WITHIN_S = 5.0
+RESPONSE_TIMEOUT_S = 5.0
 """A request times out after this long, which is twice the outermost caller's timeout."""
 SWEEP_EVERY_S = 0.5
 
 
-def sweep(connections: Iterable[Inward], now_ns: int) -> None:
+def close_timed_out(connections: Iterable[CallerConnection], now_ns: int) -> None:
     """Close the connections whose oldest pending request has timed out."""
     for inward in tuple(connections):
         oldest = inward.exchange.oldest_ns if inward.exchange else None
-        if oldest is not None and now_ns - oldest > ANSWER_WITHIN_S * 1e9:
-            inward.over(Failure.TIMED_OUT)
+        if oldest is not None and now_ns - oldest > RESPONSE_TIMEOUT_S * 1e9:
+            inward.over(LinkFailureReason.TIMED_OUT)
 
 
-def links_of(wiring: Wiring, ports: InstancePorts | None = None) -> list[Link]:
+def links_of(wiring: Wiring, ports: InstancePorts | None = None) -> list[ProxiedLink]:
     """Return a link for each call in the manifest.
 
     Without ``ports``, each link goes only to the callee's first instance.
     """
     return [
-        Link(
+        ProxiedLink(
             call.caller,
             call.callee,
             wiring.services[call.callee],
@@ -64,15 +64,15 @@ async def serve(fleet: Path, ready_fd: int) -> None:
     """Proxy all links until SIGTERM or SIGINT."""
     wiring = read_wiring(wiring_path(fleet))
     links = links_of(wiring, InstancePorts(instances_path(fleet)))
-    fronts: dict[str, Front] = {}
+    fronts: dict[str, ProxyListener] = {}
     for link in links:
         ends = link.labels["caller"], link.labels["callee"]
         for ports, standby in ((wiring.links, False), (wiring.standby, True)):
             name = proxy_name(*ends, standby=standby)
-            fronts[name] = Front(name, link, ports[link_name(*ends)])
+            fronts[name] = ProxyListener(name, link, ports[link_name(*ends)])
             await fronts[name].open()
     metrics = await _serve_pages(_metrics_of(links), wiring.proxy)
-    control = await _serve_pages(Api(fronts).application(), wiring.toxics)
+    control = await _serve_pages(ToxiproxyApi(fronts).application(), wiring.toxics)
     os.write(ready_fd, b"\n")
     os.close(ready_fd)
     stopping = asyncio.Event()
@@ -80,7 +80,7 @@ async def serve(fleet: Path, ready_fd: int) -> None:
         asyncio.get_running_loop().add_signal_handler(number, stopping.set)
     while not stopping.is_set():
         for front in fronts.values():
-            sweep(front.connections, time.monotonic_ns())
+            close_timed_out(front.connections, time.monotonic_ns())
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(SWEEP_EVERY_S):
                 await stopping.wait()
@@ -90,11 +90,11 @@ async def serve(fleet: Path, ready_fd: int) -> None:
     await metrics.cleanup()
 
 
-def _metrics_of(links: list[Link]) -> web.Application:
+def _metrics_of(links: list[ProxiedLink]) -> web.Application:
     async def metrics(_: web.Request) -> web.Response:
-        return web.Response(text=text_of(links), headers={"Content-Type": CONTENT_TYPE})
+        return web.Response(text=format_link_metrics(links), headers={"Content-Type": CONTENT_TYPE})
 
-    application = web.Application(middlewares=[no_web_pages])
+    application = web.Application(middlewares=[reject_browser_requests])
     application.add_routes([web.get("/metrics", metrics)])
     return application
 

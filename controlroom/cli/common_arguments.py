@@ -4,11 +4,11 @@ import argparse
 from pathlib import Path
 
 from engine.stream.link import check_address
-from engine.stream.local_instances import Place
-from engine.stream.remote import Afar, afar_named
+from engine.stream.local_instances import EngineLocator
+from engine.stream.remote import RemoteEngine, find_remote_engine
 
 
-def add_place(parser: argparse.ArgumentParser) -> None:
+def add_engine_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare ``--connect``, ``--run-dir``, ``--token-file``, ``--replay`` and ``--keys``."""
     parser.add_argument(
         "--connect",
@@ -42,7 +42,7 @@ def add_place(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def place_named(args: argparse.Namespace) -> Place | Afar:
+def engine_from_arguments(args: argparse.Namespace) -> EngineLocator | RemoteEngine:
     """Return the engine that ``args`` select: a local instance or a remote engine.
 
     A remote engine must have accepted the user's key before.
@@ -54,9 +54,9 @@ def place_named(args: argparse.Namespace) -> Place | Afar:
     if connect and "://" not in connect and args.token_file is not None:
         raise ValueError(f"{connect}: that engine knows you by your key: leave out --token-file")
     is_here = any(it is not None for it in (args.token_file, args.run_dir, args.replay))
-    afar = afar_named(connect, is_here=is_here)
+    afar = find_remote_engine(connect, is_here=is_here)
     if afar is not None:
         return afar
     if connect:
         check_address(connect)
-    return Place(root=args.run_dir, url=connect, token_file=args.token_file)
+    return EngineLocator(root=args.run_dir, url=connect, token_file=args.token_file)

@@ -9,14 +9,14 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from controlroom.cli.common_arguments import add_place, place_named
-from controlroom.shared.recording_player import PlaceLike, Replayed
-from engine.stream.local_instances import Place
-from engine.stream.remote import Afar
+from controlroom.cli.common_arguments import add_engine_arguments, engine_from_arguments
+from controlroom.shared.recording_player import RecordingSource, StreamSource
+from engine.stream.local_instances import EngineLocator
+from engine.stream.remote import RemoteEngine
 
 if TYPE_CHECKING:
-    from controlroom.console.alias_prompt import NameSender
-    from controlroom.console.app import ConsoleApp, Leave, Sight
+    from controlroom.console.alias_prompt import AliasSetter
+    from controlroom.console.app import ConsoleApp, ConsoleTarget, ExitChoice
     from controlroom.shared.known_fleets import KnownFleets
 
 LEAVE_RUNNING = 3
@@ -24,7 +24,7 @@ LEAVE_RUNNING = 3
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    add_place(parser)
+    add_engine_arguments(parser)
     parser.add_argument(
         "--all",
         action="store_true",
@@ -44,10 +44,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(args: argparse.Namespace) -> int:
     """Show the console until the user quits, and return the exit code."""
-    place: PlaceLike
+    place: StreamSource
     names_one = any((args.connect, args.run_dir, args.replay, args.token_file, args.with_run))
     if args.all and names_one:
-        return _refused("--all shows every fleet: leave out what names one")
+        return _usage_error("--all shows every fleet: leave out what names one")
     if args.all or not (names_one or args.plain):
         from controlroom.shared.known_fleets import KnownFleets
 
@@ -56,17 +56,17 @@ def run(args: argparse.Namespace) -> int:
             return _show_all(args, known)
     try:
         if args.replay is not None:
-            place = Replayed(
+            place = RecordingSource(
                 args.read_recording(args.replay, _progress),
                 time.monotonic_ns,
                 at_once=args.plain,
             )
         else:
-            place = place_named(args)
+            place = engine_from_arguments(args)
     except ValueError as error:
-        return _refused(str(error))
+        return _usage_error(str(error))
     if args.plain:
-        asyncio.run(_tell(place))
+        asyncio.run(_print_events(place))
         return 0
     return _show(args, place)
 
@@ -77,20 +77,20 @@ def _show_all(args: argparse.Namespace, known: "KnownFleets") -> int:
 
     watch = FleetPoller(known, _unix_ms)
     if args.plain:
-        from controlroom.console.plain_fleets import tell_all
+        from controlroom.console.plain_fleets import print_fleet_changes
 
-        asyncio.run(tell_all(watch, _unix_ms))
+        asyncio.run(print_fleet_changes(watch, _unix_ms))
         return 0
-    if why := _no_terminal():
-        return _refused(why)
+    if why := _terminal_error():
+        return _usage_error(why)
     from controlroom.console.fleets_app import FleetsApp
 
     try:
         keymap = _keymap(args.keys)
     except ValueError as error:
-        return _refused(str(error))
-    console = FleetsApp(watch, lambda fleet: _sight(args, fleet.place), keymap=keymap)
-    asyncio.run(until_left(console))
+        return _usage_error(str(error))
+    console = FleetsApp(watch, lambda fleet: _console_target(args, fleet.place), keymap=keymap)
+    asyncio.run(run_until_exit(console))
     return 0
 
 
@@ -98,22 +98,22 @@ def _unix_ms() -> int:
     return time.time_ns() // 1_000_000
 
 
-def _no_terminal() -> str:
+def _terminal_error() -> str:
     """Return an error message if the output is not a terminal, otherwise an empty string."""
     # Textual draws on standard error.
     is_one = sys.stdout.isatty() and sys.stderr.isatty()
     return "" if is_one else "this is no terminal: use --plain for a pipe"
 
 
-def _sight(args: argparse.Namespace, place: PlaceLike) -> "Sight":
+def _console_target(args: argparse.Namespace, place: StreamSource) -> "ConsoleTarget":
     """Bundle the engine ``place`` with its callbacks for history, questions and service aliases."""
-    from controlroom.console.app import Sight
+    from controlroom.console.app import ConsoleTarget
 
-    return Sight(
+    return ConsoleTarget(
         place,
-        lambda: args.open_past(_whose(args, place)),
+        lambda: args.open_past(_ledger_source(args, place)),
         lambda text, width: args.answer_question(
-            place if isinstance(place, Afar) else _whose(args, place), text, width
+            place if isinstance(place, RemoteEngine) else _ledger_source(args, place), text, width
         ),
         _name_sender(args, place),
     )
@@ -125,13 +125,13 @@ def _progress(line: str) -> None:
         sys.stderr.flush()
 
 
-async def _tell(place: PlaceLike) -> None:
-    from controlroom.console.plain_text import tell
+async def _print_events(place: StreamSource) -> None:
+    from controlroom.console.plain_text import print_events
 
-    await tell(place, _unix_ms)
+    await print_events(place, _unix_ms)
 
 
-def _whose(args: argparse.Namespace, place: PlaceLike) -> Path:
+def _ledger_source(args: argparse.Namespace, place: StreamSource) -> Path:
     """Return the data directory of the displayed engine, or the ledger file of a replay.
 
     Raises:
@@ -139,31 +139,31 @@ def _whose(args: argparse.Namespace, place: PlaceLike) -> Path:
     """
     if args.replay is not None:
         return Path(args.replay)
-    if isinstance(place, Afar) or (args.connect and args.run_dir is None):
+    if isinstance(place, RemoteEngine) or (args.connect and args.run_dir is None):
         raise ValueError(
             "the ledger is on the engine's machine: open a console there for its history"
         )
-    assert isinstance(place, Place), "what is no recording is an engine"
+    assert isinstance(place, EngineLocator), "what is no recording is an engine"
     return place.paths().private
 
 
-def _name_sender(args: argparse.Namespace, place: PlaceLike) -> "NameSender | None":
+def _name_sender(args: argparse.Namespace, place: StreamSource) -> "AliasSetter | None":
     """Return the callback that sets a service alias, or None if the settings are on another machine."""
-    if not isinstance(place, Place) or (args.connect and args.run_dir is None):
+    if not isinstance(place, EngineLocator) or (args.connect and args.run_dir is None):
         return None
     return lambda service, name: args.name_sender(place.paths().root, service, name)
 
 
-def _show(args: argparse.Namespace, place: PlaceLike) -> int:
-    if why := _no_terminal():
-        return _refused(why)
-    from controlroom.console.app import ConsoleApp, Leave
+def _show(args: argparse.Namespace, place: StreamSource) -> int:
+    if why := _terminal_error():
+        return _usage_error(why)
+    from controlroom.console.app import ConsoleApp, ExitChoice
 
     try:
         keymap = _keymap(args.keys)
     except ValueError as error:
-        return _refused(str(error))
-    sight = _sight(args, place)
+        return _usage_error(str(error))
+    sight = _console_target(args, place)
     console = ConsoleApp(
         place,
         keymap=keymap,
@@ -172,8 +172,8 @@ def _show(args: argparse.Namespace, place: PlaceLike) -> int:
         answer=sight.answer,
         name_sender=sight.name_sender,
     )
-    how = asyncio.run(until_left(console))
-    return LEAVE_RUNNING if args.with_run and how is Leave.ALONE else 0
+    how = asyncio.run(run_until_exit(console))
+    return LEAVE_RUNNING if args.with_run and how is ExitChoice.ALONE else 0
 
 
 def _keymap(keys: Path | None) -> dict[str, str]:
@@ -182,20 +182,20 @@ def _keymap(keys: Path | None) -> dict[str, str]:
     Raises:
         BadKeymap: The keymap file is invalid.
     """
-    from controlroom.console.app import own_key_ids
+    from controlroom.console.app import remappable_key_ids
     from controlroom.shared.keymap import default_keymap_path, read_keymap
 
     path = keys or default_keymap_path()
-    return read_keymap(path, own_key_ids()) if keys or path.exists() else {}
+    return read_keymap(path, remappable_key_ids()) if keys or path.exists() else {}
 
 
-async def until_left(console: "ConsoleApp") -> "Leave | None":
+async def run_until_exit(console: "ConsoleApp") -> "ExitChoice | None":
     """Run the console until the user quits or SIGTERM arrives, then restore the terminal."""
     with suppress(NotImplementedError):  # Windows has no signal handlers in asyncio.
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, console.exit)
     return await console.run_async()
 
 
-def _refused(why: str) -> int:
+def _usage_error(why: str) -> int:
     sys.stderr.write(f"main.py console: {why}\n")
     return 2

@@ -6,9 +6,9 @@ import sys
 import time
 from pathlib import Path
 
-from controlroom.cli.common_arguments import add_place, place_named
-from engine.stream.local_instances import Place
-from engine.stream.recording import Recording
+from controlroom.cli.common_arguments import add_engine_arguments, engine_from_arguments
+from engine.stream.local_instances import EngineLocator
+from engine.stream.recording import StreamRecording
 
 PACKAGES = ("PySide6", "pyvista", "pyvistaqt", "imageio")
 """Import names of the packages that the optional dependency group ``window`` installs."""
@@ -16,7 +16,7 @@ QUALITIES = ("auto", "high", "low")
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    add_place(parser)
+    add_engine_arguments(parser)
     parser.add_argument(
         "--all",
         action="store_true",
@@ -49,32 +49,32 @@ def run(args: argparse.Namespace) -> int:
     args.ensure(("window",), PACKAGES, install=not args.no_install)
     os.environ["QT_API"] = "pyside6"
     try:
-        place = place_named(args)
+        place = engine_from_arguments(args)
         keys = _keys(args.keys)
         recording = args.read_recording(args.replay, _progress) if args.replay else None
     except ValueError as error:
-        return _refused(str(error))
+        return _usage_error(str(error))
     if args.all and any((args.connect, args.run_dir, args.replay, args.token_file, args.record)):
-        return _refused("--all shows every fleet: leave out what names one")
+        return _usage_error("--all shows every fleet: leave out what names one")
     if args.record is not None:
         return _record(args, recording)
     if sys.platform == "linux" and not (
         os.environ.get("DISPLAY") or os.environ.get("WAYLAND_DISPLAY")
     ):
-        return _refused(
+        return _usage_error(
             "there is no screen here (neither DISPLAY nor WAYLAND_DISPLAY is set): "
             "use main.py console"
         )
     if args.all:
         return _show_all(args)
-    from controlroom.window.qt.run import Wanted, check_keys, run_window
+    from controlroom.window.qt.run import WindowOptions, check_keys, run_window
 
     try:
         check_keys(keys)
     except ValueError as error:
-        return _refused(str(error))
+        return _usage_error(str(error))
     return run_window(
-        Wanted(
+        WindowOptions(
             place=place,
             recording=recording,
             keys=keys,
@@ -88,30 +88,30 @@ def run(args: argparse.Namespace) -> int:
 
 def _show_all(args: argparse.Namespace) -> int:
     """Show the list of all fleets. Each fleet opens in its own window with the same options."""
-    from controlroom.shared.fleet_poller import Fleet, FleetPoller
+    from controlroom.shared.fleet_poller import FleetEndpoint, FleetPoller
     from controlroom.shared.known_fleets import KnownFleets
     from controlroom.window.qt.fleets import run_fleets
 
     same = [word for word in args.arguments if word != "--all"]
 
-    def words_for(fleet: Fleet) -> list[str]:
-        is_here = isinstance(fleet.place, Place)
+    def words_for(fleet: FleetEndpoint) -> list[str]:
+        is_here = isinstance(fleet.place, EngineLocator)
         return [*same, *(("--run-dir", fleet.key) if is_here else ("--connect", fleet.name))]
 
     return run_fleets(FleetPoller(KnownFleets(), lambda: time.time_ns() // 1_000_000), words_for)
 
 
-def _record(args: argparse.Namespace, recording: Recording | None) -> int:
+def _record(args: argparse.Namespace, recording: StreamRecording | None) -> int:
     """Render a recording to a video file, and return the exit code."""
     if recording is None:
-        return _refused("--record makes a film of a recording: add --replay LEDGER")
-    from controlroom.window.qt.video import CannotRecord, Film, record
+        return _usage_error("--record makes a film of a recording: add --replay LEDGER")
+    from controlroom.window.qt.video import CannotRecord, VideoOptions, record
 
-    film = Film(args.record, presenting=args.presentation, still=args.reduced_motion)
+    film = VideoOptions(args.record, presenting=args.presentation, still=args.reduced_motion)
     try:
         frames = record(recording, film, _progress)
     except CannotRecord as error:
-        return _refused(str(error))
+        return _usage_error(str(error))
     finally:
         _progress("")
     sys.stdout.write(f"{args.record}: {frames} frames, {frames / film.rate:.0f} s\n")
@@ -134,6 +134,6 @@ def _progress(line: str) -> None:
         sys.stderr.flush()
 
 
-def _refused(why: str) -> int:
+def _usage_error(why: str) -> int:
     sys.stderr.write(f"main.py window: {why}\n")
     return 2

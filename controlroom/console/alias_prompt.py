@@ -7,19 +7,19 @@ from typing import Any
 
 from textual.app import App
 
-from controlroom.console.modals import Choice, Question
-from controlroom.shared.store import Store
+from controlroom.console.modals import ChoiceDialog, DialogChoice
+from controlroom.shared.store import ScreenStore
 from engine.stream.state import QuestionRow
 
-__all__ = ["NameSender", "Naming"]
+__all__ = ["AliasPrompt", "AliasSetter"]
 
-NameSender = Callable[[str, str], str]
+AliasSetter = Callable[[str, str], str]
 """Callback that sets a telemetry name as a service's alias, or ignores it if the service is empty.
 
 It returns a result message or raises ``ValueError``.
 """
 
-SETTLED_NS = 500_000_000
+MIN_VISIBLE_NS = 500_000_000
 """Minimum time that a prompt must be visible before a key press answers it.
 
 An earlier key press was probably meant for the previous prompt.
@@ -28,14 +28,14 @@ KEYS = "123456789abcdefghijklmnopqrstuvw"
 """Keys for selecting a service. In a larger fleet, the remaining services need the CLI command."""
 
 
-class Naming:
+class AliasPrompt:
     """Handler for the user's answers to prompts about unknown names in the telemetry."""
 
     def __init__(
         self,
         app: App[Any],
-        store: Store,
-        name_sender: NameSender | None,
+        store: ScreenStore,
+        name_sender: AliasSetter | None,
         monotonic_ns: Callable[[], int],
     ) -> None:
         """Create the handler. If ``name_sender`` is None, prompts cannot be answered in this console."""
@@ -96,14 +96,14 @@ class Naming:
         if row is None or not self.is_asked:
             return None
         is_same = self._asked == (row.name, row.service) and self._since_ns is not None
-        if not is_same or self.pressed_ns - (self._since_ns or 0) < SETTLED_NS:
+        if not is_same or self.pressed_ns - (self._since_ns or 0) < MIN_VISIBLE_NS:
             self._app.notify("the question has just changed: look again", severity="warning")
             return None
         return row
 
     def _choose(self, row: QuestionRow) -> None:
         services = sorted(self._store.live.services, key=lambda it: (it != row.service, it))
-        choices = [Choice(key, it, it) for key, it in zip(KEYS, services, strict=False)]
+        choices = [DialogChoice(key, it, it) for key, it in zip(KEYS, services, strict=False)]
         about = [f"{choice.key}  {choice.word}" for choice in choices]
         if len(services) > len(choices):
             about.append(f"others: main.py fleet alias SERVICE {row.name}")
@@ -112,7 +112,7 @@ class Naming:
             if service:
                 self._answer(row, service)
 
-        question = Question(
+        question = ChoiceDialog(
             f"Which service sends as {row.name}?", about, choices, "", keys="its key   enter later"
         )
         self._app.push_screen(question, chosen)

@@ -14,16 +14,16 @@ from textual.worker import get_current_worker
 from controlroom.console.closing import ClosesOnce
 from controlroom.console.literal import literal
 
-Judge = Callable[[bool], None]
-Answer = Callable[[str, int], Iterator[str]]
+FeedbackCallback = Callable[[bool], None]
+AnswerCallback = Callable[[str, int], Iterator[str]]
 """Callback that answers a question, wrapped to a given width.
 
 Each yielded text replaces the previous one. The callback raises ``ValueError`` with the reason if
 it cannot answer. A generator may return a function that records whether the answer was helpful.
 """
 KEYS = "y copies   escape closes"
-LONGEST = 500
-WIDEST = 100
+MAX_QUESTION_CHARS = 500
+MAX_ANSWER_WIDTH = 100
 _INSET = 12
 """Terminal columns taken by the margin, border and padding around the text."""
 
@@ -36,7 +36,7 @@ class QuestionInput(ClosesOnce[str | None], ModalScreen[str | None]):
     def compose(self) -> ComposeResult:
         with Vertical(classes="box"):
             yield Label("Ask about the fleet, an incident or the past", classes="box-title")
-            yield Input(max_length=LONGEST, placeholder="what is going on?")
+            yield Input(max_length=MAX_QUESTION_CHARS, placeholder="what is going on?")
             yield Label("enter asks   escape cancels", classes="box-keys")
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
@@ -57,14 +57,14 @@ class AnswerScreen(ClosesOnce[None], ModalScreen[None]):
         Binding("minus", "judge(False)", "It did not help"),
     ]
 
-    def __init__(self, question: str, answer: Answer) -> None:
+    def __init__(self, question: str, answer: AnswerCallback) -> None:
         super().__init__()
         self._question = question
         self._answer = answer
         self._said = "reading the ledger …"
         self._text = Static(literal(self._said))
         self._keys = Label(KEYS, classes="box-keys")
-        self._judge: Judge | None = None
+        self._judge: FeedbackCallback | None = None
 
     def compose(self) -> ComposeResult:
         with VerticalScroll(classes="box"):
@@ -74,13 +74,13 @@ class AnswerScreen(ClosesOnce[None], ModalScreen[None]):
 
     def on_mount(self) -> None:
         """Start fetching the answer in a background thread."""
-        self._look_up(min(WIDEST, self.app.size.width - _INSET))
+        self._look_up(min(MAX_ANSWER_WIDTH, self.app.size.width - _INSET))
 
     @work(thread=True)
     def _look_up(self, width: int) -> None:
         worker = get_current_worker()
         try:
-            for text in (told := _Told(self._answer(self._question, width))):
+            for text in (told := _AnswerStream(self._answer(self._question, width))):
                 if worker.is_cancelled:
                     return
                 self.app.call_from_thread(self._show, text)
@@ -93,7 +93,7 @@ class AnswerScreen(ClosesOnce[None], ModalScreen[None]):
         self._said = text
         self._text.update(literal(text))
 
-    def _ask_whether_it_helped(self, judge: Judge) -> None:
+    def _ask_whether_it_helped(self, judge: FeedbackCallback) -> None:
         self._judge = judge
         self._keys.update(f"+ it helped   - it did not   {KEYS}")
 
@@ -109,12 +109,12 @@ class AnswerScreen(ClosesOnce[None], ModalScreen[None]):
         self.app.notify("copied", timeout=2)
 
 
-class _Told:
+class _AnswerStream:
     """Iterable of answer versions that keeps the generator's return value in ``judge``."""
 
     def __init__(self, answers: Iterator[str]) -> None:
         self._answers = answers
-        self.judge: Judge | None = None
+        self.judge: FeedbackCallback | None = None
 
     def __iter__(self) -> Iterator[str]:
-        self.judge = yield from cast("Generator[str, None, Judge | None]", self._answers)
+        self.judge = yield from cast("Generator[str, None, FeedbackCallback | None]", self._answers)

@@ -13,27 +13,26 @@ from textual.notifications import SeverityLevel
 from textual.screen import Screen
 from textual.worker import Worker, WorkerState
 
-from controlroom.console.alias_prompt import NameSender, Naming
-from controlroom.console.answer_screen import Answer, AnswerScreen, QuestionInput
-from controlroom.console.command_sender import Commanding
+from controlroom.console.alias_prompt import AliasPrompt, AliasSetter
+from controlroom.console.answer_screen import AnswerCallback, AnswerScreen, QuestionInput
+from controlroom.console.command_sender import ConsoleCommandSender
 from controlroom.console.deploy_screen import DeployScreen
 from controlroom.console.draw.sources import sources_text
 from controlroom.console.fleets_screen import FleetScreen, FleetsScreen
-from controlroom.console.history_screen import HistoryScreen, OpenPast
+from controlroom.console.history_screen import HistoryOpener, HistoryScreen
 from controlroom.console.incident_screen import IncidentScreen
 from controlroom.console.key_bindings import KEYS
 from controlroom.console.literal import plain_lines
-from controlroom.console.modals import Choice, Details, Question
+from controlroom.console.modals import ChoiceDialog, Details, DialogChoice
 from controlroom.console.panel import Panel
 from controlroom.console.replay_screen import PastScreen
 from controlroom.console.theme import THEME
-from controlroom.shared import command_rules as orders
-from controlroom.shared import drills
-from controlroom.shared.recording_player import PlaceLike, Replayed
-from controlroom.shared.store import Store
+from controlroom.shared import command_rules, drills
+from controlroom.shared.recording_player import RecordingSource, StreamSource
+from controlroom.shared.store import ScreenStore
 
 FRAME_S = 0.1
-ABOUT_INCIDENTS = frozenset(
+INCIDENT_ACTIONS = frozenset(
     {
         "approve",
         "refuse",
@@ -52,11 +51,11 @@ ABOUT_INCIDENTS = frozenset(
     }
 )
 """Actions that are disabled when the live incident is not visible (Deploy and History modes)."""
-PAINTED = IncidentScreen | DeployScreen | HistoryScreen
+STORE_SCREENS = IncidentScreen | DeployScreen | HistoryScreen
 """The screen classes that are redrawn from the store on every frame."""
 
 
-class Leave(StrEnum):
+class ExitChoice(StrEnum):
     """The user's choice when quitting the console."""
 
     ALONE = "alone"
@@ -65,20 +64,20 @@ class Leave(StrEnum):
     """Tell the process that started the console to stop everything."""
 
 
-class Sight(NamedTuple):
+class ConsoleTarget(NamedTuple):
     """The engine to display, with its callbacks. ``ConsoleApp`` describes the fields."""
 
-    place: PlaceLike
-    past: OpenPast | None = None
-    answer: Answer | None = None
-    name_sender: NameSender | None = None
+    place: StreamSource
+    past: HistoryOpener | None = None
+    answer: AnswerCallback | None = None
+    name_sender: AliasSetter | None = None
 
 
-class Leaving(Question):
+class Leaving(ChoiceDialog):
     """Dialog that asks whether to stop the instance that was started together with the console."""
 
 
-class ConsoleApp(App[Leave]):
+class ConsoleApp(App[ExitChoice]):
     """The terminal UI for one engine.
 
     Args:
@@ -101,16 +100,16 @@ class ConsoleApp(App[Leave]):
 
     def __init__(
         self,
-        place: PlaceLike,
+        place: StreamSource,
         *,
         started_by_up: bool = False,
         keymap: Mapping[str, str] | None = None,
         zone: tzinfo | None = None,
-        past: OpenPast | None = None,
-        answer: Answer | None = None,
+        past: HistoryOpener | None = None,
+        answer: AnswerCallback | None = None,
         monotonic_ns: Callable[[], int] = time.monotonic_ns,
         unix_ms: Callable[[], int] = lambda: time.time_ns() // 1_000_000,
-        name_sender: NameSender | None = None,
+        name_sender: AliasSetter | None = None,
     ) -> None:
         super().__init__()
         self._started_by_up = started_by_up
@@ -119,22 +118,22 @@ class ConsoleApp(App[Leave]):
         self._monotonic_ns = monotonic_ns
         self._unix_ms = unix_ms
         self.place = place
-        self.store = Store(replayed=isinstance(place, Replayed))
-        self._attend_to(Sight(place, past, answer, name_sender))
+        self.store = ScreenStore(replayed=isinstance(place, RecordingSource))
+        self._attend_to(ConsoleTarget(place, past, answer, name_sender))
 
-    def look_at(self, sight: Sight) -> None:
+    def look_at(self, sight: ConsoleTarget) -> None:
         """Switch to another engine with an empty store. Does not start the connection."""
         self.place = sight.place
-        self.store = Store(replayed=isinstance(sight.place, Replayed))
+        self.store = ScreenStore(replayed=isinstance(sight.place, RecordingSource))
         self._attend_to(sight)
 
-    def _attend_to(self, sight: Sight) -> None:
+    def _attend_to(self, sight: ConsoleTarget) -> None:
         self._past = sight.past
         self._answer = sight.answer
         self._allowed: tuple[object, ...] = ()
         self._link = sight.place.link(self.store.take)
-        self._hand = Commanding(self, self.store, sight.place, self._link, self._unix_ms)
-        self._naming = Naming(self, self.store, sight.name_sender, self._monotonic_ns)
+        self._hand = ConsoleCommandSender(self, self.store, sight.place, self._link, self._unix_ms)
+        self._naming = AliasPrompt(self, self.store, sight.name_sender, self._monotonic_ns)
 
     async def on_event(self, event: events.Event) -> None:
         """Record the time of each key press, to match it to the prompt that was visible then."""
@@ -193,25 +192,25 @@ class ConsoleApp(App[Leave]):
         now_ns = self._monotonic_ns()
         with self.batch_update():
             for screen in self.screen_stack:
-                if isinstance(screen, PAINTED):
+                if isinstance(screen, STORE_SCREENS):
                     screen.paint(self.store, now_ns)
-                elif isinstance(screen, Question):
+                elif isinstance(screen, ChoiceDialog):
                     screen.check(self.store.live)
         self._naming.look()
 
     def _what_is_allowed(self) -> tuple[object, ...]:
         live = self.store.live
         return (
-            orders.can_answer(live),
-            orders.asks_beside(live),
-            orders.can_refuse(live),
-            orders.can_take_over(live),
-            orders.can_undo(live),
-            orders.is_frozen(live),
+            command_rules.can_approve(live),
+            command_rules.other_awaiting_approval(live),
+            command_rules.can_refuse(live),
+            command_rules.can_take_over(live),
+            command_rules.can_undo(live),
+            command_rules.is_frozen(live),
             live.incident is not None,
             bool(live.beside),
             self.store.is_empty,
-            drills.why_not(live),
+            drills.drill_blocker(live),
             self._naming.is_asked,
             *live.deploys.values(),
         )
@@ -223,17 +222,21 @@ class ConsoleApp(App[Leave]):
             return False
         match action:
             case "approve":
-                return orders.can_answer(live) or bool(orders.asks_beside(live)) or None
+                return (
+                    command_rules.can_approve(live)
+                    or bool(command_rules.other_awaiting_approval(live))
+                    or None
+                )
             case "refuse":
-                return orders.can_refuse(live) or None
+                return command_rules.can_refuse(live) or None
             case "take_over" | "acknowledge":
-                return orders.can_take_over(live) or None
+                return command_rules.can_take_over(live) or None
             case "undo":
-                return orders.can_undo(live) or None
+                return command_rules.can_undo(live) or None
             case "deploy":
                 return bool(live.deploys) or None
             case "drill":
-                return not drills.why_not(live) or None
+                return not drills.drill_blocker(live) or None
             case "history" | "ask":
                 return (self._past, self._answer)[action == "ask"] is not None or None
             case "is_that" | "is_none" | "is_another":
@@ -241,7 +244,7 @@ class ConsoleApp(App[Leave]):
             case "note":
                 return live.incident is not None or None
             case "freeze" | "thaw":
-                return orders.is_frozen(live) == (action == "thaw")
+                return command_rules.is_frozen(live) == (action == "thaw")
             case _:
                 return True
 
@@ -250,8 +253,8 @@ class ConsoleApp(App[Leave]):
         if action == "next_incident" and not self.store.live.beside:
             return True
         if isinstance(self.screen, HistoryScreen | PastScreen):
-            return action in ABOUT_INCIDENTS or action == "pause"
-        return isinstance(self.screen, DeployScreen) and action in ABOUT_INCIDENTS
+            return action in INCIDENT_ACTIONS or action == "pause"
+        return isinstance(self.screen, DeployScreen) and action in INCIDENT_ACTIONS
 
     # --- commands ---------------------------------------------------------------------------------
 
@@ -262,7 +265,9 @@ class ConsoleApp(App[Leave]):
     def action_approve(self) -> None:
         """Approve the displayed plan. If another incident awaits approval instead, switch to it first."""
         live = self.store.live
-        if not orders.can_answer(live) and (waiting := orders.asks_beside(live)):
+        if not command_rules.can_approve(live) and (
+            waiting := command_rules.other_awaiting_approval(live)
+        ):
             self.store.look_at(waiting)
         self._hand.about_plan(
             "Approve this plan?", "approval", lambda by, shown, now: by.approve(shown, now)
@@ -367,7 +372,7 @@ class ConsoleApp(App[Leave]):
         """Copy the selected item to the clipboard."""
         screen = self.screen
         text = ""
-        if isinstance(screen, PAINTED):
+        if isinstance(screen, STORE_SCREENS):
             text = screen.chosen_text(self.store.shown)
         if text:
             self.copy_to_clipboard(text)
@@ -377,7 +382,7 @@ class ConsoleApp(App[Leave]):
     def on_panel_opened(self, message: Panel.Opened) -> None:
         """Show the full text of the selected item in a dialog."""
         screen = self.screen
-        if isinstance(screen, PAINTED):
+        if isinstance(screen, STORE_SCREENS):
             text = screen.chosen_text(self.store.shown)
             if text:
                 self.push_screen(Details(message.panel.title, text))
@@ -394,27 +399,27 @@ class ConsoleApp(App[Leave]):
             if binding.description and not binding.system:
                 off = "" if enabled else "   (not now)"
                 row = f"{self.get_key_display(binding):>12}  {binding.description.lower()}{off}"
-                (commanding if binding.id in own_key_ids() else moving).append(row)
+                (commanding if binding.id in remappable_key_ids() else moving).append(row)
         legend = "● ok   ▲ warn   ✖ broken   ○ unknown   ♛ leads   ◂ suffers from"
         self.push_screen(Details("keys", "\n".join([*commanding, "", *moving, "", legend])))
 
     def action_leave(self) -> None:
         """Quit. If an instance was started together with the console, first ask whether to stop it."""
         if not self._started_by_up:
-            self.exit(Leave.ALONE)
+            self.exit(ExitChoice.ALONE)
             return
 
         def answered(answer: str | None) -> None:
             if answer and answer != "stay":
-                self.exit(Leave(answer))
+                self.exit(ExitChoice(answer))
 
         self.push_screen(
             Leaving(
                 "Leave the console?",
                 ["What was started together with it ends too, or goes on without it."],
                 (
-                    Choice("s", "stop all of that (ctrl+c too)", Leave.STOP.value),
-                    Choice("l", "leave it running", Leave.ALONE.value),
+                    DialogChoice("s", "stop all of that (ctrl+c too)", ExitChoice.STOP.value),
+                    DialogChoice("l", "leave it running", ExitChoice.ALONE.value),
                 ),
                 "stay",
             ),
@@ -424,14 +429,14 @@ class ConsoleApp(App[Leave]):
     def action_interrupt(self) -> None:
         """Handle Ctrl-C: quit, or stop everything if the exit dialog is already open."""
         if isinstance(self.screen, Leaving):
-            self.screen.dismiss(Leave.STOP.value)
+            self.screen.dismiss(ExitChoice.STOP.value)
         else:
             self.action_leave()
 
     def get_system_commands(self, screen: Screen[object]) -> Iterable[SystemCommand]:
         """Yield the command palette entries: all enabled key actions and Textual's own commands."""
         for _, binding, enabled, _ in screen.active_bindings.values():
-            if binding.id in own_key_ids() and enabled:
+            if binding.id in remappable_key_ids() and enabled:
                 action = binding.action
 
                 async def run(action: str = action) -> None:
@@ -444,7 +449,7 @@ class ConsoleApp(App[Leave]):
                 yield command
 
 
-def own_key_ids() -> set[str]:
+def remappable_key_ids() -> set[str]:
     """Return the binding IDs that a keymap file may override."""
     bindings = [
         *(*ConsoleApp.BINDINGS, *Panel.BINDINGS, *DeployScreen.BINDINGS),

@@ -5,37 +5,40 @@ from typing import Any
 
 from textual.app import App
 
-from controlroom.console.modals import Choice, NoteInput, Question
-from controlroom.shared import command_rules as orders
-from controlroom.shared import drills
-from controlroom.shared.command_signing import Hand, PlainOrder, PlanOrder
-from controlroom.shared.recording_player import LinkLike, PlaceLike
-from controlroom.shared.store import Store
+from controlroom.console.modals import ChoiceDialog, DialogChoice, NoteInput
+from controlroom.shared import command_rules, drills
+from controlroom.shared.command_signing import (
+    CommandBuilder,
+    OperatorCommandSigner,
+    PlanCommandBuilder,
+)
+from controlroom.shared.recording_player import StreamConnection, StreamSource
+from controlroom.shared.store import ScreenStore
 from engine.core.types import IncidentKey
-from engine.stream.commands import Shown
-from engine.stream.link import NotConnected, NotFound
-from engine.stream.wire import Command, Reply
+from engine.stream.commands import DisplayedPlan
+from engine.stream.link import EngineUnavailable, NotConnected
+from engine.stream.wire import CommandReply, SignedCommand
 
-SURE = (Choice("y", "yes", "yes"),)
+CONFIRM_CHOICES = (DialogChoice("y", "yes", "yes"),)
 
 
-class Commanding:
+class ConsoleCommandSender:
     """Sender of all commands from the console to the engine."""
 
     def __init__(
         self,
         app: App[Any],
-        store: Store,
-        place: PlaceLike,
-        link: LinkLike,
+        store: ScreenStore,
+        place: StreamSource,
+        link: StreamConnection,
         unix_ms: Callable[[], int],
     ) -> None:
         self._app = app
         self._store = store
         self._link = link
-        self._hand = Hand(place, unix_ms)
+        self._hand = OperatorCommandSigner(place, unix_ms)
 
-    def about_plan(self, title: str, what: str, order: PlanOrder) -> None:
+    def about_plan(self, title: str, what: str, order: PlanCommandBuilder) -> None:
         """Ask for confirmation of a command on the displayed plan, then send the command.
 
         The dialog is invalidated if the incident or the plan changes in the meantime.
@@ -44,44 +47,44 @@ class Commanding:
         row = store.shown.incident
         if row is None:
             return
-        shown = Shown.of(row)
+        shown = DisplayedPlan.of(row)
 
         def answered(answer: str | None) -> None:
             if answer != "yes":
                 return
-            if reason := orders.why_void(shown, store.live):
+            if reason := command_rules.stale_reason(shown, store.live):
                 self._app.notify(f"{what} not sent: {reason}", severity="warning")
                 return
-            stands = orders.as_it_stands(shown, store.live)
+            stands = command_rules.at_current_version(shown, store.live)
             self._leave(what, lambda by, now_ms: order(by, stands, now_ms))
 
-        question = Question(
+        question = ChoiceDialog(
             title,
-            orders.described(row),
-            SURE,
+            command_rules.describe_plan(row),
+            CONFIRM_CHOICES,
             "no",
-            lambda live: orders.why_void(shown, live),
+            lambda live: command_rules.stale_reason(shown, live),
         )
         self._app.push_screen(question, answered)
 
-    def turn(self, title: str, about: str, what: str, order: PlainOrder) -> None:
+    def turn(self, title: str, about: str, what: str, order: CommandBuilder) -> None:
         """Ask for confirmation of a freeze or unfreeze, then send the command.
 
         The dialog is invalidated if another operator makes the same change first.
         """
-        before = orders.is_frozen(self._store.live)
+        before = command_rules.is_frozen(self._store.live)
 
         def answered(answer: str | None) -> None:
             if answer == "yes":
                 self._leave(what, order)
 
-        question = Question(
+        question = ChoiceDialog(
             title,
             [about],
-            SURE,
+            CONFIRM_CHOICES,
             "no",
             lambda live: (
-                "" if orders.is_frozen(live) == before else "somebody else has just done so"
+                "" if command_rules.is_frozen(live) == before else "somebody else has just done so"
             ),
         )
         self._app.push_screen(question, answered)
@@ -108,8 +111,8 @@ class Commanding:
 
     def drill(self, now_ms: int) -> None:
         """Let the user pick a drill and confirm it. The dialogs are invalidated if another drill starts."""
-        found = drills.offers(self._store.live)
-        choices = [Choice(str(n), offer.name, offer.name) for n, offer in enumerate(found, 1)]
+        found = drills.available_drills(self._store.live)
+        choices = [DialogChoice(str(n), offer.name, offer.name) for n, offer in enumerate(found, 1)]
         by_name = {offer.name: offer for offer in found}
         seed = drills.seed_of(now_ms)
 
@@ -117,30 +120,32 @@ class Commanding:
             offer = by_name.get(name or "")
             if offer is None:
                 return
-            about = drills.described(offer, seed, self._store.live)
+            about = drills.describe_drill(offer, seed, self._store.live)
             self._app.push_screen(
-                Question(drills.QUESTION, about, SURE, "no", drills.why_not),
+                ChoiceDialog(
+                    drills.CONFIRMATION_TITLE, about, CONFIRM_CHOICES, "no", drills.drill_blocker
+                ),
                 lambda answer: self._begin(offer.name, seed, answer),
             )
 
         lines = [f"{offer.name:14} {offer.summary}" for offer in found]
         self._app.push_screen(
-            Question("Start a drill?", lines, choices, "no", drills.why_not), chosen
+            ChoiceDialog("Start a drill?", lines, choices, "no", drills.drill_blocker), chosen
         )
 
     def _begin(self, experiment: str, seed: int, answer: str | None) -> None:
         if answer != "yes":
             return
-        if reason := drills.why_not(self._store.live):
+        if reason := drills.drill_blocker(self._store.live):
             self._app.notify(f"drill not sent: {reason}", severity="warning")
             return
         self._leave("drill", lambda by, now_ms: by.drill(experiment, seed, now_ms))
 
-    def deploy(self, what: str, order: PlainOrder) -> None:
+    def deploy(self, what: str, order: CommandBuilder) -> None:
         """Send a deployment command. The caller is responsible for asking for confirmation."""
         self._leave(what, order)
 
-    def tell(self, reply: Reply) -> None:
+    def tell(self, reply: CommandReply) -> None:
         """Show the engine's reply as a toast message."""
         words, good = self._hand.told(reply)
         if good:
@@ -148,16 +153,16 @@ class Commanding:
         else:
             self._app.notify(words, severity="error")
 
-    def _leave(self, what: str, order: PlainOrder) -> None:
+    def _leave(self, what: str, order: CommandBuilder) -> None:
         """Sign a command with the operator's key and send it in the background."""
         try:
             command = self._hand.sign(what, order, self._store.epoch)
-        except (NotFound, ValueError) as error:
+        except (EngineUnavailable, ValueError) as error:
             self._app.notify(f"{what} not sent: {error}", severity="error")
             return
         self._app.run_worker(self._send(what, command), exit_on_error=False)
 
-    async def _send(self, what: str, command: Command) -> None:
+    async def _send(self, what: str, command: SignedCommand) -> None:
         try:
             await self._link.send(command)
         except NotConnected as error:

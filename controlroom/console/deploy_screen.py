@@ -10,35 +10,35 @@ from textual.widgets import Footer
 
 from controlroom.console.closing import ClosesOnce
 from controlroom.console.draw.deploy import environment_lines, list_lines, run_lines, top_text
-from controlroom.console.draw.text import Line
-from controlroom.console.modals import Choice, NameInput, Question
+from controlroom.console.draw.text import StyledLine
+from controlroom.console.modals import ChoiceDialog, DialogChoice, NameInput
 from controlroom.console.panel import Panel
 from controlroom.shared.deploys import (
     LOCAL,
-    asks_name,
-    asks_yes,
-    described,
-    meant,
-    not_asked,
-    proven,
-    row_of,
-    why_not,
-    why_void,
+    checks_placeholder,
+    checks_summary,
+    deploy_blocker,
+    deploy_stale_reason,
+    describe_deploy,
+    effective_verb,
+    environment_row,
+    needs_confirmation,
+    needs_typed_name,
 )
 from engine.stream.deploy_commands import DeployVerb
 from engine.stream.state import DeployRow, ScreenState
 
 if TYPE_CHECKING:
-    from controlroom.console.command_sender import Commanding
-    from controlroom.shared.store import Store
+    from controlroom.console.command_sender import ConsoleCommandSender
+    from controlroom.shared.store import ScreenStore
 
 __all__ = ["DeployScreen"]
 
 PANELS = ("environments", "run", "hazards", "checks", "runs")
 _INSET = 2
-SHORT = 30
+COMPACT_BELOW_HEIGHT = 30
 """Terminal height below which the hazards and history panels are hidden."""
-SURE = (Choice("y", "yes", "yes"),)
+CONFIRM_CHOICES = (DialogChoice("y", "yes", "yes"),)
 _ACTIONS = {
     "plan": DeployVerb.PLAN,
     "apply": DeployVerb.APPLY,
@@ -61,7 +61,9 @@ class DeployScreen(ClosesOnce[None]):
         Binding("escape,d", "leave", "incident", id="deploy.leave"),
     ]
 
-    def __init__(self, store: "Store", hand: "Commanding", zone: tzinfo | None) -> None:
+    def __init__(
+        self, store: "ScreenStore", hand: "ConsoleCommandSender", zone: tzinfo | None
+    ) -> None:
         super().__init__()
         self._store = store
         self._hand = hand
@@ -94,22 +96,22 @@ class DeployScreen(ClosesOnce[None]):
     def on_resize(self) -> None:
         """Force a redraw, and switch to the compact layout if the terminal is short."""
         self._painted = None
-        self.set_class(self.size.height < SHORT, "short")
+        self.set_class(self.size.height < COMPACT_BELOW_HEIGHT, "short")
 
-    def paint(self, store: "Store", _now_ns: int) -> None:
+    def paint(self, store: "ScreenStore", _now_ns: int) -> None:
         """Draw the state in ``store``. Returns early if nothing has changed."""
         state, chosen = store.shown, self.chosen
         if self._painted is not None and self._painted == (state, chosen):
             return
         self._painted = (state, chosen)
-        row = row_of(state, chosen)
-        self._top.show([Line("", top_text(state, chosen))])
+        row = environment_row(state, chosen)
+        self._top.show([StyledLine("", top_text(state, chosen))])
         head, lines = environment_lines(state, self._width("environments"))
         self._panels["environments"].show(lines, head)
         self._panels["run"].show(run_lines(row, self._width("run"), self._zone))
-        self._panels["checks"].border_title = f"health{proven(row)}"
+        self._panels["checks"].border_title = f"health{checks_summary(row)}"
         for name, entries, nothing in (
-            ("checks", row.checks if row else (), not_asked(row)),
+            ("checks", row.checks if row else (), checks_placeholder(row)),
             ("hazards", row.hazards if row else (), "no plan yet: p plans"),
             ("runs", row.history if row else (), "no run yet"),
         ):
@@ -134,28 +136,29 @@ class DeployScreen(ClosesOnce[None]):
         """Return True if ``action`` is available now, or None to grey out its key."""
         if action != "order":
             return True
-        row = row_of(self._store.live, self.chosen)
-        return not why_not(row, meant(row, _ACTIONS[str(parameters[0])])) or None
+        row = environment_row(self._store.live, self.chosen)
+        return not deploy_blocker(row, effective_verb(row, _ACTIONS[str(parameters[0])])) or None
 
     def action_order(self, name: str) -> None:
         """Send a command for the selected environment. Risky commands need a confirmation first."""
-        verb = meant(row_of(self._store.live, self.chosen), _ACTIONS[name])
-        row = row_of(self._store.shown, self.chosen)
-        if (reason := why_not(row, verb)) or row is None:
+        verb = effective_verb(environment_row(self._store.live, self.chosen), _ACTIONS[name])
+        row = environment_row(self._store.shown, self.chosen)
+        if (reason := deploy_blocker(row, verb)) or row is None:
             self.app.notify(f"{verb.value}: {reason}", severity="warning")
             return
-        if asks_name(row, verb):
+        if needs_typed_name(row, verb):
             about = f"{verb.value.capitalize()} {row.environment}? Type its name."
             self.app.push_screen(
-                NameInput(about, described(row, verb)), lambda typed: self._named(row, verb, typed)
+                NameInput(about, describe_deploy(row, verb)),
+                lambda typed: self._named(row, verb, typed),
             )
-        elif asks_yes(verb):
-            question = Question(
+        elif needs_confirmation(verb):
+            question = ChoiceDialog(
                 f"{verb.value.capitalize()} {row.environment}?",
-                described(row, verb),
-                SURE,
+                describe_deploy(row, verb),
+                CONFIRM_CHOICES,
                 "no",
-                lambda live: why_void(row, verb, live),
+                lambda live: deploy_stale_reason(row, verb, live),
             )
             self.app.push_screen(question, lambda answer: self._answered(row, verb, answer))
         else:
@@ -172,7 +175,7 @@ class DeployScreen(ClosesOnce[None]):
             self._leave(row, verb, "")
 
     def _leave(self, row: DeployRow, verb: DeployVerb, typed: str) -> None:
-        if reason := why_void(row, verb, self._store.live):
+        if reason := deploy_stale_reason(row, verb, self._store.live):
             self.app.notify(f"{verb.value} not sent: {reason}", severity="warning")
             return
         self._hand.deploy(

@@ -6,14 +6,14 @@ from datetime import tzinfo
 
 from textual.worker import Worker, WorkerState
 
-from controlroom.console.app import ABOUT_INCIDENTS, ConsoleApp, Sight
+from controlroom.console.app import INCIDENT_ACTIONS, ConsoleApp, ConsoleTarget
 from controlroom.console.fleets_screen import FleetScreen, FleetsScreen
-from controlroom.shared.fleet_poller import Fleet, FleetPoller
-from engine.stream.local_instances import Place
+from controlroom.shared.fleet_poller import FleetEndpoint, FleetPoller
+from engine.stream.local_instances import EngineLocator
 
 __all__ = ["FleetsApp"]
 
-ABOUT_ONE = ABOUT_INCIDENTS | {"freeze", "thaw", "pause", "copy", "ask", "sources"}
+SINGLE_FLEET_ACTIONS = INCIDENT_ACTIONS | {"freeze", "thaw", "pause", "copy", "ask", "sources"}
 """Actions that are disabled until a fleet is opened."""
 
 
@@ -31,13 +31,13 @@ class FleetsApp(ConsoleApp):
     def __init__(
         self,
         watch: FleetPoller,
-        sight: Callable[[Fleet], Sight],
+        sight: Callable[[FleetEndpoint], ConsoleTarget],
         *,
         keymap: Mapping[str, str] | None = None,
         zone: tzinfo | None = None,
         unix_ms: Callable[[], int] = lambda: time.time_ns() // 1_000_000,
     ) -> None:
-        super().__init__(Place(), keymap=keymap, zone=zone, unix_ms=unix_ms)
+        super().__init__(EngineLocator(), keymap=keymap, zone=zone, unix_ms=unix_ms)
         self.fleets = watch
         self._sight = sight
         self._open = False
@@ -66,7 +66,7 @@ class FleetsApp(ConsoleApp):
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
         """Hide single-fleet actions while the list is shown; otherwise defer to ``ConsoleApp``."""
-        if not self._open and action in ABOUT_ONE:
+        if not self._open and action in SINGLE_FLEET_ACTIONS:
             return False
         return super().check_action(action, parameters)
 
@@ -87,7 +87,7 @@ class FleetsApp(ConsoleApp):
     def _came_back(self, _: None) -> None:
         self._open = False
         self.workers.cancel_group(self, "default")  # Closes the fleet's connection.
-        self.look_at(Sight(Place()))
+        self.look_at(ConsoleTarget(EngineLocator()))
 
     def _start_link(self) -> None:
         if self._open:

@@ -12,20 +12,20 @@ from textual.screen import Screen
 from textual.widgets import Footer
 
 from controlroom.console.closing import ClosesOnce
-from controlroom.console.draw.fleets import elsewhere_line, fleets_lines, fleets_top
+from controlroom.console.draw.fleets import fleets_lines, fleets_top, other_fleets_line
 from controlroom.console.incident_screen import IncidentScreen
 from controlroom.console.panel import Panel
 
 if TYPE_CHECKING:
-    from controlroom.console.draw.text import Line
+    from controlroom.console.draw.text import StyledLine
     from controlroom.shared.fleet_poller import FleetPoller
     from controlroom.shared.fleets import FleetRow
-    from controlroom.shared.store import Store
+    from controlroom.shared.store import ScreenStore
 
 __all__ = ["FleetScreen", "FleetsScreen"]
 
 _INSET = 2
-STILL_THERE = "only a run that has ended leaves the list; an engine elsewhere does by main.py operator forget NAME"
+CANNOT_REMOVE_MESSAGE = "only a run that has ended leaves the list; an engine elsewhere does by main.py operator forget NAME"
 
 
 class FleetsScreen(Screen[None]):
@@ -94,7 +94,7 @@ class FleetsScreen(Screen[None]):
         if self._watch.forget(self._list.chosen):
             self._offered = self._list.chosen = ""
         else:
-            self.notify(STILL_THERE, severity="warning")
+            self.notify(CANNOT_REMOVE_MESSAGE, severity="warning")
 
 
 class FleetScreen(ClosesOnce[None], IncidentScreen):
@@ -110,10 +110,13 @@ class FleetScreen(ClosesOnce[None], IncidentScreen):
         self._called = name
         self._watch = watch
 
-    def banners(self, store: "Store", now_ns: int, width: int) -> "list[Line]":
+    def banners(self, store: "ScreenStore", now_ns: int, width: int) -> "list[StyledLine]":
         """Return the banners, headed by this fleet's name and any other fleet that needs attention."""
         others = [row for row in self._watch.rows() if row.key != self._key]
-        return [elsewhere_line(self._called, others, width), *super().banners(store, now_ns, width)]
+        return [
+            other_fleets_line(self._called, others, width),
+            *super().banners(store, now_ns, width),
+        ]
 
     def action_leave(self) -> None:
         """Return to the fleet list."""

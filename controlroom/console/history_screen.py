@@ -14,29 +14,29 @@ from textual.worker import get_current_worker
 
 from controlroom.console.closing import ClosesOnce
 from controlroom.console.draw.history import list_top, past_lines
-from controlroom.console.draw.text import Line, Role, Span, clean
+from controlroom.console.draw.text import StyledLine, TextRole, TextSpan, clean
 from controlroom.console.panel import Panel
 from controlroom.console.replay_screen import PastScreen
-from engine.stream.past_incidents import PastIncident, PastIncidents, Wanted
+from engine.stream.past_incidents import PastIncident, PastIncidentFilter, PastIncidents
 
 if TYPE_CHECKING:
-    from controlroom.shared.store import Store
-    from engine.stream.recording import Recording
+    from controlroom.shared.store import ScreenStore
+    from engine.stream.recording import StreamRecording
     from engine.stream.state import ScreenState
 
-OpenPast = Callable[[], PastIncidents]
+HistoryOpener = Callable[[], PastIncidents]
 """Callback that opens the displayed engine's ledger. Raises ``ValueError`` if it cannot."""
 _INSET = 2
-SETTLED_NS = 200_000_000
+DEBOUNCE_NS = 200_000_000
 """How long an incident must stay selected before its timeline is loaded, to keep scrolling cheap."""
-_READING = [Line("", (Span("reading …", Role.DIM),))]
-WIDEST = 120
+_READING = [StyledLine("", (TextSpan("reading …", TextRole.DIM),))]
+MAX_TEXT_WIDTH = 120
 """Maximum line width in cells. Longer lines are hard to read."""
-NOISE = frozenset({"claimed", "unfounded"})
+UNCONFIRMED_STATUSES = frozenset({"claimed", "unfounded"})
 """Statuses of incidents that only one agent reported. These incidents are not listed."""
 
 
-class _Left(Exception):
+class _Cancelled(Exception):
     """Raised to abort reading the ledger after the user has left the screen."""
 
 
@@ -50,14 +50,14 @@ class HistoryScreen(ClosesOnce[None]):
         Binding("escape,h", "leave", "incident", id="history.leave"),
     ]
 
-    def __init__(self, past: OpenPast, zone: tzinfo | None) -> None:
+    def __init__(self, past: HistoryOpener, zone: tzinfo | None) -> None:
         super().__init__()
         self._past = past
         self._zone = zone
         self._said = "reading the ledger …"
         self._all: Sequence[PastIncident] = ()
         self._found: Sequence[PastIncident] = ()
-        self._stories: dict[tuple[str, int], list[Line]] = {}
+        self._stories: dict[tuple[str, int], list[StyledLine]] = {}
         """Cache of rendered timelines, keyed by incident and line width."""
         self._wanted, self._since_ns = ("", 0), 0
         """Cache key of the selected incident's timeline, and the time at which it was selected."""
@@ -83,14 +83,14 @@ class HistoryScreen(ClosesOnce[None]):
         self._list.border_title, self._story.border_title = "past incidents", "story"
         self._read()
 
-    def paint(self, store: "Store", now_ns: int) -> None:
+    def paint(self, store: "ScreenStore", now_ns: int) -> None:
         """Draw the list and the selected incident's timeline. Cheap if nothing has changed."""
         chosen, width = self.chosen, self.size.width
         self._top.show([list_top(len(self._found), len(self._all), self._said, store, width)])
-        wanted = (chosen, min(WIDEST, width - _INSET))
+        wanted = (chosen, min(MAX_TEXT_WIDTH, width - _INSET))
         if wanted != self._wanted:
             self._wanted, self._since_ns = wanted, now_ns
-        elif chosen and wanted != self._told and now_ns - self._since_ns >= SETTLED_NS:
+        elif chosen and wanted != self._told and now_ns - self._since_ns >= DEBOUNCE_NS:
             self._told = wanted
             if wanted not in self._stories:
                 self._tell(*wanted)
@@ -123,14 +123,14 @@ class HistoryScreen(ClosesOnce[None]):
         except ValueError as error:
             self.app.call_from_thread(self._fail, str(error))
             return
-        except _Left:
+        except _Cancelled:
             return
         self.app.call_from_thread(self._list_all, rows)
 
     def _go_on(self, line: str) -> None:
-        """Show a progress message, or raise ``_Left`` if the worker was cancelled."""
+        """Show a progress message, or raise ``_Cancelled`` if the worker was cancelled."""
         if get_current_worker().is_cancelled:
-            raise _Left
+            raise _Cancelled
         self._said = clean(line)
 
     @work(thread=True, exclusive=True, group="story")
@@ -141,7 +141,8 @@ class HistoryScreen(ClosesOnce[None]):
         except ValueError as error:
             story = str(error)
         lines = [
-            Line(f"{number}", (Span(clean(it)),)) for number, it in enumerate(story.split("\n"))
+            StyledLine(f"{number}", (TextSpan(clean(it)),))
+            for number, it in enumerate(story.split("\n"))
         ]
         self.app.call_from_thread(self._stories.__setitem__, (key, width), lines)
 
@@ -160,10 +161,10 @@ class HistoryScreen(ClosesOnce[None]):
 
     def _list_all(self, rows: Sequence[PastIncident]) -> None:
         self._said = ""
-        self._all = [row for row in rows if row.status not in NOISE]
+        self._all = [row for row in rows if row.status not in UNCONFIRMED_STATUSES]
         self._find(self._search.value)
 
-    def _show(self, recording: "Recording", key: str) -> None:
+    def _show(self, recording: "StreamRecording", key: str) -> None:
         self._said = ""
         if recording.frames and self.is_current:
             self.app.push_screen(PastScreen(recording, self._zone, key))
@@ -171,7 +172,7 @@ class HistoryScreen(ClosesOnce[None]):
     # --- user input -------------------------------------------------------------------------------
 
     def _find(self, words: str) -> None:
-        wanted = Wanted(tuple(words.split()))
+        wanted = PastIncidentFilter(tuple(words.split()))
         self._found = [row for row in self._all if wanted.fits(row)]
 
     def on_input_changed(self, event: Input.Changed) -> None:

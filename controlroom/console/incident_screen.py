@@ -7,24 +7,24 @@ from textual.containers import Container
 from textual.screen import Screen
 from textual.widgets import Footer, Static
 
-from controlroom.console.draw.agents import council_lines, swarm_summary
+from controlroom.console.draw.agents import agent_lines, swarm_summary
 from controlroom.console.draw.fleet import fleet_lines
 from controlroom.console.draw.incident import banner_lines, plan_lines, top_line
 from controlroom.console.draw.ledger import ledger_lines
 from controlroom.console.draw.slo import slo_lines, slo_title
-from controlroom.console.draw.text import Line
-from controlroom.console.draw.timeline import key_of, timeline_lines, whole_text
+from controlroom.console.draw.text import StyledLine
+from controlroom.console.draw.timeline import entry_text, key_of, timeline_lines
 from controlroom.console.layout import (
-    LEAST_HEIGHT,
-    LEAST_WIDTH,
-    Box,
-    Wishes,
+    MIN_HEIGHT,
+    MIN_WIDTH,
+    PanelRect,
+    PreferredHeights,
     arrange,
     is_too_small,
 )
 from controlroom.console.panel import Panel
-from controlroom.shared.store import LinkStatus, Store
-from controlroom.shared.user_health import served
+from controlroom.shared.store import LinkStatus, ScreenStore
+from controlroom.shared.user_health import user_facing_health
 from engine.stream.state import ScreenState
 
 PANELS = ("plan", "fleet", "timeline", "council", "slo", "ledger")
@@ -42,7 +42,7 @@ class IncidentScreen(Screen[None]):
         super().__init__()
         self._zone = zone
         self._painted: ScreenState | None = None
-        self._boxes: dict[str, Box] = {}
+        self._boxes: dict[str, PanelRect] = {}
         self._top = Panel(id="top", choosing=False)
         self._banners = Panel(id="banners", choosing=False)
         self._panels = {
@@ -65,7 +65,7 @@ class IncidentScreen(Screen[None]):
         # In a narrow terminal the palette's key hint would cover the others. The key still works.
         self._footer.show_command_palette = self.size.width >= WIDE_FOOTER
 
-    def paint(self, store: Store, now_ns: int) -> None:
+    def paint(self, store: ScreenStore, now_ns: int) -> None:
         """Draw the state in ``store``. Cheap if nothing has changed."""
         width, height = self.size
         self._top.show([top_line(store, now_ns, width, self._zone)])
@@ -85,12 +85,12 @@ class IncidentScreen(Screen[None]):
         if small:
             self._small.update(
                 f"this terminal has {width}×{height} cells;\n"
-                f"the incident screen needs {LEAST_WIDTH}×{LEAST_HEIGHT}"
+                f"the incident screen needs {MIN_WIDTH}×{MIN_HEIGHT}"
             )
             return
         self._paint_panels(state, width, height - 2 - len(banners))
 
-    def banners(self, store: Store, now_ns: int, width: int) -> list[Line]:
+    def banners(self, store: ScreenStore, now_ns: int, width: int) -> list[StyledLine]:
         """Return the banner lines to show above the panels."""
         return banner_lines(store, now_ns, width, self._zone)
 
@@ -98,8 +98,8 @@ class IncidentScreen(Screen[None]):
         plan_width = self._width("plan", width)
         plan = plan_lines(state, plan_width, self._zone)
         fleet = fleet_lines(state, self._width("fleet", width))
-        council = council_lines(state, self._width("council", width))
-        wishes = Wishes(len(plan), len(fleet[1]) + 1, len(council[1]) + 1)
+        council = agent_lines(state, self._width("council", width))
+        wishes = PreferredHeights(len(plan), len(fleet[1]) + 1, len(council[1]) + 1)
         boxes = arrange(width, height, wishes)
         if boxes != self._boxes:
             widths_as_before = all(
@@ -137,7 +137,7 @@ class IncidentScreen(Screen[None]):
             "timeline": "timeline",
             "council": f"council  {swarm_summary(state)}",
             "slo": "users"
-            if served(state)
+            if user_facing_health(state)
             else slo_title(state.slo, self._width("slo", self.size.width)),
             "ledger": "ledger",
         }
@@ -149,11 +149,11 @@ class IncidentScreen(Screen[None]):
     def _width(self, name: str, otherwise: int) -> int:
         return (self._boxes[name].width if name in self._boxes else otherwise) - _INSET
 
-    def _fill(self, name: str, lines: list[Line], head: Line | None = None) -> None:
+    def _fill(self, name: str, lines: list[StyledLine], head: StyledLine | None = None) -> None:
         if name in self._boxes:
             self._panels[name].show(lines, head)
 
-    def _lay_out(self, boxes: dict[str, Box]) -> None:
+    def _lay_out(self, boxes: dict[str, PanelRect]) -> None:
         for name, panel in self._panels.items():
             box = boxes.get(name)
             panel.display = box is not None
@@ -171,5 +171,5 @@ class IncidentScreen(Screen[None]):
         if panel.id == "timeline":
             for entry in state.timeline:
                 if key_of(entry) == panel.chosen:
-                    return whole_text(entry, self._zone)
+                    return entry_text(entry, self._zone)
         return panel.chosen_text

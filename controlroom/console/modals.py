@@ -15,11 +15,11 @@ from controlroom.console.literal import literal
 from engine.core.types import MAX_TEXT
 from engine.stream.state import ScreenState
 
-Void = Callable[[ScreenState], str]
+InvalidationCheck = Callable[[ScreenState], str]
 """Callback that returns why a dialog no longer applies to the live state, or an empty string."""
 
 
-class Choice(NamedTuple):
+class DialogChoice(NamedTuple):
     """One option of a dialog: its key, its label and its result value."""
 
     key: str
@@ -27,7 +27,7 @@ class Choice(NamedTuple):
     value: str
 
 
-class Question(ClosesOnce[str], ModalScreen[str]):
+class ChoiceDialog(ClosesOnce[str], ModalScreen[str]):
     """Dialog in which each option has its own key. Enter and Escape select the safe option.
 
     If the state that the dialog refers to changes, the dialog is marked as void and any key selects
@@ -38,9 +38,9 @@ class Question(ClosesOnce[str], ModalScreen[str]):
         self,
         title: str,
         about: Sequence[str],
-        choices: Sequence[Choice],
+        choices: Sequence[DialogChoice],
         safe: str,
-        void: Void | None = None,
+        void: InvalidationCheck | None = None,
         keys: str = "",
     ) -> None:
         """Create the dialog. ``keys`` replaces the key hints if ``about`` already lists the options."""

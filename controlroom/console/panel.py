@@ -18,7 +18,7 @@ from textual.message import Message
 from textual.strip import Strip
 from textual.widget import Widget
 
-from controlroom.console.draw.text import Line, Role
+from controlroom.console.draw.text import StyledLine, TextRole
 from controlroom.console.literal import literal
 
 
@@ -27,7 +27,7 @@ class Panel(Widget, can_focus=True):
 
     COMPONENT_CLASSES: ClassVar[set[str]] = {
         "panel--chosen",
-        *(f"panel--{role.value}" for role in Role),
+        *(f"panel--{role.value}" for role in TextRole),
     }
     DEFAULT_CSS = """
     Panel {
@@ -63,16 +63,16 @@ class Panel(Widget, can_focus=True):
         self._follow = follow
         self._following = follow
         self.can_focus = choosing
-        self._head: Line | None = None
-        self._lines: Sequence[Line] = ()
+        self._head: StyledLine | None = None
+        self._lines: Sequence[StyledLine] = ()
         self._top = 0
         self.chosen = ""
-        self._strips: dict[tuple[Line, int, bool], Strip] = {}
+        self._strips: dict[tuple[StyledLine, int, bool], Strip] = {}
         self._styles: dict[str, Style] = {}
 
     # --- content ----------------------------------------------------------------------------------
 
-    def show(self, lines: Sequence[Line], head: Line | None = None) -> None:
+    def show(self, lines: Sequence[StyledLine], head: StyledLine | None = None) -> None:
         """Display ``lines``. Unchanged rows are not redrawn."""
         old_head, old, old_top = self._head, self._lines, self._top
         self._head, self._lines = head, lines
@@ -98,7 +98,7 @@ class Panel(Widget, can_focus=True):
         lines = [line.text.rstrip() for line in self._lines if line.key == self.chosen]
         return "\n".join(lines or [line.text.rstrip() for line in self._lines])
 
-    def _refresh_changed(self, old: Sequence[Line], new: Sequence[Line]) -> None:
+    def _refresh_changed(self, old: Sequence[StyledLine], new: Sequence[StyledLine]) -> None:
         first = 0 if self._head is None else 1
         rows = range(self.size.height - first)
         changed = [
@@ -140,7 +140,7 @@ class Panel(Widget, can_focus=True):
         chosen = self.has_focus and bool(line.key) and line.key == self.chosen
         return self._strip(line, width, chosen=chosen)
 
-    def _strip(self, line: Line, width: int, *, chosen: bool) -> Strip:
+    def _strip(self, line: StyledLine, width: int, *, chosen: bool) -> Strip:
         known = self._strips.get((line, width, chosen))
         if known is not None:
             return known
@@ -240,5 +240,5 @@ class Panel(Widget, can_focus=True):
         self.refresh()
 
 
-def _at(lines: Sequence[Line], place: int) -> Line | None:
+def _at(lines: Sequence[StyledLine], place: int) -> StyledLine | None:
     return lines[place] if 0 <= place < len(lines) else None

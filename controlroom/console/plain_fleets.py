@@ -7,14 +7,14 @@ from datetime import tzinfo
 
 from controlroom.console.draw.text import clean, clock
 from controlroom.shared.fleet_poller import FleetPoller
-from controlroom.shared.fleets import WORDS, FleetRow, Standing
+from controlroom.shared.fleets import URGENCY_LABELS, FleetRow, FleetUrgency
 
-__all__ = ["Told", "tell_all"]
+__all__ = ["FleetChangeFormatter", "print_fleet_changes"]
 
-LOOK_S = 1.0
+POLL_INTERVAL_S = 1.0
 
 
-class Told:
+class FleetChangeFormatter:
     """Formatter that remembers each fleet's last status line and emits only changes."""
 
     def __init__(self, zone: tzinfo | None = None) -> None:
@@ -24,28 +24,30 @@ class Told:
     def lines(self, rows: Iterable[FleetRow], now_ms: int) -> Iterator[str]:
         """Yield a line for each fleet in ``rows`` whose status changed, worst first."""
         for row in rows:
-            if row.standing is Standing.LOOKED_FOR:
+            if row.standing is FleetUrgency.LOOKED_FOR:
                 continue  # Still connecting; the status follows shortly.
-            said = "  ".join(filter(None, (WORDS[row.standing], clean(row.what), clean(row.asked))))
+            said = "  ".join(
+                filter(None, (URGENCY_LABELS[row.standing], clean(row.what), clean(row.asked)))
+            )
             if self._said.get(row.key) != said:
                 self._said[row.key] = said
                 yield f"{clock(now_ms, self._zone)}  {clean(row.name)}  {said}"
 
 
-async def tell_all(
+async def print_fleet_changes(
     watch: FleetPoller,
     unix_ms: Callable[[], int],
     write: Callable[[str], object] = sys.stdout.write,
 ) -> None:
     """Pass each status change to ``write`` until the task is cancelled."""
-    told = Told()
+    told = FleetChangeFormatter()
     looking = asyncio.create_task(watch.run(), name="fleets")
     try:
         while not looking.done():
             for line in told.lines(watch.rows(), unix_ms()):
                 write(line + "\n")
             sys.stdout.flush()
-            await asyncio.wait({looking}, timeout=LOOK_S)
+            await asyncio.wait({looking}, timeout=POLL_INTERVAL_S)
         looking.result()
     finally:
         looking.cancel()

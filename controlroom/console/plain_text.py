@@ -9,24 +9,31 @@ from datetime import UTC, datetime, tzinfo
 import msgspec
 from msgspec.structs import replace
 
-from controlroom.shared.drills import news
-from controlroom.shared.recording_player import PlaceLike
-from controlroom.shared.user_health import served
-from engine.stream.connection import Answered, Connected, Happened, LinkEvent, Received, Waiting
+from controlroom.shared.drills import finished_drill
+from controlroom.shared.recording_player import StreamSource
+from controlroom.shared.user_health import user_facing_health
+from engine.stream.connection import (
+    Connected,
+    EventsReceived,
+    LinkEvent,
+    ReconnectPending,
+    ReplyReceived,
+    StateReceived,
+)
 from engine.stream.state import Health, IncidentRow, ScreenState, TimelineEntry
-from engine.stream.state_delta import growth
+from engine.stream.state_delta import list_delta
 
-_LEFT_OUT = frozenset({"certified", "probed", "elapsed", "closed"})
+_OMITTED_KINDS = frozenset({"certified", "probed", "elapsed", "closed"})
 """Timeline entry kinds that are not printed.
 
 They repeat for every agent or every second, or are reported by a more detailed line.
 """
-WAITING_LINES = 4096
+MAX_PENDING_LINES = 4096
 MAX_INCIDENTS = 32
 """Number of incidents remembered, so that an incident that is shown again is not printed twice."""
 
 
-def lines(old: ScreenState, new: ScreenState, zone: tzinfo | None = None) -> list[str]:
+def describe_changes(old: ScreenState, new: ScreenState, zone: tzinfo | None = None) -> list[str]:
     """Return one line for each change between two states, in timeline order."""
     facts = [
         *_about_fleet(old, new),
@@ -43,12 +50,12 @@ def lines(old: ScreenState, new: ScreenState, zone: tzinfo | None = None) -> lis
     said = [_line(new.at_ms, what, text, zone) for what, text in facts]
     # Do not print an entry again just because its timestamp was corrected.
     known = {replace(it, at_ms=0) for it in old.timeline} if old.timeline != new.timeline else ()
-    grown = growth(old.timeline, new.timeline)[1]
+    grown = list_delta(old.timeline, new.timeline)[1]
     entries = [it for it in grown if replace(it, at_ms=0) not in known]
     said += [
-        _line(entry.at_ms, entry.kind, _told(entry), zone)
+        _line(entry.at_ms, entry.kind, _entry_text(entry), zone)
         for entry in entries
-        if entry.kind not in _LEFT_OUT
+        if entry.kind not in _OMITTED_KINDS
     ]
     said += [_line(at_ms, what, text, zone) for at_ms, what, text in _about_incident(old, new)]
     return said
@@ -60,7 +67,7 @@ def _line(at_ms: int, what: str, text: str, zone: tzinfo | None) -> str:
     return "".join(letter if letter.isprintable() else "·" for letter in whole).rstrip()
 
 
-def _told(entry: TimelineEntry) -> str:
+def _entry_text(entry: TimelineEntry) -> str:
     return f"{entry.who}: {entry.text}" if entry.text else entry.who
 
 
@@ -112,7 +119,7 @@ def _about_swarm(old: ScreenState, new: ScreenState) -> list[tuple[str, str]]:
     running = new.drill is not None and new.drill.running
     if running and not (old.drill is not None and old.drill.running):
         facts.append(("drill", f"runs {new.drill.text}".rstrip() if new.drill else "runs"))
-    if said := news(old, new):
+    if said := finished_drill(old, new):
         facts.append(("drill", f"over: {said.text}"))
     return facts
 
@@ -126,7 +133,7 @@ def _about_slo(old: ScreenState, new: ScreenState) -> list[tuple[str, str]]:
 
 
 def _about_users(old: ScreenState, new: ScreenState, zone: tzinfo | None) -> list[tuple[str, str]]:
-    before, now = served(old), served(new)
+    before, now = user_facing_health(old), user_facing_health(new)
     if now is None or (before is not None and before.word == now.word):
         return []
     remedy = f"; {now.remedy}" if now.remedy else ""
@@ -156,7 +163,7 @@ def _ended(incident: IncidentRow) -> str:
     return f"{incident.key}: {incident.status}, {seconds:.1f} s after it was opened"
 
 
-class Teller:
+class EventLineFormatter:
     """Formatter that turns connection events into lines. Repeated connection errors are printed once."""
 
     def __init__(self, zone: tzinfo | None = None) -> None:
@@ -169,9 +176,9 @@ class Teller:
     def take(self, event: LinkEvent, now_ms: int) -> list[str]:
         """Return the lines to print for ``event``."""
         match event:
-            case Received(snapshot):
+            case StateReceived(snapshot):
                 return self._tell(snapshot.state)
-            case Waiting(reason):
+            case ReconnectPending(reason):
                 if reason == self._reason:
                     return []
                 self._reason = reason
@@ -179,7 +186,7 @@ class Teller:
             case Connected():
                 self._reason = ""
                 return [_line(now_ms, "engine", "connected", self._zone)]
-            case Answered() | Happened():
+            case ReplyReceived() | EventsReceived():
                 return []
 
     def _tell(self, new: ScreenState) -> list[str]:
@@ -193,11 +200,11 @@ class Teller:
             while len(self._shown) > MAX_INCIDENTS:
                 del self._shown[next(iter(self._shown))]
         self._state = new
-        return lines(old, new, self._zone)
+        return describe_changes(old, new, self._zone)
 
 
-async def tell(
-    place: PlaceLike,
+async def print_events(
+    place: StreamSource,
     unix_ms: Callable[[], int],
     write: Callable[[str], object] | None = None,
 ) -> None:
@@ -207,7 +214,11 @@ async def tell(
     Writing blocks if the reader is slow. The engine then skips updates, as it does for any slow
     client.
     """
-    teller, waiting, news = Teller(), deque[str](maxlen=WAITING_LINES), asyncio.Event()
+    teller, waiting, news = (
+        EventLineFormatter(),
+        deque[str](maxlen=MAX_PENDING_LINES),
+        asyncio.Event(),
+    )
 
     def take(event: LinkEvent) -> None:
         waiting.extend(teller.take(event, unix_ms()))

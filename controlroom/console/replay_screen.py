@@ -9,11 +9,11 @@ from controlroom.console.closing import ClosesOnce
 from controlroom.console.draw.history import scrub_lines
 from controlroom.console.incident_screen import IncidentScreen
 from controlroom.shared.playback import Playback
-from engine.stream.recording import Recording
+from engine.stream.recording import StreamRecording
 
 if TYPE_CHECKING:
-    from controlroom.console.draw.text import Line
-    from controlroom.shared.store import Store
+    from controlroom.console.draw.text import StyledLine
+    from controlroom.shared.store import ScreenStore
     from engine.stream.state import ScreenState
 
 FAR = 1 << 30
@@ -33,19 +33,19 @@ class PastScreen(ClosesOnce[None], IncidentScreen):
         Binding("escape,h", "leave", "history", id="past.leave"),
     ]
 
-    def __init__(self, recording: Recording, zone: tzinfo | None, incident: str = "") -> None:
+    def __init__(self, recording: StreamRecording, zone: tzinfo | None, incident: str = "") -> None:
         super().__init__(zone)
         self.playback = Playback(recording, incident)
-        self._live: Store | None = None
+        self._live: ScreenStore | None = None
         self._now_ns = 0
 
-    def paint(self, store: "Store", now_ns: int) -> None:
+    def paint(self, store: "ScreenStore", now_ns: int) -> None:
         """Draw the state at the playback position. ``store`` holds the live state."""
         self._live, self._now_ns = store, now_ns
         self.playback.tick(now_ns)
         super().paint(self.playback.store, now_ns)
 
-    def banners(self, store: "Store", now_ns: int, width: int) -> "list[Line]":
+    def banners(self, store: "ScreenStore", now_ns: int, width: int) -> "list[StyledLine]":
         """Return the playback bar and the status of the live incident, if any."""
         assert self._live is not None, "painting tells what happens now"
         return scrub_lines(self.playback, self._live, width, self._zone)

@@ -1,23 +1,23 @@
 """Rules for which operator commands are available and when a command is outdated. No I/O."""
 
-from engine.stream.commands import Shown
+from engine.stream.commands import DisplayedPlan
 from engine.stream.state import IncidentRow, ScreenState
 
-VOTED_ON = ("proposed", "awaiting approval")
+VOTING_STATUSES = ("proposed", "awaiting approval")
 """Statuses in which each vote increments the incident's version although the plan is unchanged."""
 
 
-def can_answer(state: ScreenState) -> bool:
+def can_approve(state: ScreenState) -> bool:
     """Check whether the displayed incident's plan is awaiting an operator's approval."""
-    return state.incident is not None and waits_for_yes(state.incident)
+    return state.incident is not None and awaits_approval(state.incident)
 
 
-def asks_beside(state: ScreenState) -> str:
+def other_awaiting_approval(state: ScreenState) -> str:
     """Return the key of another open incident that awaits approval, or an empty string."""
-    return next((key for key, row in sorted(state.beside.items()) if waits_for_yes(row)), "")
+    return next((key for key, row in sorted(state.beside.items()) if awaits_approval(row)), "")
 
 
-def waits_for_yes(incident: IncidentRow) -> bool:
+def awaits_approval(incident: IncidentRow) -> bool:
     """Check whether ``incident`` has a plan that an operator can approve."""
     return (
         incident.needs_approval
@@ -55,7 +55,7 @@ def is_frozen(state: ScreenState) -> bool:
     return state.swarm is not None and state.swarm.frozen
 
 
-def why_void(shown: Shown, live: ScreenState) -> str:
+def stale_reason(shown: DisplayedPlan, live: ScreenState) -> str:
     """Return why a command based on ``shown`` is outdated, or an empty string if it is not.
 
     A command names the incident, the version and the plan that were displayed. If the live state
@@ -67,21 +67,25 @@ def why_void(shown: Shown, live: ScreenState) -> str:
         return "another incident is on the screen now"
     if incident.plan_digest != shown.plan:
         return "the plan is another one now"
-    if incident.version != shown.version and incident.status not in VOTED_ON:
+    if incident.version != shown.version and incident.status not in VOTING_STATUSES:
         return f"the incident moved on from version {shown.version} to {incident.version}"
     return ""
 
 
-def as_it_stands(shown: Shown, live: ScreenState) -> Shown:
+def at_current_version(shown: DisplayedPlan, live: ScreenState) -> DisplayedPlan:
     """Return ``shown`` updated to the live version, unless it is outdated.
 
     Until a plan is decided, each agent's vote increments the incident's version.
     """
     incident = live.incident
-    return Shown.of(incident) if incident is not None and not why_void(shown, live) else shown
+    return (
+        DisplayedPlan.of(incident)
+        if incident is not None and not stale_reason(shown, live)
+        else shown
+    )
 
 
-def described(shown: IncidentRow) -> list[str]:
+def describe_plan(shown: IncidentRow) -> list[str]:
     """Return the lines that describe an incident's plan in a confirmation dialog."""
     return [
         f"incident   {shown.key}, version {shown.version}",

@@ -6,34 +6,34 @@ The console and the window have their own dialogs, but both create their command
 from collections.abc import Callable
 from typing import NamedTuple
 
-from controlroom.shared.recording_player import PlaceLike
-from engine.stream.commands import Operator, Shown
-from engine.stream.wire import Command, Reply
+from controlroom.shared.recording_player import StreamSource
+from engine.stream.commands import DisplayedPlan, Operator
+from engine.stream.wire import CommandReply, SignedCommand
 
-MOST_UNANSWERED = 64
+MAX_UNANSWERED = 64
 
-PlanOrder = Callable[[Operator, Shown, int], Command]
-PlainOrder = Callable[[Operator, int], Command]
+PlanCommandBuilder = Callable[[Operator, DisplayedPlan, int], SignedCommand]
+CommandBuilder = Callable[[Operator, int], SignedCommand]
 
 
-class Told(NamedTuple):
+class ReplySummary(NamedTuple):
     """The engine's reply as a message for the user, and whether the command was accepted."""
 
     words: str
     good: bool
 
 
-class _Unanswered(NamedTuple):
+class _PendingCommand(NamedTuple):
     what: str
     """Description of the command, for messages."""
     logged: bool
     """True if the command goes into the consensus log, False for a deployment or a drill."""
 
 
-class Hand:
+class OperatorCommandSigner:
     """Signer of commands with the operator's key for one engine."""
 
-    def __init__(self, place: PlaceLike, unix_ms: Callable[[], int]) -> None:
+    def __init__(self, place: StreamSource, unix_ms: Callable[[], int]) -> None:
         """Create a signer for the engine ``place``. ``unix_ms`` provides the commands' timestamps."""
         self._place = place
         self._unix_ms = unix_ms
@@ -42,9 +42,9 @@ class Hand:
 
         It is reloaded when the epoch changes, because a new engine may belong to a different cluster.
         """
-        self._unanswered: dict[str, _Unanswered] = {}
+        self._unanswered: dict[str, _PendingCommand] = {}
 
-    def sign(self, what: str, order: PlainOrder, epoch: int) -> Command:
+    def sign(self, what: str, order: CommandBuilder, epoch: int) -> SignedCommand:
         """Return the signed command, and keep its description ``what`` until the reply arrives.
 
         Raises:
@@ -54,14 +54,14 @@ class Hand:
         if self._operator is None or self._operator[0] != epoch:
             self._operator = (epoch, self._place.operator())
         command = order(self._operator[1], self._unix_ms())
-        if len(self._unanswered) >= MOST_UNANSWERED:
+        if len(self._unanswered) >= MAX_UNANSWERED:
             self._unanswered.clear()
-        self._unanswered[command.id] = _Unanswered(what, not command.about)
+        self._unanswered[command.id] = _PendingCommand(what, not command.about)
         return command
 
-    def told(self, reply: Reply) -> Told:
+    def told(self, reply: CommandReply) -> ReplySummary:
         """Return a message that describes ``reply``, and whether the command was accepted."""
-        what, logged = self._unanswered.pop(reply.id, _Unanswered("command", logged=True))
+        what, logged = self._unanswered.pop(reply.id, _PendingCommand("command", logged=True))
         if not reply.accepted:
-            return Told(f"{what} refused: {reply.reason}", good=False)
-        return Told(f"{what} is on its way{' into the log' if logged else ''}", good=True)
+            return ReplySummary(f"{what} refused: {reply.reason}", good=False)
+        return ReplySummary(f"{what} is on its way{' into the log' if logged else ''}", good=True)

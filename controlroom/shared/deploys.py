@@ -1,52 +1,54 @@
 """Rules for which deployment commands are available and which need a confirmation. No I/O."""
 
-from controlroom.shared.row_accessors import health_of
+from controlroom.shared.row_accessors import split_health
 from engine.stream.deploy_commands import DeployVerb
 from engine.stream.state import DeployRow, Health, ScreenState
 
 __all__ = [
+    "ENVIRONMENT_ORDER",
     "LOCAL",
-    "ORDER",
-    "asks_name",
-    "asks_yes",
-    "described",
-    "meant",
-    "not_asked",
-    "proven",
-    "row_of",
-    "rows_of",
-    "why_not",
-    "why_void",
+    "checks_placeholder",
+    "checks_summary",
+    "deploy_blocker",
+    "deploy_stale_reason",
+    "describe_deploy",
+    "effective_verb",
+    "environment_row",
+    "environment_rows",
+    "needs_confirmation",
+    "needs_typed_name",
 ]
 
 LOCAL = "local"
 """Name of the environment that runs in an emulator and holds no real resources."""
-ORDER = ("local", "dev", "staging", "prod")
+ENVIRONMENT_ORDER = ("local", "dev", "staging", "prod")
 
 
-def row_of(state: ScreenState, environment: str) -> DeployRow | None:
+def environment_row(state: ScreenState, environment: str) -> DeployRow | None:
     """Return the row of one environment, or None if the engine does not know the environment."""
     return state.deploys.get(environment)
 
 
-def rows_of(state: ScreenState) -> list[DeployRow]:
+def environment_rows(state: ScreenState) -> list[DeployRow]:
     """Return all environments, ordered from local to production."""
     return sorted(
         state.deploys.values(),
         key=lambda row: (
-            ORDER.index(row.environment) if row.environment in ORDER else len(ORDER),
+            ENVIRONMENT_ORDER.index(row.environment)
+            if row.environment in ENVIRONMENT_ORDER
+            else len(ENVIRONMENT_ORDER),
             row.environment,
         ),
     )
 
 
-def meant(row: DeployRow | None, verb: DeployVerb) -> DeployVerb:
+def effective_verb(row: DeployRow | None, verb: DeployVerb) -> DeployVerb:
     """Return ``APPROVE`` instead of ``APPLY`` if a plan awaits approval, otherwise ``verb``."""
     waits = row is not None and bool(row.plan)
     return DeployVerb.APPROVE if verb is DeployVerb.APPLY and waits else verb
 
 
-def why_not(row: DeployRow | None, verb: DeployVerb) -> str:
+def deploy_blocker(row: DeployRow | None, verb: DeployVerb) -> str:
     """Return why the command ``verb`` is unavailable now, or an empty string if it is available."""
     if row is None:
         return "this engine cannot deploy"
@@ -59,39 +61,39 @@ def why_not(row: DeployRow | None, verb: DeployVerb) -> str:
     return ""
 
 
-def not_asked(row: DeployRow | None) -> str:
+def checks_placeholder(row: DeployRow | None) -> str:
     """Return the text that explains why there are no health check results yet."""
     if row is not None and row.busy and row.phase == "health":
         return "being asked"
     return "not asked yet: h asks" if row is not None and row.good else "nothing is deployed"
 
 
-def proven(row: DeployRow | None) -> str:
+def checks_summary(row: DeployRow | None) -> str:
     """Return a suffix for the panel title: how many of the health checks were conclusive."""
     if row is None or not row.checks:
         return ""
-    nothing = sum(health_of(check)[0] is Health.UNKNOWN for check in row.checks)
+    nothing = sum(split_health(check)[0] is Health.UNKNOWN for check in row.checks)
     return f": {len(row.checks) - nothing} of {len(row.checks)} prove something"
 
 
-def asks_name(row: DeployRow, verb: DeployVerb) -> bool:
+def needs_typed_name(row: DeployRow, verb: DeployVerb) -> bool:
     """Check whether the user must type the environment's name to confirm the command."""
     if verb is DeployVerb.APPROVE:
         return row.needs_name
     return verb in (DeployVerb.DESTROY, DeployVerb.ROLLBACK) and row.environment != LOCAL
 
 
-def asks_yes(verb: DeployVerb) -> bool:
+def needs_confirmation(verb: DeployVerb) -> bool:
     """Check whether the command needs a yes/no confirmation, if no name has to be typed."""
     return verb in (DeployVerb.APPROVE, DeployVerb.ROLLBACK, DeployVerb.DESTROY)
 
 
-def described(row: DeployRow, verb: DeployVerb) -> list[str]:
+def describe_deploy(row: DeployRow, verb: DeployVerb) -> list[str]:
     """Return the lines that describe a deployment command in its confirmation dialog."""
     lines = [f"target     {row.target}"]
     if verb is DeployVerb.APPROVE:
         lines += [f"run        {row.run}, build {row.build}", f"plan       {row.plan[:32]}"]
-        lines += [f"           {health_of(hazard)[1]}" for hazard in row.hazards[:6]]
+        lines += [f"           {split_health(hazard)[1]}" for hazard in row.hazards[:6]]
     if verb is DeployVerb.ROLLBACK:
         lines += [f"deployed   run {row.run}, build {row.build}", f"back to    run {row.back}"]
     if verb is DeployVerb.DESTROY:
@@ -99,10 +101,10 @@ def described(row: DeployRow, verb: DeployVerb) -> list[str]:
     return lines
 
 
-def why_void(shown: DeployRow, verb: DeployVerb, live: ScreenState) -> str:
+def deploy_stale_reason(shown: DeployRow, verb: DeployVerb, live: ScreenState) -> str:
     """Return why a command based on the row ``shown`` is outdated, or an empty string if it is not."""
-    row = row_of(live, shown.environment)
-    if reason := why_not(row, verb):
+    row = environment_row(live, shown.environment)
+    if reason := deploy_blocker(row, verb):
         return reason
     if row is not None and (row.run, row.plan) != (shown.run, shown.plan):
         return f"run {row.run} has taken the place of run {shown.run}"

@@ -2,40 +2,49 @@
 
 from typing import NamedTuple
 
-from controlroom.shared.row_accessors import passed
+from controlroom.shared.row_accessors import drill_passed
 from engine.stream.state import ScreenState
 
-__all__ = ["QUESTION", "News", "Offer", "described", "news", "offers", "seed_of", "why_not"]
+__all__ = [
+    "CONFIRMATION_TITLE",
+    "DrillChoice",
+    "DrillResultMessage",
+    "available_drills",
+    "describe_drill",
+    "drill_blocker",
+    "finished_drill",
+    "seed_of",
+]
 
-QUESTION = "Put a real fault into this fleet?"
-MOST = 9
+CONFIRMATION_TITLE = "Put a real fault into this fleet?"
+MAX_CHOICES = 9
 """Maximum number of drills listed, because each is selected with one digit."""
 SEEDS = 10_000
 
 
-class Offer(NamedTuple):
+class DrillChoice(NamedTuple):
     """A drill experiment that the user can start."""
 
     name: str
     summary: str
 
 
-class News(NamedTuple):
+class DrillResultMessage(NamedTuple):
     """The result of a drill that an operator started."""
 
     text: str
     good: bool
 
 
-def offers(state: ScreenState) -> list[Offer]:
+def available_drills(state: ScreenState) -> list[DrillChoice]:
     """Return the drills available on this fleet. Empty if the fleet does not allow drills."""
     rows = state.drill.offers if state.drill is not None else ()
-    return [Offer(*row.partition(" ")[::2]) for row in rows[:MOST]]
+    return [DrillChoice(*row.partition(" ")[::2]) for row in rows[:MAX_CHOICES]]
 
 
-def why_not(state: ScreenState) -> str:
+def drill_blocker(state: ScreenState) -> str:
     """Return why no drill can be started now, or an empty string if one can."""
-    if not offers(state):
+    if not available_drills(state):
         return "this fleet may not be drilled"
     if state.drill is not None and state.drill.running:
         return "a drill runs already"
@@ -49,7 +58,7 @@ def seed_of(now_ms: int) -> int:
     return now_ms // 1000 % SEEDS
 
 
-def described(offer: Offer, seed: int, state: ScreenState) -> list[str]:
+def describe_drill(offer: DrillChoice, seed: int, state: ScreenState) -> list[str]:
     """Return the lines that describe a drill in its confirmation dialog."""
     policy = state.swarm.policy if state.swarm is not None else "unknown"
     return [
@@ -60,9 +69,13 @@ def described(offer: Offer, seed: int, state: ScreenState) -> list[str]:
     ]
 
 
-def news(old: ScreenState, new: ScreenState) -> News | None:
+def finished_drill(old: ScreenState, new: ScreenState) -> DrillResultMessage | None:
     """Return the result of the drill that finished between two states, or None if none did."""
     if new.drill is None or not new.drill.last:
         return None
     before = old.drill.last if old.drill is not None else ""
-    return News(new.drill.last, passed(new.drill)) if new.drill.last != before else None
+    return (
+        DrillResultMessage(new.drill.last, drill_passed(new.drill))
+        if new.drill.last != before
+        else None
+    )

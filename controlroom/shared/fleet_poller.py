@@ -4,35 +4,35 @@ import asyncio
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from controlroom.shared.fleets import FleetRow, Reached, row_of, worst_first
-from engine.stream.connection import Connected, LinkEvent, Received, Waiting
-from engine.stream.link import Wish
-from engine.stream.local_instances import Place
-from engine.stream.remote import Afar
+from controlroom.shared.fleets import EngineReachability, FleetRow, fleet_row, worst_first
+from engine.stream.connection import Connected, LinkEvent, ReconnectPending, StateReceived
+from engine.stream.link import StreamSubscription
+from engine.stream.local_instances import EngineLocator
+from engine.stream.remote import RemoteEngine
 from engine.stream.state import ScreenState
 
-__all__ = ["Fleet", "FleetPoller"]
+__all__ = ["FleetEndpoint", "FleetPoller"]
 
-WISH = Wish(hz=1)
+SUBSCRIPTION = StreamSubscription(hz=1)
 """Subscription at the lowest update rate that an engine offers."""
 FIND_EVERY_S = 2.0
-MOST = 256
+MAX_FLEETS = 256
 """Maximum number of fleets polled. The number of omitted fleets is displayed."""
 
 
-class Fleet(NamedTuple):
+class FleetEndpoint(NamedTuple):
     """A fleet's name and the location of its engine."""
 
     key: str
     """Identifier that is unique among the fleets known on this machine."""
     name: str
-    place: Place | Afar
+    place: EngineLocator | RemoteEngine
 
 
-class _Seen:
+class _FleetState:
     """The latest state and the connection status of one fleet."""
 
-    def __init__(self, fleet: Fleet, now_ms: int) -> None:
+    def __init__(self, fleet: FleetEndpoint, now_ms: int) -> None:
         self.fleet = fleet
         self.state = ScreenState()
         self.heard_ms = now_ms
@@ -40,15 +40,15 @@ class _Seen:
         self.why = ""
         """The reason why the engine is disconnected. Empty while it is connected."""
         self.following: asyncio.Task[None] | None = None
-        self._drawn: tuple[ScreenState, Reached] | None = None
+        self._drawn: tuple[ScreenState, EngineReachability] | None = None
         self._row: FleetRow | None = None
 
     def take(self, event: LinkEvent, now_ms: int) -> None:
         """Apply one event from the fleet's connection."""
         match event:
-            case Received(snapshot):
+            case StateReceived(snapshot):
                 self.state, self.heard_ms, self.why = snapshot.state, now_ms, ""
-            case Waiting(reason):
+            case ReconnectPending(reason):
                 self.why = reason
             case Connected():
                 pass  # No state has arrived yet.
@@ -57,14 +57,19 @@ class _Seen:
 
     def row(self) -> FleetRow:
         """Return the fleet's overview row. The same object is returned until something changes."""
-        told = self.state, Reached(self.heard_ms, self.why) if self.why else Reached()
+        told = (
+            self.state,
+            EngineReachability(self.heard_ms, self.why) if self.why else EngineReachability(),
+        )
         if self._row is None or self._drawn is None or not _same(told, self._drawn):
             self._drawn = told
-            self._row = row_of(self.fleet.key, self.fleet.name, *told)
+            self._row = fleet_row(self.fleet.key, self.fleet.name, *told)
         return self._row
 
 
-def _same(one: tuple[ScreenState, Reached], other: tuple[ScreenState, Reached]) -> bool:
+def _same(
+    one: tuple[ScreenState, EngineReachability], other: tuple[ScreenState, EngineReachability]
+) -> bool:
     return one[0] is other[0] and one[1] == other[1]
 
 
@@ -76,20 +81,22 @@ class FleetPoller:
         unix_ms: Clock for the displayed times.
     """
 
-    def __init__(self, find: Callable[[], Sequence[Fleet]], unix_ms: Callable[[], int]) -> None:
+    def __init__(
+        self, find: Callable[[], Sequence[FleetEndpoint]], unix_ms: Callable[[], int]
+    ) -> None:
         self._find = find
         self._unix_ms = unix_ms
-        self._seen: dict[str, _Seen] = {}
+        self._seen: dict[str, _FleetState] = {}
         self._found: frozenset[str] = frozenset()
         """Keys of the fleets found by the latest discovery. All other fleets have stopped."""
         self.left_out = 0
-        """Number of fleets that are not polled because of the limit ``MOST``."""
+        """Number of fleets that are not polled because of the limit ``MAX_FLEETS``."""
 
     def rows(self) -> list[FleetRow]:
         """Return the overview rows of all fleets, worst first."""
         return worst_first(seen.row() for seen in self._seen.values())
 
-    def fleet(self, key: str) -> Fleet | None:
+    def fleet(self, key: str) -> FleetEndpoint | None:
         """Return the fleet with this ``key``, or None if it is unknown."""
         seen = self._seen.get(key)
         return seen.fleet if seen is not None else None
@@ -123,19 +130,19 @@ class FleetPoller:
         found = self._find()
         self._found = frozenset(fleet.key for fleet in found)
         for fleet in found:
-            if fleet.key not in self._seen and len(self._seen) < MOST:
-                self._seen[fleet.key] = _Seen(fleet, self._unix_ms())
+            if fleet.key not in self._seen and len(self._seen) < MAX_FLEETS:
+                self._seen[fleet.key] = _FleetState(fleet, self._unix_ms())
         self.left_out = sum(fleet.key not in self._seen for fleet in found)
         for seen in self._seen.values():
             if seen.following is None or seen.following.done():
                 seen.following = asyncio.create_task(self._follow(seen), name=seen.fleet.name)
 
-    async def _follow(self, seen: _Seen) -> None:
+    async def _follow(self, seen: _FleetState) -> None:
         def take(event: LinkEvent) -> None:
             seen.take(event, self._unix_ms())
 
         try:
-            await seen.fleet.place.link(take, WISH).run()
+            await seen.fleet.place.link(take, SUBSCRIPTION).run()
         except Exception as error:  # A bug that affects one engine must not hide the others.
             seen.why = f"the link failed: {error!r}"
 

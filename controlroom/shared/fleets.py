@@ -5,17 +5,24 @@ from enum import IntEnum
 
 import msgspec
 
-from controlroom.shared import command_rules as orders
-from controlroom.shared.user_health import served
+from controlroom.shared import command_rules
+from controlroom.shared.user_health import user_facing_health
 from engine.stream.state import Health, IncidentRow, ScreenState
 
-__all__ = ["WORDS", "FleetRow", "Reached", "Standing", "row_of", "worst_first"]
+__all__ = [
+    "URGENCY_LABELS",
+    "EngineReachability",
+    "FleetRow",
+    "FleetUrgency",
+    "fleet_row",
+    "worst_first",
+]
 
-FOR_PEOPLE = frozenset({"handed over", "only observed"})
+ESCALATED_STATUSES = frozenset({"handed over", "only observed"})
 """Incident statuses in which the swarm has stopped acting and a person must take over."""
 
 
-class Standing(IntEnum):
+class FleetUrgency(IntEnum):
     """How urgently a fleet needs attention. Lower values are more urgent."""
 
     HURTS = 0
@@ -33,18 +40,18 @@ class Standing(IntEnum):
     CALM = 6
 
 
-WORDS = {
-    Standing.HURTS: "✖ users suffer",
-    Standing.ASKS: "■ waits for you",
-    Standing.UNREACHED: "○ not reached",
-    Standing.OPEN: "▲ incident",
-    Standing.WARNED: "▲ unguarded",
-    Standing.LOOKED_FOR: "○ connecting",
-    Standing.CALM: "● calm",
+URGENCY_LABELS = {
+    FleetUrgency.HURTS: "✖ users suffer",
+    FleetUrgency.ASKS: "■ waits for you",
+    FleetUrgency.UNREACHED: "○ not reached",
+    FleetUrgency.OPEN: "▲ incident",
+    FleetUrgency.WARNED: "▲ unguarded",
+    FleetUrgency.LOOKED_FOR: "○ connecting",
+    FleetUrgency.CALM: "● calm",
 }
 
 
-class Reached(msgspec.Struct, frozen=True):
+class EngineReachability(msgspec.Struct, frozen=True):
     """The status of the client's connection to an engine."""
 
     since_ms: int = 0
@@ -57,7 +64,7 @@ class FleetRow(msgspec.Struct, frozen=True):
 
     key: str
     name: str
-    standing: Standing
+    standing: FleetUrgency
     what: str = ""
     """Title of the fleet's worst incident, or another status message."""
     asked: str = ""
@@ -72,16 +79,16 @@ class FleetRow(msgspec.Struct, frozen=True):
     agents: int = 0
 
 
-def row_of(key: str, name: str, state: ScreenState, reached: Reached) -> FleetRow:
+def fleet_row(key: str, name: str, state: ScreenState, reached: EngineReachability) -> FleetRow:
     """Build the overview row of the fleet ``name`` from the last ``state`` that its engine sent."""
-    row = _told(FleetRow(key, name, Standing.CALM), state)
+    row = _with_state(FleetRow(key, name, FleetUrgency.CALM), state)
     if not reached.since_ms:
         return row
     # Keep showing the last known problem, because its impact on users may have grown since.
-    known = row.what if row.standing < Standing.WARNED else ""
+    known = row.what if row.standing < FleetUrgency.WARNED else ""
     return msgspec.structs.replace(
         row,
-        standing=Standing.UNREACHED,
+        standing=FleetUrgency.UNREACHED,
         what=f"{reached.why}; before that: {known}" if known else reached.why,
         asked="",
         since_ms=reached.since_ms,
@@ -95,9 +102,9 @@ def worst_first(rows: Iterable[FleetRow]) -> list[FleetRow]:
     return sorted(rows, key=lambda it: (it.standing, not it.asked, it.since_ms, it.name, it.key))
 
 
-def _told(row: FleetRow, state: ScreenState) -> FleetRow:
+def _with_state(row: FleetRow, state: ScreenState) -> FleetRow:
     if state.swarm is None and not state.services:
-        return msgspec.structs.replace(row, standing=Standing.LOOKED_FOR)
+        return msgspec.structs.replace(row, standing=FleetUrgency.LOOKED_FOR)
     health = [service.health for service in state.services.values()]
     row = msgspec.structs.replace(
         row,
@@ -108,46 +115,51 @@ def _told(row: FleetRow, state: ScreenState) -> FleetRow:
     )
     shown = [state.incident] if state.incident is not None else []
     found = [it for it in (*shown, *state.beside.values()) if not it.closed_ms]
-    suffer, since_ms = _users_suffer(state)
+    suffer, since_ms = _user_impact(state)
     if found:
-        worst = min(found, key=lambda it: (_standing(it), not _asked(it), it.opened_ms, it.key))
+        worst = min(
+            found,
+            key=lambda it: (_incident_urgency(it), not _required_action(it), it.opened_ms, it.key),
+        )
         return msgspec.structs.replace(
             row,
-            standing=Standing.HURTS if suffer else _standing(worst),
+            standing=FleetUrgency.HURTS if suffer else _incident_urgency(worst),
             what=worst.title,
-            asked=_asked(worst),
+            asked=_required_action(worst),
             since_ms=worst.opened_ms,
             more=len(found) - 1,
         )
     if suffer:
         what = "users suffer, nothing claimed yet"
-        return msgspec.structs.replace(row, standing=Standing.HURTS, what=what, since_ms=since_ms)
-    if said := _trouble(state, health):
-        return msgspec.structs.replace(row, standing=Standing.WARNED, what=said)
+        return msgspec.structs.replace(
+            row, standing=FleetUrgency.HURTS, what=what, since_ms=since_ms
+        )
+    if said := _unprotected_reason(state, health):
+        return msgspec.structs.replace(row, standing=FleetUrgency.WARNED, what=said)
     return msgspec.structs.replace(row, what=next(iter(state.notices), ""))
 
 
-def _standing(incident: IncidentRow) -> Standing:
+def _incident_urgency(incident: IncidentRow) -> FleetUrgency:
     if incident.hurts_users:
-        return Standing.HURTS
-    return Standing.ASKS if _asked(incident) else Standing.OPEN
+        return FleetUrgency.HURTS
+    return FleetUrgency.ASKS if _required_action(incident) else FleetUrgency.OPEN
 
 
-def _asked(incident: IncidentRow) -> str:
-    if orders.waits_for_yes(incident):
+def _required_action(incident: IncidentRow) -> str:
+    if command_rules.awaits_approval(incident):
         return "approve"
-    return incident.status if incident.status in FOR_PEOPLE else ""
+    return incident.status if incident.status in ESCALATED_STATUSES else ""
 
 
-def _users_suffer(state: ScreenState) -> tuple[bool, int]:
+def _user_impact(state: ScreenState) -> tuple[bool, int]:
     """Return whether the SLO probe or the synthetic probe reports user impact, and since when."""
     if state.slo is not None:
         return not state.slo.green, 0 if state.slo.green else state.at_ms - state.slo.held_ms
-    users = served(state)
+    users = user_facing_health(state)
     return (True, users.since_ms) if users is not None and users.is_bad else (False, 0)
 
 
-def _trouble(state: ScreenState, health: Sequence[Health]) -> str:
+def _unprotected_reason(state: ScreenState, health: Sequence[Health]) -> str:
     """Return why an incident would not be detected or fixed now. Minor notices do not count."""
     swarm = state.swarm
     if swarm is not None and swarm.frozen:

@@ -2,12 +2,12 @@
 
 from pathlib import Path
 
-from controlroom.shared.fleet_poller import Fleet
+from controlroom.shared.fleet_poller import FleetEndpoint
 from engine.core.types import Digest
-from engine.stream.link import NotFound
-from engine.stream.local_instances import Place, live_runs
-from engine.stream.remote import afar_named
-from engine.stream.saved_engines import Engines
+from engine.stream.link import EngineUnavailable
+from engine.stream.local_instances import EngineLocator, live_instances
+from engine.stream.remote import find_remote_engine
+from engine.stream.saved_engines import SavedEngines
 
 __all__ = ["KnownFleets"]
 
@@ -15,19 +15,21 @@ __all__ = ["KnownFleets"]
 class KnownFleets:
     """Callable that lists the known fleets. Repeated calls read only what is new."""
 
-    def __init__(self, registry: Path | None = None, engines: Engines | None = None) -> None:
+    def __init__(self, registry: Path | None = None, engines: SavedEngines | None = None) -> None:
         """Set the ``registry`` of local instances and the saved remote ``engines`` (default: the user's)."""
         self._registry = registry
-        self._engines = engines or Engines()
-        self._afar: dict[str, tuple[Fleet, Digest]] = {}
+        self._engines = engines or SavedEngines()
+        self._afar: dict[str, tuple[FleetEndpoint, Digest]] = {}
         self._clusters: dict[str, Digest | None] = {}
         """Cluster ID of each local instance, or None if its operator key is unreadable."""
 
-    def __call__(self) -> list[Fleet]:
+    def __call__(self) -> list[FleetEndpoint]:
         """Return all fleets, newest first. An engine that is both local and remote is listed as local."""
         here = [
-            Fleet(run.root, Path(run.root).name, Place(Path(run.root), apart=run.paths.apart))
-            for run in live_runs(self._registry)
+            FleetEndpoint(
+                run.root, Path(run.root).name, EngineLocator(Path(run.root), apart=run.paths.apart)
+            )
+            for run in live_instances(self._registry)
         ]
         names = self._engines.names()
         for name in self._afar.keys() - set(names):
@@ -42,18 +44,18 @@ class KnownFleets:
         if name in self._afar:
             return
         try:
-            place = afar_named(name, engines=self._engines)
-        except NotFound:
+            place = find_remote_engine(name, engines=self._engines)
+        except EngineUnavailable:
             return  # Its file is corrupt. The error is reported when the user selects it by name.
         if place is not None:
             # The suffix "@" keeps the key distinct from the data directory paths of local
             # instances.
-            self._afar[name] = Fleet(f"{name}@", name, place), place.known.cluster
+            self._afar[name] = FleetEndpoint(f"{name}@", name, place), place.known.cluster
 
-    def _cluster_of(self, fleet: Fleet) -> Digest | None:
+    def _cluster_of(self, fleet: FleetEndpoint) -> Digest | None:
         if fleet.key not in self._clusters:
             try:
                 self._clusters[fleet.key] = fleet.place.operator().cluster
-            except NotFound:
+            except EngineUnavailable:
                 self._clusters[fleet.key] = None
         return self._clusters[fleet.key]

@@ -2,29 +2,31 @@
 
 from bisect import bisect_left, bisect_right
 
-from controlroom.shared.recording_player import REPLAYED, SKIPPED_S
-from controlroom.shared.store import Store
-from engine.stream.connection import Received
-from engine.stream.recording import Recording
+from controlroom.shared.recording_player import MAX_GAP_S, REPLAY_EPOCH
+from controlroom.shared.store import ScreenStore
+from engine.stream.connection import StateReceived
+from engine.stream.recording import StreamRecording
 from engine.stream.state import ScreenState
-from engine.stream.wire import Snapshot
+from engine.stream.wire import StateSnapshot
 
 
 class Playback:
     """The recorded frames of one past incident, and the current playback position."""
 
-    def __init__(self, recording: Recording, incident: str = "") -> None:
+    def __init__(self, recording: StreamRecording, incident: str = "") -> None:
         """Start paused at the first frame that shows ``incident``, or else at the first event."""
         frames = recording.frames
         assert frames, "a recording has at least one moment"
-        self.store = Store(replayed=True, history=len(frames))
+        self.store = ScreenStore(replayed=True, history=len(frames))
         """The store from which the UI draws the current frame."""
         self._times_ns = [frame.at_ns for frame in frames]
         self._things = [0]
         """Indexes of the first frame and of the frames in which the timeline changed."""
         known, began = 0, 0
         for place, frame in enumerate(frames):
-            self.store.take(Received(Snapshot(REPLAYED, place + 1, frame.state), frame.at_ns))
+            self.store.take(
+                StateReceived(StateSnapshot(REPLAY_EPOCH, place + 1, frame.state), frame.at_ns)
+            )
             if place and len(frame.state.timeline) != known:
                 self._things.append(place)
             known = len(frame.state.timeline)
@@ -91,4 +93,4 @@ class Playback:
 
     def _until_next_ns(self) -> int:
         after = min(self.place + 1, self.last)
-        return min(int(SKIPPED_S * 1e9), self._times_ns[after] - self._times_ns[self.place])
+        return min(int(MAX_GAP_S * 1e9), self._times_ns[after] - self._times_ns[self.place])

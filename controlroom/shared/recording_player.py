@@ -5,18 +5,18 @@ from collections.abc import Callable
 from typing import Protocol
 
 from engine.stream.commands import Operator
-from engine.stream.connection import Connected, LinkEvent, Received
-from engine.stream.link import NotConnected, NotFound
-from engine.stream.recording import Recording
-from engine.stream.wire import Command, Snapshot
+from engine.stream.connection import Connected, LinkEvent, StateReceived
+from engine.stream.link import EngineUnavailable, NotConnected
+from engine.stream.recording import StreamRecording
+from engine.stream.wire import SignedCommand, StateSnapshot
 
-SKIPPED_S = 3.0
+MAX_GAP_S = 3.0
 """Longest pause between two frames during playback. Longer gaps are shortened to this."""
-REPLAYED = 0
+REPLAY_EPOCH = 0
 """The epoch number used for recordings. No live engine has this epoch."""
 
 
-class LinkLike(Protocol):
+class StreamConnection(Protocol):
     """The interface of a UI client's connection to an engine or a recording."""
 
     async def run(self) -> None:
@@ -25,7 +25,7 @@ class LinkLike(Protocol):
     def hurry(self) -> None:
         """Retry the connection now instead of waiting for the backoff."""
 
-    async def send(self, command: Command) -> None:
+    async def send(self, command: SignedCommand) -> None:
         """Send a command.
 
         Raises:
@@ -33,40 +33,40 @@ class LinkLike(Protocol):
         """
 
 
-class PlaceLike(Protocol):
-    """The data source of a UI client: an engine (``engine.stream.local_instances.Place``) or a recording."""
+class StreamSource(Protocol):
+    """The data source of a UI client: an engine (``engine.stream.local_instances.EngineLocator``) or a recording."""
 
     def operator(self) -> Operator:
         """Return the operator identity that signs commands for this source.
 
         Raises:
-            NotFound: No operator key is available.
+            EngineUnavailable: No operator key is available.
         """
         ...
 
-    def link(self, on_event: Callable[[LinkEvent], None]) -> LinkLike:
+    def link(self, on_event: Callable[[LinkEvent], None]) -> StreamConnection:
         """Create a connection that passes every event to ``on_event``."""
         ...
 
 
-class Replayed:
+class RecordingSource:
     """A data source that plays a recording instead of connecting to an engine."""
 
     def __init__(
-        self, recording: Recording, monotonic_ns: Callable[[], int], *, at_once: bool = False
+        self, recording: StreamRecording, monotonic_ns: Callable[[], int], *, at_once: bool = False
     ) -> None:
         """Play ``recording`` in real time by ``monotonic_ns``, or without pauses if ``at_once``."""
         self._recording = recording
         self._monotonic_ns = monotonic_ns
-        self._longest_s = 0.0 if at_once else SKIPPED_S
+        self._longest_s = 0.0 if at_once else MAX_GAP_S
 
     def operator(self) -> Operator:
         """Fail, because a replay accepts no commands.
 
         Raises:
-            NotFound: Always.
+            EngineUnavailable: Always.
         """
-        raise NotFound("this is a replay: nothing can be ordered here")
+        raise EngineUnavailable("this is a replay: nothing can be ordered here")
 
     def link(self, on_event: Callable[[LinkEvent], None]) -> "ReplayLink":
         """Create a connection that plays the recording to ``on_event``."""
@@ -78,7 +78,7 @@ class ReplayLink:
 
     def __init__(
         self,
-        recording: Recording,
+        recording: StreamRecording,
         on_event: Callable[[LinkEvent], None],
         monotonic_ns: Callable[[], int],
         longest_s: float,
@@ -98,13 +98,13 @@ class ReplayLink:
             due_s += min(self._longest_s, max(0, frame.at_ns - before_ns) / 1e9)
             before_ns = frame.at_ns
             await asyncio.sleep(max(0.0, due_s - self._monotonic_ns() / 1e9))
-            snapshot = Snapshot(REPLAYED, number, frame.state)
-            self._on_event(Received(snapshot, self._monotonic_ns()))
+            snapshot = StateSnapshot(REPLAY_EPOCH, number, frame.state)
+            self._on_event(StateReceived(snapshot, self._monotonic_ns()))
 
     def hurry(self) -> None:
         """Do nothing, because a replay never reconnects."""
 
-    async def send(self, command: Command) -> None:
+    async def send(self, command: SignedCommand) -> None:
         """Reject the command, because a replay accepts no commands.
 
         Raises:

@@ -7,7 +7,7 @@ column is missing.
 
 from typing import NamedTuple
 
-from engine.core.types import Verdict
+from engine.core.types import AssessmentVerdict
 from engine.stream.state import (
     DeployRow,
     DrillRow,
@@ -18,31 +18,31 @@ from engine.stream.state import (
 )
 
 __all__ = [
-    "Ordered",
+    "BatchOperation",
+    "closed_as_resolved",
     "concerns",
-    "convicted",
     "culprit_of",
-    "ended_badly",
-    "ended_well",
+    "deploy_failed",
+    "drill_passed",
     "has_drifted",
-    "health_of",
-    "ordered_in",
-    "passed",
+    "parse_operation",
+    "quarantined_agents",
+    "split_health",
     "suspect_of",
     "target_of",
     "verdict_of",
 ]
 
-_GOOD_ENDS = frozenset({"recovered", "subsided", "ended by itself or by people"})
+_RESOLVED_STATUSES = frozenset({"recovered", "subsided", "ended by itself or by people"})
 """Statuses of incidents that were closed because the services are healthy again."""
-_BAD_ENDS = frozenset({"failed", "refused", "rolled back"})
+_FAILED_PHASES = frozenset({"failed", "refused", "rolled back"})
 """Final phases of a deployment that did not succeed."""
 
 
 # --- agents and incidents -------------------------------------------------------------------------
 
 
-def convicted(state: ScreenState) -> tuple[str, ...]:
+def quarantined_agents(state: ScreenState) -> tuple[str, ...]:
     """Return the agents that are quarantined because the log proves their Byzantine behaviour."""
     agents = state.agents.values()
     if any(agent.convicted is not None for agent in agents):
@@ -81,13 +81,13 @@ def verdict_of(entry: TimelineEntry) -> str:
 
 def accepts(entry: TimelineEntry) -> bool:
     """Check whether ``entry`` is an agent's vote in favour of a plan."""
-    return verdict_of(entry) == Verdict.ACCEPT
+    return verdict_of(entry) == AssessmentVerdict.ACCEPT
 
 
-def ended_well(entry: TimelineEntry) -> bool:
+def closed_as_resolved(entry: TimelineEntry) -> bool:
     """Check whether ``entry`` closes an incident because the services are healthy again."""
     # Older engines lack the column, but the text is the status.
-    return entry.kind == "closed" and (entry.outcome or entry.text) in _GOOD_ENDS
+    return entry.kind == "closed" and (entry.outcome or entry.text) in _RESOLVED_STATUSES
 
 
 def culprit_of(entry: TimelineEntry) -> str:
@@ -102,31 +102,31 @@ def concerns(entry: TimelineEntry, name: str) -> bool:
     return name in entry.about if entry.about else name in entry.text
 
 
-class Ordered(NamedTuple):
+class BatchOperation(NamedTuple):
     """The author and the type tag of one operation in a ledger batch."""
 
     author: str
     tag: str
 
 
-def ordered_in(operation: str) -> Ordered:
+def parse_operation(operation: str) -> BatchOperation:
     """Split an item of ``LedgerRow.operations``, which has the form ``author: tag``."""
     author, _, tag = operation.partition(": ")
-    return Ordered(author, tag)
+    return BatchOperation(author, tag)
 
 
 # --- drills and deployments -----------------------------------------------------------------------
 
 
-def passed(row: DrillRow) -> bool:
+def drill_passed(row: DrillRow) -> bool:
     """Check whether the most recent drill passed."""
     # Older engines lack the column, but mark a failure with a symbol in the text.
     return row.passed if row.passed is not None else "✖" not in row.last
 
 
-def ended_badly(row: DeployRow) -> bool:
+def deploy_failed(row: DeployRow) -> bool:
     """Check whether the latest deployment run failed, was refused or was rolled back."""
-    return row.phase in _BAD_ENDS
+    return row.phase in _FAILED_PHASES
 
 
 def has_drifted(row: DeployRow) -> bool:
@@ -137,7 +137,7 @@ def has_drifted(row: DeployRow) -> bool:
     return row.drift not in ("", "none", "not looked at")
 
 
-def health_of(entry: str) -> tuple[Health, str]:
+def split_health(entry: str) -> tuple[Health, str]:
     """Split an item of a ``DeployRow`` list into its leading health status and the remaining text."""
     word, _, words = entry.partition(" ")
     return (Health(word), words) if word in set(Health) else (Health.UNKNOWN, entry)

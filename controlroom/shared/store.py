@@ -10,19 +10,26 @@ from enum import StrEnum
 
 import msgspec
 
-from controlroom.shared.drills import News, news
-from engine.stream.connection import Answered, Connected, Happened, LinkEvent, Received, Waiting
+from controlroom.shared.drills import DrillResultMessage, finished_drill
+from engine.stream.connection import (
+    Connected,
+    EventsReceived,
+    LinkEvent,
+    ReconnectPending,
+    ReplyReceived,
+    StateReceived,
+)
 from engine.stream.state import QuestionRow, ScreenState, TimelineEntry
-from engine.stream.wire import Reply
+from engine.stream.wire import CommandReply
 
-HISTORY = 600
+HISTORY_LENGTH = 600
 """Number of states kept for stepping back: one minute at ten updates per second."""
 STALE_NS = 3_000_000_000
 """Age at which the state counts as stale. The engine sends at least one update per second."""
 
 
 _NOTHING = ScreenState()
-ELSEWHERE = "its story so far: main.py incident show"
+TIMELINE_HINT = "its story so far: main.py incident show"
 """Placeholder for the timeline of other open incidents, since the engine sends only one timeline."""
 
 
@@ -37,7 +44,7 @@ class LinkStatus(StrEnum):
     """A recording is being shown, so no commands can be sent."""
 
 
-class Moment(msgspec.Struct, frozen=True, gc=False):
+class ReceivedState(msgspec.Struct, frozen=True, gc=False):
     """A state and the time at which it was received."""
 
     number: int
@@ -46,10 +53,10 @@ class Moment(msgspec.Struct, frozen=True, gc=False):
     state: ScreenState
 
 
-class Store:
+class ScreenStore:
     """The live state, one minute of history and the user's current position and selection."""
 
-    def __init__(self, *, replayed: bool = False, history: int = HISTORY) -> None:
+    def __init__(self, *, replayed: bool = False, history: int = HISTORY_LENGTH) -> None:
         """Create an empty store.
 
         Args:
@@ -57,12 +64,12 @@ class Store:
             history: Number of states to keep for stepping back.
         """
         self._replayed = replayed
-        self._moments: deque[Moment] = deque(maxlen=history)
-        self._held: Moment | None = None
+        self._moments: deque[ReceivedState] = deque(maxlen=history)
+        self._held: ReceivedState | None = None
         self._connected = False
-        self._waiting: Waiting | None = None
-        self._replies: deque[Reply] = deque(maxlen=16)
-        self._news: deque[News] = deque(maxlen=16)
+        self._waiting: ReconnectPending | None = None
+        self._replies: deque[CommandReply] = deque(maxlen=16)
+        self._news: deque[DrillResultMessage] = deque(maxlen=16)
         self.epoch = 0
         """Identifier of the engine start that the live state comes from."""
         self.gaps = 0
@@ -88,27 +95,27 @@ class Store:
         match event:
             case Connected():
                 self._connected, self._waiting = True, None
-            case Waiting():
+            case ReconnectPending():
                 self._connected, self._waiting = False, event
-            case Received(snapshot, received_ns):
+            case StateReceived(snapshot, received_ns):
                 number = self._moments[-1].number + 1 if self._moments else 1
-                if self._moments and (said := news(self.live, snapshot.state)):
+                if self._moments and (said := finished_drill(self.live, snapshot.state)):
                     self._news.append(said)
-                self._moments.append(Moment(number, received_ns, snapshot.state))
+                self._moments.append(ReceivedState(number, received_ns, snapshot.state))
                 self.epoch = snapshot.epoch
                 self.gaps += snapshot.skipped
-            case Answered(reply):
+            case ReplyReceived(reply):
                 self._replies.append(reply)
-            case Happened():
+            case EventsReceived():
                 pass  # The state already includes as much of the timeline and ledger as is drawn.
 
-    def replies(self) -> list[Reply]:
+    def replies(self) -> list[CommandReply]:
         """Return and clear the pending command replies."""
         taken = list(self._replies)
         self._replies.clear()
         return taken
 
-    def news(self) -> list[News]:
+    def news(self) -> list[DrillResultMessage]:
         """Return and clear the drill results that have not been shown yet."""
         taken = list(self._news)
         self._news.clear()
@@ -237,6 +244,6 @@ def _with_incident(state: ScreenState, key: str, chosen_ms: int) -> ScreenState:
     others = {name: row for name, row in state.beside.items() if name != key}
     if shown is not None:
         others[shown.key] = shown
-    where = f"{ELSEWHERE} {key.rpartition('#')[2]}"
+    where = f"{TIMELINE_HINT} {key.rpartition('#')[2]}"
     hint = TimelineEntry(chosen.opened_ms, 0, "opened", "", where)
     return msgspec.structs.replace(state, incident=chosen, beside=others, timeline=(hint,))

@@ -3,12 +3,12 @@
 from datetime import UTC, datetime, tzinfo
 from typing import NamedTuple
 
-from engine.stream.state import PROMISE_SOURCE, Health, ScreenState
+from engine.stream.state import PROBE_SOURCE, Health, ScreenState
 
-__all__ = ["Served", "served"]
+__all__ = ["UserFacingHealth", "user_facing_health"]
 
 
-class Served(NamedTuple):
+class UserFacingHealth(NamedTuple):
     """The health of the fleet as users experience it."""
 
     health: Health
@@ -34,7 +34,7 @@ class Served(NamedTuple):
         return f"{self.word} since {since:%H:%M:%S}"
 
 
-def served(state: ScreenState) -> Served | None:
+def user_facing_health(state: ScreenState) -> UserFacingHealth | None:
     """Return the user-facing health according to the synthetic probe.
 
     Returns None if an SLO probe or request counts already measure it, or if the engine reports no
@@ -43,17 +43,19 @@ def served(state: ScreenState) -> Served | None:
     told = [it for it in state.links.values() if it.health is not None]
     if told:
         row = max(told, key=lambda it: (it.health is Health.BROKEN, it.health is Health.WARN))
-        probe = state.sources.get(PROMISE_SOURCE)
+        probe = state.sources.get(PROBE_SOURCE)
         if row.health is Health.OK and probe is not None and probe.health is Health.BROKEN:
-            return Served(Health.UNKNOWN, probe.why)  # The probe's successes are inconclusive.
-        return Served(row.health or Health.UNKNOWN, row.note, row.since_ms, row.callee)
+            return UserFacingHealth(
+                Health.UNKNOWN, probe.why
+            )  # The probe's successes are inconclusive.
+        return UserFacingHealth(row.health or Health.UNKNOWN, row.note, row.since_ms, row.callee)
     is_counted = any(it.caller not in state.services for it in state.links.values())
     if state.slo is not None or is_counted or not state.sources:
         return None
-    source = state.sources.get(PROMISE_SOURCE)
+    source = state.sources.get(PROBE_SOURCE)
     if source is None:
         remedy = (
             'in your settings: [promise], and below it url = "http://…/", the page that they use'
         )
-        return Served(Health.UNKNOWN, "no [promise] is set", remedy=remedy)
-    return Served(Health.UNKNOWN, source.why or "not asked yet")
+        return UserFacingHealth(Health.UNKNOWN, "no [promise] is set", remedy=remedy)
+    return UserFacingHealth(Health.UNKNOWN, source.why or "not asked yet")

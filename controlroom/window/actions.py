@@ -1,7 +1,7 @@
 """The window's keyboard actions and their default keys. No I/O.
 
 Actions that the console also has use the same name and the same key. The exception is the deploy
-drawer, because ``D`` opens the details drawer. Keys use Qt's notation (``Space``, ``Ctrl+S``,
+drawer, because ``D`` opens the details drawer. Keys use Qt's notation (``DiskCapacity``, ``Ctrl+S``,
 ``[``), and spaces separate alternative keys.
 """
 

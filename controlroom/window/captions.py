@@ -7,24 +7,24 @@ delays the next one.
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from controlroom.shared.row_accessors import accepts, culprit_of, ended_well
-from controlroom.shared.user_health import served
+from controlroom.shared.row_accessors import accepts, closed_as_resolved, culprit_of
+from controlroom.shared.user_health import user_facing_health
 from controlroom.window.cards import cut
 from controlroom.window.scene.incident_timing import CARRY_S, FALL_S, FLY_S, NOT_DONE, UNKNOWN
 from controlroom.window.scene.palette import BAD, GOLD, INK, KINDS, OK, WARN, Colour
-from controlroom.window.timeline import Mark
+from controlroom.window.timeline import TimelineMark
 from engine.stream.state import ScreenState
 
 DWELL_S = 2.6
 JUMP_S = 20.0
 """A jump in the timeline larger than this cannot come from playback, so the user has scrubbed."""
-TELLING, HELD = 0.5, 0.02
+INCIDENT_SPEED, SLOWEST_SPEED = 0.5, 0.02
 """Playback speeds during an incident: when captions are up to date, and while they lag behind."""
-CATCHING_UP = 2.0
+CATCH_UP_SPEED = 2.0
 """Playback speed at which a live presentation catches up with the present after an incident."""
-LONGEST_S = 14.0
+MAX_CAPTION_S = 14.0
 """Time after which a caption disappears if no other caption follows."""
-OVERVIEW, COUNCIL, SERVICE, ACTUATOR = "overview", "council", "service", "actuator"
+OVERVIEW, AGENTS, SERVICE, ACTUATOR = "overview", "council", "service", "actuator"
 
 
 class Caption(NamedTuple):
@@ -44,7 +44,7 @@ class Cue(NamedTuple):
     caption: Caption
 
 
-class Said(NamedTuple):
+class CaptionStatus(NamedTuple):
     """The current caption, with the timing information needed to pace playback."""
 
     caption: Caption
@@ -56,18 +56,18 @@ class Said(NamedTuple):
     """Timeline seconds until the next event that has a caption."""
 
 
-_FIRST_OF = frozenset(
+_ONCE_PER_ATTEMPT = frozenset(
     {"opened", "open", "diagnosed", "proposed", "assessed", "asks", "decided", "certificate",
      "recovered"}
 )  # fmt: skip
 """Event kinds that get a caption only the first time in each attempt, because they repeat."""
 
 
-_SEEN_LATER = {"certificate": FLY_S, "acted": CARRY_S, "recovered": FALL_S}
+_ANIMATION_DELAY_S = {"certificate": FLY_S, "acted": CARRY_S, "recovered": FALL_S}
 """Minimum delay after the previous caption, so that a caption appears when its animation ends."""
 
 
-def cues(marks: Sequence[Mark]) -> list[Cue]:
+def cues(marks: Sequence[TimelineMark]) -> list[Cue]:
     """Return the captions for the timeline events ``marks``, in order."""
     found: list[Cue] = []
     said: set[tuple[str, str]] = set()
@@ -82,11 +82,11 @@ def cues(marks: Sequence[Mark]) -> list[Cue]:
         agreed += accepts(mark.entry)
         caption = _caption(mark, agreed, since_s)
         name = (mark.incident, kind)
-        if caption is None or (kind in _FIRST_OF and name in said):
+        if caption is None or (kind in _ONCE_PER_ATTEMPT and name in said):
             continue
         said.add(name)
         before_s = found[-1].at_s if found else float("-inf")
-        at_s = max(mark.t_s, before_s + _SEEN_LATER.get(kind, 0.0))
+        at_s = max(mark.t_s, before_s + _ANIMATION_DELAY_S.get(kind, 0.0))
         found.append(Cue(at_s, caption))
     return found
 
@@ -104,7 +104,9 @@ class Presenter:
         self._since_s = float("-inf")
         self._t_s = float("-inf")
 
-    def step(self, now_s: float, t_s: float, found: Sequence[Cue], state: ScreenState) -> Said:
+    def step(
+        self, now_s: float, t_s: float, found: Sequence[Cue], state: ScreenState
+    ) -> CaptionStatus:
         """Advance to the next caption if it is due, and return the current one.
 
         Args:
@@ -122,17 +124,17 @@ class Presenter:
             self._count, self._since_s = self._count + 1, now_s
         waiting = due - self._count
         current = found[self._count - 1] if 0 < self._count <= len(found) else None
-        old = now_s - self._since_s > LONGEST_S and not waiting
-        if current is None or old or (jumped and t_s - current.at_s > LONGEST_S):
-            return Said(_idle(state), waiting, 0.0, self._ahead_s(t_s, found))
+        old = now_s - self._since_s > MAX_CAPTION_S and not waiting
+        if current is None or old or (jumped and t_s - current.at_s > MAX_CAPTION_S):
+            return CaptionStatus(_idle(state), waiting, 0.0, self._ahead_s(t_s, found))
         left_s = max(0.0, DWELL_S - (now_s - self._since_s))
-        return Said(current.caption, waiting, left_s, self._ahead_s(t_s, found))
+        return CaptionStatus(current.caption, waiting, left_s, self._ahead_s(t_s, found))
 
     def _ahead_s(self, t_s: float, found: Sequence[Cue]) -> float:
         return found[self._count].at_s - t_s if self._count < len(found) else float("inf")
 
 
-def pace(said: Said, state: ScreenState, *, live: bool = False) -> float:
+def pace(said: CaptionStatus, state: ScreenState, *, live: bool = False) -> float:
     """Return the playback speed that reaches the next event just when its caption can be shown.
 
     Args:
@@ -142,10 +144,16 @@ def pace(said: Said, state: ScreenState, *, live: bool = False) -> float:
     """
     incident = state.incident
     under_way = incident is not None and not incident.closed_ms
-    free = TELLING if under_way and not live else CATCHING_UP if live and not under_way else 1.0
+    free = (
+        INCIDENT_SPEED
+        if under_way and not live
+        else CATCH_UP_SPEED
+        if live and not under_way
+        else 1.0
+    )
     if said.waiting:
-        return HELD
-    return min(free, max(HELD, said.ahead_s / said.left_s)) if said.left_s > 0 else free
+        return SLOWEST_SPEED
+    return min(free, max(SLOWEST_SPEED, said.ahead_s / said.left_s)) if said.left_s > 0 else free
 
 
 def _idle(state: ScreenState) -> Caption:
@@ -160,14 +168,14 @@ def _idle(state: ScreenState) -> Caption:
     good = f"{slo.subject}: {100 * slo.success:.0f} % of requests are good" if slo else ""
     if slo is not None and not slo.green:
         return Caption("NOW", "Customers are failing", good, WARN)
-    users = served(state)
+    users = user_facing_health(state)
     if users is not None and users.is_bad:
         return Caption("NOW", "Users suffer", f"{users.asked} is {users.word}", WARN)
     rule = f"{swarm.quorum} of {swarm.n} must agree before anything is changed"
     return Caption("NOW", "All is well", f"{words}. {rule}.", OK)
 
 
-def _caption(mark: Mark, agreed: int, since_s: float) -> Caption | None:  # noqa: C901 -- one line a kind
+def _caption(mark: TimelineMark, agreed: int, since_s: float) -> Caption | None:  # noqa: C901 -- one line a kind
     entry = mark.entry
     who, words = entry.who, cut(entry.text, 110)
     match entry.kind:
@@ -180,11 +188,11 @@ def _caption(mark: Mark, agreed: int, since_s: float) -> Caption | None:  # noqa
             return Caption("DIAGNOSED", f"The likely cause: {cut(cause, 48)}", words, BAD, SERVICE)
         case "proposed":
             plan = entry.text.partition(" (")[0].partition(";")[0]
-            return Caption("PROPOSED", f"A plan: {cut(plan, 48)}", words, INK, COUNCIL)
+            return Caption("PROPOSED", f"A plan: {cut(plan, 48)}", words, INK, AGENTS)
         case "assessed":
             title = "Each agent judges for itself"
             colour = KINDS["commit"].colour
-            return Caption("ASSESSED", title, f"{who}: {words}", colour, COUNCIL)
+            return Caption("ASSESSED", title, f"{who}: {words}", colour, AGENTS)
         case "asks":
             return Caption("ASKED", "A person has to say yes", words, WARN)
         case "approved":
@@ -193,10 +201,10 @@ def _caption(mark: Mark, agreed: int, since_s: float) -> Caption | None:  # noqa
             return Caption("REFUSED", f"{who} said no", words, WARN)
         case "decided":
             return Caption("DECIDED", f"The council has decided, {cut(entry.text, 60)}",
-                           f"{agreed} independent judgements are in the log", OK, COUNCIL)  # fmt: skip
+                           f"{agreed} independent judgements are in the log", OK, AGENTS)  # fmt: skip
         case "certificate":
             return Caption("CERTIFIED", "A quorum signs: now it may be done",
-                           f"certificate {words}; without it the actuator does nothing", GOLD, COUNCIL)  # fmt: skip
+                           f"certificate {words}; without it the actuator does nothing", GOLD, AGENTS)  # fmt: skip
         case "acted" if entry.outcome == NOT_DONE:
             return Caption("NOT DONE", "The actuator could not carry it out", words, BAD, SERVICE)
         case "acted" if entry.outcome == UNKNOWN:
@@ -211,14 +219,14 @@ def _caption(mark: Mark, agreed: int, since_s: float) -> Caption | None:  # noqa
             return Caption("VERIFYING", "Those who saw it fail see it recover", words, OK, SERVICE)
         case "convicted":
             return Caption("CONVICTED", f"{cut(culprit_of(entry), 32)} lied, and it is proven",
-                           f"{words}: its votes do not count any more", BAD, COUNCIL)  # fmt: skip
+                           f"{words}: its votes do not count any more", BAD, AGENTS)  # fmt: skip
         case "closed":
-            good = ended_well(entry)
+            good = closed_as_resolved(entry)
             title = "It is over" if good else f"It ends: {cut(entry.text, 40)}"
             told = f"{words}, {since_s:.1f} s after the first agent saw it"
             return Caption("CLOSED", title, told, OK if good else WARN)
         case "observed":
-            return Caption("ONLY OBSERVED", "The swarm may not act here", words, WARN, COUNCIL)
+            return Caption("ONLY OBSERVED", "The swarm may not act here", words, WARN, AGENTS)
         case "frozen" | "thawed" | "taken-over" | "handed over":
             return Caption(entry.kind.upper(), f"{who}: {words}", "", WARN)
         case _:

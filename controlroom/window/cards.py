@@ -5,16 +5,16 @@ The painter decides the pixel layout. Every status has a symbol and a word as we
 
 from typing import NamedTuple
 
-from controlroom.shared.user_health import served
-from controlroom.window.scene.model import Frame
+from controlroom.shared.user_health import user_facing_health
+from controlroom.window.scene.model import SceneFrame
 from controlroom.window.scene.palette import BAD, DIM, GOLD, HEALTH, INK, KINDS, OK, WARN, Colour
 from engine.stream.state import IncidentRow, ScreenState, SwarmRow
 
-LONG = 96
+MAX_LINE_CHARS = 96
 """Maximum line length in characters. Longer lines are truncated with an ellipsis."""
 
 
-class Span(NamedTuple):
+class CardSpan(NamedTuple):
     """A piece of text in one colour."""
 
     text: str
@@ -22,11 +22,11 @@ class Span(NamedTuple):
     mono: bool = False
 
 
-class Text(NamedTuple):
+class CardText(NamedTuple):
     """One line of text. The spans in ``right`` are right-aligned."""
 
-    spans: tuple[Span, ...]
-    right: tuple[Span, ...] = ()
+    spans: tuple[CardSpan, ...]
+    right: tuple[CardSpan, ...] = ()
     large: bool = False
 
 
@@ -42,7 +42,7 @@ class Bar(NamedTuple):
     words: str
 
 
-class Spark(NamedTuple):
+class Sparkline(NamedTuple):
     """A sparkline of values in parts per thousand, oldest first, with the newest at the right edge."""
 
     values: tuple[int, ...]
@@ -50,7 +50,7 @@ class Spark(NamedTuple):
     """Number of slots. If there are fewer values, the slots on the left stay empty."""
 
 
-Row = Text | Bar | Spark
+Row = CardText | Bar | Sparkline
 
 
 class Card(NamedTuple):
@@ -62,9 +62,9 @@ class Card(NamedTuple):
     """Border colour that shows the panel's overall status, if it has one."""
 
 
-def text(words: str, colour: Colour = INK, *, mono: bool = False, large: bool = False) -> Text:
+def text(words: str, colour: Colour = INK, *, mono: bool = False, large: bool = False) -> CardText:
     """Return a single-colour line of text."""
-    return Text((Span(cut(words), colour, mono),), large=large)
+    return CardText((CardSpan(cut(words), colour, mono),), large=large)
 
 
 def wrapped(words: str, colour: Colour = INK, most: int = 6, wide: int = 44) -> list[Row]:
@@ -83,7 +83,7 @@ def wrapped(words: str, colour: Colour = INK, most: int = 6, wide: int = 44) -> 
     return [text(it, colour) for it in lines]
 
 
-def cut(words: str, most: int = LONG) -> str:
+def cut(words: str, most: int = MAX_LINE_CHARS) -> str:
     """Replace the unprintable characters in ``words`` and truncate it to ``most`` characters."""
     said = "".join(letter if letter.isprintable() else "·" for letter in words)
     return said if len(said) <= most else said[: most - 1] + "…"
@@ -96,31 +96,38 @@ def incident_card(state: ScreenState) -> Card:
     """Return the incident panel: the failure, its impact and the plan."""
     row = state.incident
     if row is None:
-        return Card("INCIDENT", (*_nothing(state), *_slo(state)))
+        return Card("INCIDENT", (*_no_incident_rows(state), *_slo(state)))
     word, colour = _status(row)
     took_ms = (row.closed_ms or state.at_ms) - row.opened_ms
-    since = f"{'took' if row.closed_ms else 'for'} {_span(took_ms)}"
+    since = f"{'took' if row.closed_ms else 'for'} {_format_duration(took_ms)}"
     rows: list[Row] = [
-        Text((Span(cut(row.title, 34), INK),), large=True),
-        Text((Span(word, colour),), (Span(since, DIM, mono=True),)),
+        CardText((CardSpan(cut(row.title, 34), INK),), large=True),
+        CardText((CardSpan(word, colour),), (CardSpan(since, DIM, mono=True),)),
         *_slo(state),
     ]
     rows += [
-        Text((Span("suspects  " if not i else "          ", DIM, mono=True), Span(cut(it, 40))))
+        CardText(
+            (
+                CardSpan("suspects  " if not i else "          ", DIM, mono=True),
+                CardSpan(cut(it, 40)),
+            )
+        )
         for i, it in enumerate(row.hypotheses[:2])
     ]
     if row.held and not row.closed_ms:
-        rows.append(Text((Span("waits     ", DIM, mono=True), Span(cut(row.held, 40), WARN))))
+        rows.append(
+            CardText((CardSpan("waits     ", DIM, mono=True), CardSpan(cut(row.held, 40), WARN)))
+        )
     rows += _plan(row, state)
     return Card("INCIDENT  " + cut(row.key, 28), tuple(rows), colour)
 
 
-def _nothing(state: ScreenState) -> list[Row]:
+def _no_incident_rows(state: ScreenState) -> list[Row]:
     if not state.services and not state.agents:
         return [text("○ no data yet", DIM, large=True)]
     if state.slo is not None and not state.slo.green:
         return [text("! SLO is red", WARN, large=True), text("nothing claimed yet", DIM)]
-    users = served(state)
+    users = user_facing_health(state)
     if users is not None and users.is_bad:
         return [text("! users suffer", WARN, large=True), text("nothing claimed yet", DIM)]
     return [text("✓ No incident", OK, large=True)]
@@ -146,23 +153,25 @@ def _slo(state: ScreenState) -> list[Row]:
     if slo is None:
         return _users(state)
     word, colour = ("✓ green", OK) if slo.green else ("✖ red", BAD)
-    said = Text(
-        (Span(f"{cut(slo.subject, 16)} SLO ", DIM), Span(word, colour)),
-        (Span(f"{100 * slo.success:.0f} % good", INK, mono=True),),
+    said = CardText(
+        (CardSpan(f"{cut(slo.subject, 16)} SLO ", DIM), CardSpan(word, colour)),
+        (CardSpan(f"{100 * slo.success:.0f} % good", INK, mono=True),),
     )
-    return [said, Spark(slo.history, 120)]
+    return [said, Sparkline(slo.history, 120)]
 
 
 def _users(state: ScreenState) -> list[Row]:
     """Return the rows with the synthetic probe's status, for fleets without an SLO probe."""
-    users = served(state)
+    users = user_facing_health(state)
     if users is None:
         return []
     look = HEALTH[users.health]
-    lasts = f"for {_span(max(0, state.at_ms - users.since_ms))}" if users.since_ms else ""
-    said = Text(
-        (Span("users ", DIM), Span(f"{look.glyph} {cut(users.word, 36)}", look.colour)),
-        (Span(lasts, DIM, mono=True),),
+    lasts = (
+        f"for {_format_duration(max(0, state.at_ms - users.since_ms))}" if users.since_ms else ""
+    )
+    said = CardText(
+        (CardSpan("users ", DIM), CardSpan(f"{look.glyph} {cut(users.word, 36)}", look.colour)),
+        (CardSpan(lasts, DIM, mono=True),),
     )
     return [said, *(wrapped(users.remedy, DIM) if users.remedy else ())]
 
@@ -171,10 +180,10 @@ def _plan(row: IncidentRow, state: ScreenState) -> list[Row]:
     if not row.plan:
         return []
     rows: list[Row] = [
-        Text((Span("plan      ", DIM, mono=True), Span(cut(row.plan.partition(" (")[0], 40)))),
-        Text(
-            (Span("risk      ", DIM, mono=True), Span(f"{cut(row.risk, 8)}, "),
-             Span("reaches " + (cut(", ".join(row.blast_radius), 26) or "nothing"), DIM)),
+        CardText((CardSpan("plan      ", DIM, mono=True), CardSpan(cut(row.plan.partition(" (")[0], 40)))),
+        CardText(
+            (CardSpan("risk      ", DIM, mono=True), CardSpan(f"{cut(row.risk, 8)}, "),
+             CardSpan("reaches " + (cut(", ".join(row.blast_radius), 26) or "nothing"), DIM)),
         ),
     ]  # fmt: skip
     if row.threshold:
@@ -187,7 +196,12 @@ def _plan(row: IncidentRow, state: ScreenState) -> list[Row]:
         rows.append(Bar("accepts", row.accepts, total, row.threshold, colour, said))
     if row.certificate:
         rows.append(
-            Text((Span("certificate  ", DIM), Span(f"▣ {row.certificate[:12]}", GOLD, mono=True)))
+            CardText(
+                (
+                    CardSpan("certificate  ", DIM),
+                    CardSpan(f"▣ {row.certificate[:12]}", GOLD, mono=True),
+                )
+            )
         )
     return rows
 
@@ -195,7 +209,7 @@ def _plan(row: IncidentRow, state: ScreenState) -> list[Row]:
 # --- the agents -----------------------------------------------------------------------------------
 
 
-def council_card(frame: Frame) -> Card:
+def agents_card(frame: SceneFrame) -> Card:
     """Return the agents panel: the primary, the fault budget and the current round's progress."""
     swarm, tally = frame.state.swarm, frame.tally
     if swarm is None:
@@ -204,18 +218,18 @@ def council_card(frame: Frame) -> Card:
     glyph, colour = ("✓", OK) if well == swarm.n else ("!", WARN) if swarm.ready else ("✖", BAD)
     budget = WARN if swarm.budget < swarm.f else INK
     rows: list[Row] = [
-        Text((Span(f"{glyph} {well} of {swarm.n} well", colour),),
-             (Span(f"quorum {swarm.quorum}", INK, mono=True),)),
-        Text((Span("primary ", DIM), Span(f"♛ {cut(swarm.primary, 18)}")),
-             (Span(f"view {swarm.view}", DIM, mono=True),)),
-        Text((Span("fault budget ", DIM), Span(f"{swarm.budget} of {swarm.f}", budget)),
-             (Span(f"entry {swarm.executed}", DIM, mono=True),)),
+        CardText((CardSpan(f"{glyph} {well} of {swarm.n} well", colour),),
+             (CardSpan(f"quorum {swarm.quorum}", INK, mono=True),)),
+        CardText((CardSpan("primary ", DIM), CardSpan(f"♛ {cut(swarm.primary, 18)}")),
+             (CardSpan(f"view {swarm.view}", DIM, mono=True),)),
+        CardText((CardSpan("fault budget ", DIM), CardSpan(f"{swarm.budget} of {swarm.f}", budget)),
+             (CardSpan(f"entry {swarm.executed}", DIM, mono=True),)),
     ]  # fmt: skip
     if tally is not None:
         more = f" +{tally.more}" if tally.more else ""
         rows.append(
-            Text((Span(f"round {tally.sequence_number}{more}", INK),),
-                 (Span(f"{tally.took_ms:.1f} ms in truth", DIM, mono=True),))
+            CardText((CardSpan(f"round {tally.sequence_number}{more}", INK),),
+                 (CardSpan(f"{tally.took_ms:.1f} ms in truth", DIM, mono=True),))
         )  # fmt: skip
         best = int(tally.prepares.max()), int(tally.commits.max())
         rows += [
@@ -239,10 +253,10 @@ def votes_bar(label: str, votes: int, swarm: SwarmRow) -> Bar:
 # --- legend and notices -----------------------------------------------------------------------------
 
 
-def legend_card(frame: Frame) -> Card:
+def legend_card(frame: SceneFrame) -> Card:
     """Return the legend, which explains the scene's symbols and lists what is aggregated."""
     kinds: list[Row] = [
-        Text((Span(f"{KINDS[kind].glyph} ", KINDS[kind].colour), Span(words, DIM)))
+        CardText((CardSpan(f"{KINDS[kind].glyph} ", KINDS[kind].colour), CardSpan(words, DIM)))
         for kind, words in (
             ("pre-prepare", "pre-prepare: the primary proposes"),
             ("prepare", "prepare: all repeat what they got"),
@@ -250,18 +264,22 @@ def legend_card(frame: Frame) -> Card:
             ("view-change", "view change: another one leads"),
         )
     ]
-    kinds.append(Text((Span("✖ ", BAD), Span("refused by its receiver", DIM))))
-    kinds.append(Text((Span("? ", DIM), Span("others received it, this one did not", DIM))))
-    kinds.append(Text((Span("◷ ", WARN), Span("a quarter of a second or more under way", DIM))))
-    kinds.append(Text((Span("≠ ", WARN), Span("two contradicting messages", DIM))))
+    kinds.append(CardText((CardSpan("✖ ", BAD), CardSpan("refused by its receiver", DIM))))
+    kinds.append(
+        CardText((CardSpan("? ", DIM), CardSpan("others received it, this one did not", DIM)))
+    )
+    kinds.append(
+        CardText((CardSpan("◷ ", WARN), CardSpan("a quarter of a second or more under way", DIM)))
+    )
+    kinds.append(CardText((CardSpan("≠ ", WARN), CardSpan("two contradicting messages", DIM))))
     kinds.append(text("  ".join(f"{it.glyph} {it.word}" for it in HEALTH.values()), DIM))
-    return Card("WHAT IT MEANS", (*kinds, *folded_rows(frame)))
+    return Card("WHAT IT MEANS", (*kinds, *aggregated_rows(frame)))
 
 
-def folded_rows(frame: Frame) -> list[Row]:
+def aggregated_rows(frame: SceneFrame) -> list[Row]:
     """Return a count for each kind of item that is aggregated instead of drawn individually."""
     return [
-        Text((Span(f"{count} ", INK, mono=True), Span(what, DIM)))
+        CardText((CardSpan(f"{count} ", INK, mono=True), CardSpan(what, DIM)))
         for what, count in frame.folded.items()
     ]
 
@@ -278,7 +296,7 @@ def notice_rows(state: ScreenState) -> tuple[Row, ...]:
     return tuple(rows)
 
 
-def _span(milliseconds: int) -> str:
+def _format_duration(milliseconds: int) -> str:
     seconds = max(0, milliseconds) / 1000
     if seconds < 60:
         return f"{seconds:.1f} s"
@@ -286,16 +304,16 @@ def _span(milliseconds: int) -> str:
     return f"{minutes} min {rest:02} s" if minutes < 60 else f"{minutes // 60} h {minutes % 60} min"
 
 
-def words_of(card: Card) -> str:
+def card_text(card: Card) -> str:
     """Return a card as plain text, for the clipboard."""
     lines = [card.title] if card.title else []
     for row in card.rows:
         match row:
-            case Text(spans, right):
+            case CardText(spans, right):
                 left = "".join(span.text for span in spans)
                 lines.append(f"{left}  {''.join(span.text for span in right)}".rstrip())
             case Bar():
                 lines.append(f"{row.label}  {row.words}")
-            case Spark():
+            case Sparkline():
                 pass
     return "\n".join(lines)

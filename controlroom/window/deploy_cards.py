@@ -2,20 +2,20 @@
 
 from collections.abc import Sequence
 
-from controlroom.shared.row_accessors import ended_badly, has_drifted, health_of
-from controlroom.window.cards import Card, Row, Span, Text, cut, text, wrapped
+from controlroom.shared.row_accessors import deploy_failed, has_drifted, split_health
+from controlroom.window.cards import Card, CardSpan, CardText, Row, cut, text, wrapped
 from controlroom.window.detail_cards import fact, heading
 from controlroom.window.scene.palette import BAD, DIM, HEALTH, INK, KINDS, WARN
 from engine.stream.state import DeployRow
 
-__all__ = ["deploy_card", "environment_words"]
+__all__ = ["deploy_card", "environment_label"]
 
-_MOST_LINES = 8
-_MOST_RUNS = 4
+_MAX_LINES = 8
+_MAX_RUNS = 4
 _PART_LINES = 3
 
 
-def environment_words(row: DeployRow) -> str:
+def environment_label(row: DeployRow) -> str:
     """Return the short label for an environment's button."""
     at_work = "▸ " if row.busy else ""
     return f"{HEALTH[row.health].glyph} {row.environment}   {at_work}{row.phase or 'no run'}"
@@ -36,7 +36,7 @@ def deploy_card(row: DeployRow | None) -> Card:
         *_lines("stacks", row.stacks),
         *_lines("health checks", row.checks, "not asked yet"),
         *_lines("hazards of the plan", row.hazards, "no plan yet"),
-        *_lines("runs", row.history[:_MOST_RUNS]),
+        *_lines("runs", row.history[:_MAX_RUNS]),
     ]
     return Card("DEPLOY", tuple(rows), status.colour)
 
@@ -44,7 +44,7 @@ def deploy_card(row: DeployRow | None) -> Card:
 def _run(row: DeployRow) -> list[Row]:
     if not row.phase:
         return [text("○ no run yet", DIM)]
-    failed = ended_badly(row)
+    failed = deploy_failed(row)
     glyph, colour = ("▸", KINDS["pre-prepare"].colour) if row.busy else ("●", INK)
     glyph, colour = ("✖", BAD) if failed else (glyph, colour)
     rows: list[Row] = [
@@ -64,10 +64,12 @@ def _lines(title: str, entries: Sequence[str], nothing: str = "") -> list[Row]:
     if not entries:
         return [heading(title), text(nothing, DIM)] if nothing else []
     rows: list[Row] = [heading(title)]
-    for entry in entries[:_MOST_LINES]:
-        health, said = health_of(entry)
+    for entry in entries[:_MAX_LINES]:
+        health, said = split_health(entry)
         status = HEALTH[health]
-        rows.append(Text((Span(f"{status.glyph} ", status.colour), Span(cut(said, 52)))))
-    if len(entries) > _MOST_LINES:
-        rows.append(text(f"and {len(entries) - _MOST_LINES} more", DIM))
+        rows.append(
+            CardText((CardSpan(f"{status.glyph} ", status.colour), CardSpan(cut(said, 52))))
+        )
+    if len(entries) > _MAX_LINES:
+        rows.append(text(f"and {len(entries) - _MAX_LINES} more", DIM))
     return rows

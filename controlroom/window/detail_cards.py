@@ -4,17 +4,17 @@ from controlroom.shared.row_accessors import concerns
 from controlroom.window.cards import (
     Bar,
     Card,
+    CardSpan,
+    CardText,
     Row,
-    Span,
-    Spark,
-    Text,
+    Sparkline,
     cut,
     text,
     votes_bar,
     wrapped,
 )
-from controlroom.window.scene.missing import Lack
-from controlroom.window.scene.model import Frame
+from controlroom.window.scene.missing import MissingDelivery
+from controlroom.window.scene.model import SceneFrame
 from controlroom.window.scene.palette import (
     BAD,
     DIM,
@@ -27,15 +27,15 @@ from controlroom.window.scene.palette import (
     ROLES,
     WARN,
 )
-from controlroom.window.scene.picking import Picked
-from controlroom.window.timeline import Sent
+from controlroom.window.scene.picking import PickedObject
+from controlroom.window.timeline import TimedMessage
 from engine.stream.state import LinkRow, ScreenState, ServiceRow
 
 _VOTES = {"accept": ("✓ accepts", OK), "reject": ("✖ rejects", BAD), "abstain": ("– abstains", DIM)}
-_MOST_SAID = 6
+_MAX_AGENT_ENTRIES = 6
 
 
-def details(thing: str, frame: Frame, message: Sent | None = None) -> Card | None:
+def details(thing: str, frame: SceneFrame, message: TimedMessage | None = None) -> Card | None:
     """Return the details card of the selected object, or None if the object no longer exists.
 
     Args:
@@ -55,7 +55,7 @@ def details(thing: str, frame: Frame, message: Sent | None = None) -> Card | Non
         case "message":
             lack = frame.lacks.get(int(name))
             if lack is not None:
-                return _lack(lack)
+                return _missing_message(lack)
             return _message(message, frame) if message is not None else None
         case "role":
             return _role(name, frame)
@@ -67,12 +67,12 @@ def details(thing: str, frame: Frame, message: Sent | None = None) -> Card | Non
             return None
 
 
-def fact(name: str, value: str, colour: tuple[int, int, int] = INK) -> Text:
+def fact(name: str, value: str, colour: tuple[int, int, int] = INK) -> CardText:
     """Return a row with a name on the left and a value on the right."""
-    return Text((Span(name, DIM),), (Span(cut(value, 34), colour, mono=True),))
+    return CardText((CardSpan(name, DIM),), (CardSpan(cut(value, 34), colour, mono=True),))
 
 
-def heading(words: str) -> Text:
+def heading(words: str) -> CardText:
     """Return a section heading row."""
     return text(words.upper(), DIM, mono=True)
 
@@ -80,7 +80,7 @@ def heading(words: str) -> Text:
 # --- one card per object type ---------------------------------------------------------------------
 
 
-def _agent(name: str, frame: Frame) -> Card | None:
+def _agent(name: str, frame: SceneFrame) -> Card | None:
     state = frame.state
     row = state.agents.get(name)
     if row is None:
@@ -108,14 +108,14 @@ def _agent(name: str, frame: Frame) -> Card | None:
     if row.vote:
         word, colour = _VOTES.get(row.vote, (row.vote, INK))
         rows.append(fact("on the plan", word, colour))
-    return Card("AGENT", (*rows, *_said_by(name, state)), status.colour)
+    return Card("AGENT", (*rows, *_agent_entries(name, state)), status.colour)
 
 
-def _said_by(name: str, state: ScreenState) -> list[Row]:
+def _agent_entries(name: str, state: ScreenState) -> list[Row]:
     """Return an agent's latest timeline entries in this incident as its evidence, newest first."""
     rows: list[Row] = []
     said = [entry for entry in state.timeline if entry.who == name]
-    for entry in reversed(said[-_MOST_SAID:]):
+    for entry in reversed(said[-_MAX_AGENT_ENTRIES:]):
         rows += [heading(f"{entry.kind}  entry {entry.sequence_number}"), *wrapped(entry.text)]
     return rows
 
@@ -169,7 +169,7 @@ def _link(row: LinkRow) -> Card:
     return Card("CALL", (title, *_traffic(row)), BAD if row.errors >= 0.1 else None)
 
 
-def _message(sent: Sent, frame: Frame) -> Card:
+def _message(sent: TimedMessage, frame: SceneFrame) -> Card:
     event = sent.event
     look = KINDS.get(event.kind)
     flight_ms = (sent.received_s - sent.sent_s) * 1000
@@ -186,14 +186,14 @@ def _message(sent: Sent, frame: Frame) -> Card:
     if other:
         rows += [
             heading("two messages that contradict each other"),
-            Text((Span(other[0], WARN, mono=True),), (Span(other[1], BAD, mono=True),)),
+            CardText((CardSpan(other[0], WARN, mono=True),), (CardSpan(other[1], BAD, mono=True),)),
             *wrapped("Both are signed by the same agent for the same round. That is a proof."),
         ]
     rows += wrapped("From the trace: unverified, for screens. The ledger is the truth.", DIM)
     return Card("MESSAGE", tuple(rows), BAD if event.refused or other else None)
 
 
-def _lack(lack: Lack) -> Card:
+def _missing_message(lack: MissingDelivery) -> Card:
     said = lack.saying
     look = KINDS.get(said.kind)
     rows = (
@@ -213,7 +213,7 @@ def _lack(lack: Lack) -> Card:
     return Card("MESSAGE", rows, WARN)
 
 
-def _contradicted(sent: Sent, frame: Frame) -> tuple[str, str] | None:
+def _contradicted(sent: TimedMessage, frame: SceneFrame) -> tuple[str, str] | None:
     """Return both digests in hexadecimal if the sender sent conflicting messages in this round."""
     event = sent.event
     sender = frame.seats.row_of.get(event.sender)
@@ -227,7 +227,7 @@ def _contradicted(sent: Sent, frame: Frame) -> tuple[str, str] | None:
     return first, second
 
 
-def _role(name: str, frame: Frame) -> Card:
+def _role(name: str, frame: SceneFrame) -> Card:
     look = ROLES.get(name)
     rows = [row for row in frame.state.agents.values() if row.role == name]
     counts = {status: sum(row.health is status for row in rows) for status in HEALTH}
@@ -279,10 +279,10 @@ def _incident(state: ScreenState) -> Card | None:
     for hypothesis in row.hypotheses[:3]:
         rows += wrapped(hypothesis, most=3)
     if state.slo is not None:
-        rows.append(Spark(state.slo.history, 120))
+        rows.append(Sparkline(state.slo.history, 120))
     return Card("INCIDENT", tuple(rows), BAD if not row.closed_ms else OK)
 
 
-def name_of(picked: Picked | None) -> str:
+def tooltip_text(picked: PickedObject | None) -> str:
     """Return the tooltip text for the object under the pointer."""
     return picked.id.partition(":")[2] or picked.id if picked is not None else ""

@@ -13,11 +13,11 @@ PANELS_S = 0.025
 
 Each group is thus refreshed eight times a second, which is faster than anyone reads.
 """
-LONGEST_S = 0.06
+MAX_PANEL_DELAY_S = 0.06
 """Maximum time that a panel refresh waits for a frame without label placement."""
 
 
-class Chore(Enum):
+class FrameTask(Enum):
     """The extra work that a frame does in addition to drawing."""
 
     NOTHING = "nothing"
@@ -28,15 +28,15 @@ class Chore(Enum):
     @property
     def places_labels(self) -> bool:
         """Whether this frame places the labels."""
-        return self in (Chore.LABELS, Chore.BOTH)
+        return self in (FrameTask.LABELS, FrameTask.BOTH)
 
     @property
     def refreshes_panels(self) -> bool:
         """Whether this frame refreshes the panels."""
-        return self in (Chore.PANELS, Chore.BOTH)
+        return self in (FrameTask.PANELS, FrameTask.BOTH)
 
 
-class Chores:
+class FrameTaskScheduler:
     """Scheduler that tracks when the labels and the panels were last updated."""
 
     def __init__(self) -> None:
@@ -44,7 +44,7 @@ class Chores:
         self._panels_s = float("-inf")
         self._seen_from: object = None
 
-    def due(self, now_s: float, seen_from: object) -> Chore:
+    def due(self, now_s: float, seen_from: object) -> FrameTask:
         """Return the tasks for the frame at ``now_s``, and mark them as done.
 
         Args:
@@ -53,11 +53,11 @@ class Chores:
         """
         labels = seen_from != self._seen_from or now_s - self._labels_s >= LABELS_S
         waited_s = now_s - self._panels_s
-        panels = waited_s >= (LONGEST_S if labels else PANELS_S)
+        panels = waited_s >= (MAX_PANEL_DELAY_S if labels else PANELS_S)
         if labels:
             self._labels_s, self._seen_from = now_s, seen_from
         if panels:
             self._panels_s = now_s
         if labels:
-            return Chore.BOTH if panels else Chore.LABELS
-        return Chore.PANELS if panels else Chore.NOTHING
+            return FrameTask.BOTH if panels else FrameTask.LABELS
+        return FrameTask.PANELS if panels else FrameTask.NOTHING

@@ -9,22 +9,22 @@ from typing import NamedTuple
 
 import msgspec
 
-from controlroom.window.scene.camera import ANGLE_DEG, Eye, look, overview
+from controlroom.window.scene.camera import ANGLE_DEG, SceneCamera, camera_looking_at, overview
 
 FLIGHT_S = 0.9
-LOWEST, HIGHEST = math.radians(-8.0), math.radians(86.0)
-NEAREST, FARTHEST = 3.0, 90.0
+MIN_ELEVATION_RAD, MAX_ELEVATION_RAD = math.radians(-8.0), math.radians(86.0)
+MIN_DISTANCE, MAX_DISTANCE = 3.0, 90.0
 DRAG_RAD = math.radians(0.32)
 """Rotation in radians per pixel of pointer drag."""
 ZOOM = 0.88
 """Factor by which one mouse wheel step multiplies the camera distance."""
-CLOSE = 9.5
+CLOSE_UP_DISTANCE = 9.5
 """Camera distance for a close-up of a single object."""
 MAX_REACH = 40.0
-ROOM = 1.2
+OVERVIEW_MARGIN = 1.2
 """Factor by which the overview camera moves back, because panels cover the corners of the view."""
 
-Place = tuple[float, float, float]
+Point3D = tuple[float, float, float]
 
 
 class Pose(NamedTuple):
@@ -33,10 +33,10 @@ class Pose(NamedTuple):
     azimuth: float
     elevation: float
     distance: float
-    goal: Place
+    goal: Point3D
 
     @property
-    def place(self) -> Place:
+    def place(self) -> Point3D:
         """The camera's position."""
         flat = self.distance * math.cos(self.elevation)
         return (
@@ -46,7 +46,7 @@ class Pose(NamedTuple):
         )
 
 
-class View(msgspec.Struct, frozen=True):
+class CameraFollow(msgspec.Struct, frozen=True):
     """The camera's automatic mode: show the whole scene, or follow one object."""
 
     follows: str = ""
@@ -62,8 +62,8 @@ class Orbit:
 
     def __init__(self, *, still: bool = False) -> None:
         self.still = still
-        self.view = View()
-        self._from = self._to = _all(1280, 720, 5.2)
+        self.view = CameraFollow()
+        self._from = self._to = _overview_pose(1280, 720, 5.2)
         self._since_s = -FLIGHT_S
         self._overview = True
         self._reach = 5.2
@@ -75,7 +75,7 @@ class Orbit:
     def turn(self, dx: float, dy: float, now_s: float) -> None:
         """Orbit the camera by a pointer drag, given in pixels."""
         pose = self.pose(now_s)
-        elevation = min(max(pose.elevation + dy * DRAG_RAD, LOWEST), HIGHEST)
+        elevation = min(max(pose.elevation + dy * DRAG_RAD, MIN_ELEVATION_RAD), MAX_ELEVATION_RAD)
         self._hold(pose._replace(azimuth=pose.azimuth - dx * DRAG_RAD, elevation=elevation))
 
     def pan(self, dx: float, dy: float, height: int, now_s: float) -> None:
@@ -87,16 +87,16 @@ class Orbit:
         lift = math.sin(pose.elevation)
         x, y, z = pose.goal
         goal = (
-            _within(x - dx * unit * right[0] + dy * unit * away[0] * lift),
-            _within(y - dx * unit * right[1] + dy * unit * away[1] * lift),
-            _within(z + dy * unit * math.cos(pose.elevation)),
+            _clamp(x - dx * unit * right[0] + dy * unit * away[0] * lift),
+            _clamp(y - dx * unit * right[1] + dy * unit * away[1] * lift),
+            _clamp(z + dy * unit * math.cos(pose.elevation)),
         )
         self._hold(pose._replace(goal=goal))
 
     def zoom(self, steps: float, now_s: float) -> None:
         """Zoom in (positive) or out by mouse wheel steps. A followed object stays followed."""
         pose = self.pose(now_s)
-        distance = min(max(pose.distance * ZOOM**steps, NEAREST), FARTHEST)
+        distance = min(max(pose.distance * ZOOM**steps, MIN_DISTANCE), MAX_DISTANCE)
         follows = self.view
         self._hold(pose._replace(distance=distance))
         self.view = follows
@@ -106,15 +106,17 @@ class Orbit:
         self._reach = reach
         self._fly(self._all(width, height, reach), now_s)
         self._overview = True
-        self.view = View()
+        self.view = CameraFollow()
 
-    def go_to(self, thing: str, place: Place, now_s: float, distance: float = CLOSE) -> None:
+    def go_to(
+        self, thing: str, place: Point3D, now_s: float, distance: float = CLOSE_UP_DISTANCE
+    ) -> None:
         """Fly to the object ``thing`` and follow it when it moves."""
         pose = self.pose(now_s)
         self._fly(pose._replace(goal=place, distance=min(pose.distance, distance)), now_s)
-        self.view = View(thing)
+        self.view = CameraFollow(thing)
 
-    def keep_up(self, place: Place, now_s: float) -> None:
+    def keep_up(self, place: Point3D, now_s: float) -> None:
         """Move the camera's target to ``place``, the new position of the followed object."""
         if now_s - self._since_s < FLIGHT_S:
             self._to = self._to._replace(goal=place)
@@ -139,22 +141,22 @@ class Orbit:
         turn = (end.azimuth - start.azimuth + math.pi) % (2 * math.pi) - math.pi
         return Pose(
             start.azimuth + turn * eased,
-            _between(start.elevation, end.elevation, eased),
-            _between(start.distance, end.distance, eased),
+            _lerp(start.elevation, end.elevation, eased),
+            _lerp(start.distance, end.distance, eased),
             (
-                _between(start.goal[0], end.goal[0], eased),
-                _between(start.goal[1], end.goal[1], eased),
-                _between(start.goal[2], end.goal[2], eased),
+                _lerp(start.goal[0], end.goal[0], eased),
+                _lerp(start.goal[1], end.goal[1], eased),
+                _lerp(start.goal[2], end.goal[2], eased),
             ),
         )
 
-    def eye(self, width: int, height: int, now_s: float) -> Eye:
+    def eye(self, width: int, height: int, now_s: float) -> SceneCamera:
         """Return the camera projection at ``now_s`` for a view of the given size."""
         pose = self.pose(now_s)
-        return look(pose.place, pose.goal, max(1, width), max(1, height))
+        return camera_looking_at(pose.place, pose.goal, max(1, width), max(1, height))
 
     def _all(self, width: int, height: int, reach: float) -> Pose:
-        return raised(_all(width, height, reach), self.covered)
+        return pose_above_overlay(_overview_pose(width, height, reach), self.covered)
 
     def _fly(self, pose: Pose, now_s: float) -> None:
         self._from, self._to, self._since_s = self.pose(now_s), pose, now_s
@@ -164,10 +166,10 @@ class Orbit:
         self._from = self._to = pose
         self._since_s = -FLIGHT_S
         self._overview = False
-        self.view = View()
+        self.view = CameraFollow()
 
 
-def pose_of(eye: Eye) -> Pose:
+def pose_of(eye: SceneCamera) -> Pose:
     """Return the pose that has the same position and target as the camera ``eye``."""
     dx, dy, dz = (float(it) for it in eye.place - eye.goal)
     distance = math.sqrt(dx * dx + dy * dy + dz * dz)
@@ -175,12 +177,12 @@ def pose_of(eye: Eye) -> Pose:
     return Pose(math.atan2(dy, dx), math.asin(dz / max(distance, 1e-9)), distance, goal)
 
 
-def _all(width: int, height: int, reach: float) -> Pose:
+def _overview_pose(width: int, height: int, reach: float) -> Pose:
     pose = pose_of(overview(max(1, width), max(1, height), reach))
-    return pose._replace(distance=pose.distance * ROOM)
+    return pose._replace(distance=pose.distance * OVERVIEW_MARGIN)
 
 
-def raised(pose: Pose, covered: float) -> Pose:
+def pose_above_overlay(pose: Pose, covered: float) -> Pose:
     """Return a pose that fits the view of ``pose`` above the bottom fraction ``covered``."""
     distance = pose.distance / (1.0 - covered)
     down = covered * distance * math.tan(math.radians(ANGLE_DEG) / 2)
@@ -194,9 +196,9 @@ def raised(pose: Pose, covered: float) -> Pose:
     return pose._replace(distance=distance, goal=goal)
 
 
-def _between(a: float, b: float, share: float) -> float:
+def _lerp(a: float, b: float, share: float) -> float:
     return a + (b - a) * share
 
 
-def _within(value: float) -> float:
+def _clamp(value: float) -> float:
     return min(max(value, -MAX_REACH), MAX_REACH)

@@ -8,20 +8,20 @@ from collections.abc import Sequence
 
 import msgspec
 
-from controlroom.shared.store import Store
-from controlroom.window.captions import COUNCIL, SERVICE
+from controlroom.shared.store import ScreenStore
+from controlroom.window.captions import AGENTS, SERVICE
 from controlroom.window.orbit import Orbit
 from controlroom.window.scene.agent_ring import HEIGHT as COUNCIL_HIGH
-from controlroom.window.scene.camera import Eye
-from controlroom.window.scene.model import Frame, Scene
-from controlroom.window.scene.picking import Picked, related, search
-from controlroom.window.timeline import Moment, Sent, Timeline
+from controlroom.window.scene.camera import SceneCamera
+from controlroom.window.scene.model import SceneFrame, SceneModel
+from controlroom.window.scene.picking import PickedObject, related, search
+from controlroom.window.timeline import TimedMessage, TimedState, Timeline
 from controlroom.window.transport import Transport
-from engine.stream.connection import Connected, Happened, LinkEvent, Received
-from engine.stream.recording import Recording
+from engine.stream.connection import Connected, EventsReceived, LinkEvent, StateReceived
+from engine.stream.recording import StreamRecording
 from engine.stream.state import ScreenState
 
-PRESENTED = 17.0
+PRESENTATION_DISTANCE = 17.0
 """Camera distance in presentation mode: close enough for detail, but far enough for context."""
 LATE_S = 0.3
 """Display delay for live messages.
@@ -31,7 +31,7 @@ appear in mid-flight.
 """
 
 
-class Choice(msgspec.Struct, frozen=True):
+class SceneSelection(msgspec.Struct, frozen=True):
     """The user's selection, as object IDs from ``scene.picking``."""
 
     thing: str = ""
@@ -47,39 +47,41 @@ class Session:
         still: Whether reduced-motion mode is on.
     """
 
-    def __init__(self, recording: Recording | None = None, *, still: bool = False) -> None:
+    def __init__(self, recording: StreamRecording | None = None, *, still: bool = False) -> None:
         live = recording is None
         self.live = live
         self.timeline = Timeline()
-        self.store = Store(replayed=not live)
-        self.scene = Scene(late_s=LATE_S if live else 0.0, still=still)
+        self.store = ScreenStore(replayed=not live)
+        self.scene = SceneModel(late_s=LATE_S if live else 0.0, still=still)
         self.transport = Transport(self.timeline, live=live)
         self.orbit = Orbit(still=still)
-        self.choice = Choice()
+        self.choice = SceneSelection()
         self._epoch: int | None = None
-        self._frame: Frame | None = None
+        self._frame: SceneFrame | None = None
         if recording is not None:
             self._load(recording)
 
     # --- input ------------------------------------------------------------------------------------
 
-    def take(self, states: Sequence[Received], others: Sequence[LinkEvent], now_s: float) -> None:
+    def take(
+        self, states: Sequence[StateReceived], others: Sequence[LinkEvent], now_s: float
+    ) -> None:
         """Apply the states and the other events that were taken from the feed."""
         for event in others:
             self.store.take(event)
-            if isinstance(event, Happened):
+            if isinstance(event, EventsReceived):
                 self._hear(event, now_s)
         for event in states:
             self._begin_anew_if_other(event)
             self.store.take(event)
             self._show(event.received_ns / 1e9, event.snapshot.state)
 
-    def _begin_anew_if_other(self, event: Received) -> None:
+    def _begin_anew_if_other(self, event: StateReceived) -> None:
         if self._epoch is not None and event.snapshot.epoch != self._epoch:
             self.timeline.begin_anew()
         self._epoch = event.snapshot.epoch
 
-    def _hear(self, event: Happened, now_s: float) -> None:
+    def _hear(self, event: EventsReceived, now_s: float) -> None:
         self.timeline.lose(event.lost)
         events = [it.trace for it in event.events if it.trace is not None]
         self.scene.hear(self.timeline.hear(events, now_s))
@@ -88,7 +90,7 @@ class Session:
         self.timeline.show(t_s, state)
         self.scene.show(t_s, state)
 
-    def _load(self, recording: Recording) -> None:
+    def _load(self, recording: StreamRecording) -> None:
         for frame in recording.frames:
             self._show(frame.at_ns / 1e9, frame.state)
         self.scene.hear(self.timeline.hear(recording.messages))
@@ -96,7 +98,7 @@ class Session:
 
     # --- output -----------------------------------------------------------------------------------
 
-    def frame(self, now_s: float, width: int, height: int) -> tuple[Frame, Eye]:
+    def frame(self, now_s: float, width: int, height: int) -> tuple[SceneFrame, SceneCamera]:
         """Return the frame and the camera for the time ``now_s``."""
         t_s = self.transport.position(now_s)
         known = [moment for moment in self.timeline.states_around(t_s) if moment.t_s <= t_s]
@@ -106,7 +108,7 @@ class Session:
         self._frame = self.scene.frame(t_s, moment, eye)
         return self._frame, eye
 
-    def _first(self) -> Moment | None:
+    def _first(self) -> TimedState | None:
         """Return the earliest state, if any. It is also shown for all earlier times."""
         around = self.timeline.states_around(self.timeline.first_s)
         return around[0] if around else None
@@ -128,7 +130,7 @@ class Session:
         return self._frame.state if self._frame is not None else ScreenState()
 
     @property
-    def last_frame(self) -> Frame | None:
+    def last_frame(self) -> SceneFrame | None:
         """The most recently computed frame."""
         return self._frame
 
@@ -136,7 +138,7 @@ class Session:
 
     def choose(self, thing: str) -> None:
         """Select ``thing`` and dim all unrelated objects. An empty string clears the selection."""
-        self.choice = Choice(thing)
+        self.choice = SceneSelection(thing)
         focus = frozenset[str]()
         if thing and self._frame is not None:
             focus = related(self._frame, thing)
@@ -145,11 +147,11 @@ class Session:
     def find(self, words: str) -> tuple[str, ...]:
         """Return the IDs of the objects whose names contain ``words``, and dim all other objects."""
         found = tuple(search(self._frame, words)) if self._frame is not None else ()
-        self.choice = Choice(found=found)
+        self.choice = SceneSelection(found=found)
         self.scene.focus = frozenset(found)
         return found
 
-    def visit(self, picked: Picked, now_s: float) -> None:
+    def visit(self, picked: PickedObject, now_s: float) -> None:
         """Select an object, fly the camera to it and follow it."""
         self.choose(picked.id)
         self.orbit.go_to(picked.id, picked.place, now_s)
@@ -159,9 +161,9 @@ class Session:
         it = self._frame.episode if self._frame is not None else None
         place = self.place_of(f"service:{it.service}") if it is not None else None
         if what == SERVICE and it is not None and place is not None:
-            self.orbit.go_to("", (place[0], place[1], 0.9), now_s, PRESENTED)
-        elif what == COUNCIL:
-            self.orbit.go_to("", (0.0, 0.0, COUNCIL_HIGH - 0.8), now_s, PRESENTED)
+            self.orbit.go_to("", (place[0], place[1], 0.9), now_s, PRESENTATION_DISTANCE)
+        elif what == AGENTS:
+            self.orbit.go_to("", (0.0, 0.0, COUNCIL_HIGH - 0.8), now_s, PRESENTATION_DISTANCE)
         else:
             self.orbit.home(width, height, now_s)
 
@@ -188,7 +190,7 @@ class Session:
             return x, y, z
         return None
 
-    def message(self, number: int) -> Sent | None:
+    def message(self, number: int) -> TimedMessage | None:
         """Return the message with this number, or None if it is not stored near the displayed time."""
         t_s = self._frame.t_s if self._frame is not None else 0.0
         near = self.timeline.messages(t_s - 60.0, t_s + 60.0)

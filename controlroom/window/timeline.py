@@ -16,27 +16,27 @@ import msgspec
 
 from engine.core.types import TraceEvent
 from engine.stream.state import ScreenState, TimelineEntry
-from engine.stream.state_delta import growth
+from engine.stream.state_delta import list_delta
 
-MAX_MOMENTS = 24_000
+MAX_STATES = 24_000
 """Number of states kept: 20 minutes at 20 per second. States share their unchanged rows."""
 MAX_MESSAGES = 250_000
 """Number of messages kept. It exceeds the engine's trace size (200,000), so a recording fits."""
 MAX_MARKS = 4_096
-LONGEST_FLIGHT_S = 10.0
+MAX_FLIGHT_S = 10.0
 """Maximum plausible message latency. A longer one means that the sender's clock is unreliable."""
-_SPARE = 64
+_EVICTION_DIVISOR = 64
 """The oldest entries are evicted 1/64 of the capacity at a time, to avoid frequent list shifts."""
 
 
-class Moment(msgspec.Struct, frozen=True, gc=False):
+class TimedState(msgspec.Struct, frozen=True, gc=False):
     """A state and the time at which it was received."""
 
     t_s: float
     state: ScreenState
 
 
-class Sent(msgspec.Struct, frozen=True, gc=False):
+class TimedMessage(msgspec.Struct, frozen=True, gc=False):
     """One consensus message as recorded by its receiver, with times on the timeline's axis."""
 
     received_s: float
@@ -53,7 +53,7 @@ class Sent(msgspec.Struct, frozen=True, gc=False):
         return self.event.refused
 
 
-class Mark(msgspec.Struct, frozen=True, gc=False):
+class TimelineMark(msgspec.Struct, frozen=True, gc=False):
     """One event of an incident, for the transport bar and the captions."""
 
     t_s: float
@@ -73,12 +73,12 @@ class Timeline:
         max_messages: Maximum number of messages kept.
     """
 
-    def __init__(self, max_moments: int = MAX_MOMENTS, max_messages: int = MAX_MESSAGES) -> None:
+    def __init__(self, max_moments: int = MAX_STATES, max_messages: int = MAX_MESSAGES) -> None:
         self._max_moments = max_moments
         self._max_messages = max_messages
-        self._moments: list[Moment] = []
-        self._messages: list[Sent] = []
-        self._marks: list[Mark] = []
+        self._moments: list[TimedState] = []
+        self._messages: list[TimedMessage] = []
+        self._marks: list[TimelineMark] = []
         self._marked: set[tuple[str, TimelineEntry]] = set()
         self._delay_s: float | None = None
         self._numbered = 0
@@ -94,13 +94,15 @@ class Timeline:
         if self._moments and t_s < self._moments[-1].t_s:
             return
         self._mark(t_s, state)
-        self._moments.append(Moment(t_s, state))
+        self._moments.append(TimedState(t_s, state))
         if len(self._moments) > self._max_moments:
-            spare = max(1, self._max_moments // _SPARE)
+            spare = max(1, self._max_moments // _EVICTION_DIVISOR)
             del self._moments[:spare]
             self.moments_forgotten += spare
 
-    def hear(self, events: Sequence[TraceEvent], now_s: float | None = None) -> Sequence[Sent]:
+    def hear(
+        self, events: Sequence[TraceEvent], now_s: float | None = None
+    ) -> Sequence[TimedMessage]:
         """Store trace messages and return them with their timeline times, in the order of ``events``.
 
         Args:
@@ -118,7 +120,7 @@ class Timeline:
         kept = [self._keep(event, self._delay_s) for event in events]
         excess = len(self._messages) - self._max_messages
         if excess > 0:
-            excess = max(excess, self._max_messages // _SPARE)
+            excess = max(excess, self._max_messages // _EVICTION_DIVISOR)
             del self._messages[:excess]
             self.messages_forgotten += excess
         return kept
@@ -131,12 +133,12 @@ class Timeline:
         """Reset the clock offset, because a different engine process may use a different clock."""
         self._delay_s = None
 
-    def _keep(self, event: TraceEvent, delay_s: float) -> Sent:
+    def _keep(self, event: TraceEvent, delay_s: float) -> TimedMessage:
         self._numbered += 1
         received_s = event.received_ns / 1e9 + delay_s
-        believed = 0 <= event.received_ns - event.sent_ns <= LONGEST_FLIGHT_S * 1e9
+        believed = 0 <= event.received_ns - event.sent_ns <= MAX_FLIGHT_S * 1e9
         sent_s = event.sent_ns / 1e9 + delay_s if event.sent_ns and believed else received_s
-        sent = Sent(received_s, self._numbered, sent_s, event)
+        sent = TimedMessage(received_s, self._numbered, sent_s, event)
         messages = self._messages
         if not messages or _received(messages[-1]) <= _received(sent):
             messages.append(sent)
@@ -146,13 +148,13 @@ class Timeline:
 
     def _mark(self, t_s: float, state: ScreenState) -> None:
         old = self._moments[-1].state.timeline if self._moments else ()
-        _, entries = growth(old, state.timeline)
+        _, entries = list_delta(old, state.timeline)
         key = state.incident.key if state.incident is not None else ""
         for entry in entries:
             if (key, entry) in self._marked:
                 continue
             happened_s = t_s - max(0, state.at_ms - entry.at_ms) / 1000
-            mark = Mark(happened_s, entry, key)
+            mark = TimelineMark(happened_s, entry, key)
             insort(self._marks, mark, key=_time)
             self._marked.add((key, entry))
         while len(self._marks) > MAX_MARKS:
@@ -181,7 +183,7 @@ class Timeline:
         """Total number of messages ever stored."""
         return self._numbered
 
-    def states_around(self, t_s: float) -> tuple[Moment, ...]:
+    def states_around(self, t_s: float) -> tuple[TimedState, ...]:
         """Return the two newest states up to ``t_s`` and the first one after it, in time order.
 
         For a time before the first state, the result is that first state. It is empty if no state is stored.
@@ -196,17 +198,19 @@ class Timeline:
             return ScreenState()
         return self._moments[max(0, after - 1)].state
 
-    def messages(self, from_s: float, to_s: float) -> Sequence[Sent]:
+    def messages(self, from_s: float, to_s: float) -> Sequence[TimedMessage]:
         """Return the messages that were in flight at any time in the range, in order of arrival.
 
         A message is in flight from ``sent_s`` to ``received_s``, inclusive.
         """
         messages = self._messages
         first = bisect_left(messages, (from_s, 0), key=_received)
-        beyond = bisect_right(messages, (to_s + LONGEST_FLIGHT_S, self._numbered), key=_received)
+        beyond = bisect_right(messages, (to_s + MAX_FLIGHT_S, self._numbered), key=_received)
         return [sent for sent in messages[first:beyond] if sent.sent_s <= to_s]
 
-    def marks(self, from_s: float = float("-inf"), to_s: float = float("inf")) -> Sequence[Mark]:
+    def marks(
+        self, from_s: float = float("-inf"), to_s: float = float("inf")
+    ) -> Sequence[TimelineMark]:
         """Return the incident events in the inclusive time range, in time order."""
         first = bisect_left(self._marks, from_s, key=_time)
         return self._marks[first : bisect_right(self._marks, to_s, key=_time)]

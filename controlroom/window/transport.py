@@ -17,7 +17,7 @@ QUIET_S = 3.0
 """Minimum time without events for a stretch of a recording to be skipped."""
 LEAD_S = 1.0
 """How long before the next event a skip ends."""
-_HAIR_S = 1e-6
+_EPSILON_S = 1e-6
 
 
 class Mode(StrEnum):
@@ -28,7 +28,7 @@ class Mode(StrEnum):
     PAUSED = "paused"
 
 
-class Shown(msgspec.Struct, frozen=True):
+class PlaybackStatus(msgspec.Struct, frozen=True):
     """The playback status that the transport bar displays."""
 
     mode: Mode
@@ -94,7 +94,7 @@ class Transport:
     def play(self, now_s: float) -> None:
         """Play from the current position, or from the beginning if a recording has ended."""
         t_s = self.position(now_s)
-        ended = not self._live and t_s >= self._timeline.last_s - _HAIR_S
+        ended = not self._live and t_s >= self._timeline.last_s - _EPSILON_S
         self._set(self._timeline.first_s if ended else t_s, now_s)
         self.mode = Mode.PLAYING
 
@@ -143,23 +143,23 @@ class Transport:
         self.mode = Mode.PAUSED
         times = sorted({mark.t_s for mark in self._timeline.marks()})
         if by > 0:
-            later = [time_s for time_s in times if time_s > t_s + _HAIR_S]
+            later = [time_s for time_s in times if time_s > t_s + _EPSILON_S]
             t_s = later[min(by, len(later)) - 1] if later else self._timeline.last_s
         else:
-            earlier = [time_s for time_s in times if time_s < t_s - _HAIR_S]
+            earlier = [time_s for time_s in times if time_s < t_s - _EPSILON_S]
             t_s = earlier[max(by, -len(earlier))] if earlier else self._timeline.first_s
         self._set(t_s, now_s)
 
     # --- queries ----------------------------------------------------------------------------------
 
-    def shown(self, now_s: float) -> Shown:
+    def shown(self, now_s: float) -> PlaybackStatus:
         """Return the playback status for the transport bar."""
         t_s = self.position(now_s)
-        return Shown(self.mode, self.speed, t_s, self.skip_quiet)
+        return PlaybackStatus(self.mode, self.speed, t_s, self.skip_quiet)
 
     def next_thing_s(self, t_s: float) -> float | None:
         """Return the time of the first event after ``t_s``, or None if there is none."""
-        ahead = self._timeline.marks(t_s + _HAIR_S)
+        ahead = self._timeline.marks(t_s + _EPSILON_S)
         return ahead[0].t_s if ahead else None
 
     def _previous_thing_s(self, t_s: float) -> float:

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from engine.consensus.ledger.replay import Replay
-from engine.core.types import AgentId, Convicted
+from engine.core.types import AgentId, EquivocationProven
 
 
 class Accusations:
@@ -16,10 +16,10 @@ class Accusations:
     def __init__(self, replay: Replay) -> None:
         """Check proofs against the current state of ``replay``."""
         self._replay = replay
-        self._found: dict[AgentId, Convicted] = {}
+        self._found: dict[AgentId, EquivocationProven] = {}
         self._under_way: set[AgentId] = set()
 
-    def bring(self, charge: Convicted) -> None:
+    def bring(self, charge: EquivocationProven) -> None:
         """Add a locally found proof, unless it concerns a key that has been replaced."""
         if self._counts(charge):
             self._found.setdefault(charge.culprit, charge)
@@ -28,23 +28,23 @@ class Accusations:
         """Drop proofs against replaced keys, which do not apply to an agent's successor."""
         self._found = {it.culprit: it for it in self._found.values() if self._counts(it)}
 
-    def due(self) -> Sequence[Convicted]:
+    def due(self) -> Sequence[EquivocationProven]:
         """Return the proofs to submit now, whether found locally or in an earlier epoch's ledger."""
         known = {**self._replay.proofs, **self._found}
         settled = self._replay.council.proven | self._under_way
         return [charge for culprit, charge in known.items() if culprit not in settled]
 
-    def say(self, charge: Convicted) -> None:
+    def say(self, charge: EquivocationProven) -> None:
         """Record that ``charge`` has been submitted."""
         self._under_way.add(charge.culprit)
 
-    def ordered(self, charge: Convicted) -> None:
+    def ordered(self, charge: EquivocationProven) -> None:
         """Record that ``charge`` is in the ledger, where it takes effect for all agents."""
         self._under_way.remove(charge.culprit)
         if self._found.get(charge.culprit) == charge:
             del self._found[charge.culprit]
 
-    def _counts(self, charge: Convicted) -> bool:
+    def _counts(self, charge: EquivocationProven) -> bool:
         council = self._replay.council
         return council.convict(charge, council.constitutions)
 

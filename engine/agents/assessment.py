@@ -2,65 +2,81 @@
 
 from engine.agents import communication, detection, diagnosis, prediction, repair_planning
 from engine.agents.firsthand import is_relayed_only
-from engine.agents.judgement import Judgement
-from engine.agents.orchestrator_findings import told_to_people
-from engine.agents.past_attempts import replaced
+from engine.agents.judgement import PlanJudgement
+from engine.agents.orchestrator_findings import reject_if_operator_needed
+from engine.agents.past_attempts import restarted_services
 from engine.agents.scope import suspects
-from engine.agents.suppression import refuses
-from engine.consensus.state_machine import Council, Incident
-from engine.core.types import Plan, Policy, Role, Verdict
+from engine.agents.suppression import is_plan_blocked
+from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
+from engine.core.types import AgentRole, AssessmentVerdict, Policy, RemediationPlan
 from engine.telemetry.sliding_window import SlidingWindow
 
 
-def judge(
-    role: Role, plan: Plan, incident: Incident, council: Council, window: SlidingWindow, now_ms: int
-) -> Judgement:
+def assess_plan(
+    role: AgentRole,
+    plan: RemediationPlan,
+    incident: IncidentLifecycleState,
+    council: IncidentStateMachine,
+    window: SlidingWindow,
+    now_ms: int,
+) -> PlanJudgement:
     """Return the assessment of ``plan`` by an agent with the given role and window."""
-    if not is_timely(plan, council, now_ms):
-        return Judgement(Verdict.REJECT, 0)
-    told = told_to_people(window, plan, now_ms)
+    if not has_valid_expiry(plan, council, now_ms):
+        return PlanJudgement(AssessmentVerdict.REJECT, 0)
+    told = reject_if_operator_needed(window, plan, now_ms)
     if told is not None:
         return told
-    if refuses(window, plan, now_ms):
+    if is_plan_blocked(window, plan, now_ms):
         # Abstain, because agents learn at different times that an orchestrator has given up.
-        return Judgement(Verdict.ABSTAIN, 0)
+        return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
     judgement = _by_role(role, plan, incident, council, window, now_ms)
-    if judgement.verdict is Verdict.ACCEPT and rests_on_relayed(plan, council, window, now_ms):
-        return Judgement(Verdict.ABSTAIN, 0)
+    if judgement.verdict is AssessmentVerdict.ACCEPT and rests_on_relayed(
+        plan, council, window, now_ms
+    ):
+        return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
     return judgement
 
 
 def _by_role(
-    role: Role, plan: Plan, incident: Incident, council: Council, window: SlidingWindow, now_ms: int
-) -> Judgement:
+    role: AgentRole,
+    plan: RemediationPlan,
+    incident: IncidentLifecycleState,
+    council: IncidentStateMachine,
+    window: SlidingWindow,
+    now_ms: int,
+) -> PlanJudgement:
     """Assess the plan with the method of ``role``. The five methods are independent."""
-    if role is Role.DIAGNOSIS:
+    if role is AgentRole.DIAGNOSIS:
         among = suspects(incident, council.open_incidents, council.manifest)
-        return diagnosis.assess(window, council.manifest, plan, now_ms, among, replaced(incident))
+        return diagnosis.assess(
+            window, council.manifest, plan, now_ms, among, restarted_services(incident)
+        )
     brain = {
-        Role.DETECTION: detection.assess,
-        Role.PREDICTION: prediction.assess,
-        Role.RESOLUTION: repair_planning.assess,
-        Role.COMMUNICATION: communication.assess,
+        AgentRole.DETECTION: detection.assess,
+        AgentRole.PREDICTION: prediction.assess,
+        AgentRole.RESOLUTION: repair_planning.assess,
+        AgentRole.COMMUNICATION: communication.assess,
     }[role]
     return brain(window, council.manifest, plan, now_ms)
 
 
-def rests_on_relayed(plan: Plan, council: Council, window: SlidingWindow, now_ms: int) -> bool:
+def rests_on_relayed(
+    plan: RemediationPlan, council: IncidentStateMachine, window: SlidingWindow, now_ms: int
+) -> bool:
     """Check whether a plan would run without approval on relayed telemetry alone."""
     if council.mode(plan) is not Policy.AUTO:
         return False
     return is_relayed_only(window, plan.reached, now_ms)
 
 
-def span_ms(plan: Plan, council: Council) -> int:
+def plan_ttl_ms(plan: RemediationPlan, council: IncidentStateMachine) -> int:
     """Return the maximum lifetime of a plan, which is longer if the plan needs approval."""
     return council.rules.spans.of(council.mode(plan))
 
 
-def is_timely(plan: Plan, council: Council, now_ms: int) -> bool:
+def has_valid_expiry(plan: RemediationPlan, council: IncidentStateMachine, now_ms: int) -> bool:
     """Check whether a plan has not expired and expires within the lifetime that policy allows."""
-    return now_ms < plan.not_after_ms <= now_ms + span_ms(plan, council)
+    return now_ms < plan.not_after_ms <= now_ms + plan_ttl_ms(plan, council)
 
 
 rests_on_hearsay = rests_on_relayed

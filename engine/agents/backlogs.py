@@ -6,21 +6,21 @@ and it is now several times longer than ever before.
 """
 
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.core.types import Anomaly, ServiceName, Signal, SignalKind
-from engine.telemetry.history import Series
+from engine.core.types import Anomaly, ServiceName, SignalId, SignalKind
+from engine.telemetry.history import MetricSeries
 from engine.telemetry.sliding_window import SlidingWindow
 
-__all__ = ["backlogs", "growing_queue"]
+__all__ = ["backlog_anomalies", "growing_queue"]
 
-PART_S = 60.0
-PARTS = 5
+BUCKET_S = 60.0
+RISING_BUCKETS = 5
 """Number of consecutive buckets in which the minimum length must rise."""
-PAST_S = 600.0
+MIN_HISTORY_S = 600.0
 """History that a queue needs before it can count as longer than usual."""
-TIMES = 3.0
-LEAST = 20.0
+GROWTH_FACTOR = 3.0
+MIN_QUEUE_LENGTH = 20.0
 """Queues with fewer entries are ignored."""
-SURE_PERMILLE = 960
+BACKLOG_PERMILLE = 960
 
 
 def growing_queue(window: SlidingWindow, service: ServiceName, now_ms: int) -> str:
@@ -29,22 +29,26 @@ def growing_queue(window: SlidingWindow, service: ServiceName, now_ms: int) -> s
     return next((it for it, each in queues.items() if _only_grows(each, now_ms / 1_000)), "")
 
 
-def backlogs(window: SlidingWindow, manifest: Manifest, now_ms: int) -> list[Anomaly]:
+def backlog_anomalies(window: SlidingWindow, manifest: Manifest, now_ms: int) -> list[Anomaly]:
     """Return an anomaly for each service that has a steadily growing queue."""
     return [
-        Anomaly(Signal(spec.name, SignalKind.QUEUE), 0, 0, PARTS, SURE_PERMILLE)
+        Anomaly(SignalId(spec.name, SignalKind.QUEUE), 0, 0, RISING_BUCKETS, BACKLOG_PERMILLE)
         for spec in manifest.service
         if growing_queue(window, spec.name, now_ms)
     ]
 
 
-def _only_grows(series: Series, now_s: float) -> bool:
-    if not series.times_s or series.values[-1] < LEAST or now_s - series.times_s[-1] > 2 * PART_S:
+def _only_grows(series: MetricSeries, now_s: float) -> bool:
+    if (
+        not series.times_s
+        or series.values[-1] < MIN_QUEUE_LENGTH
+        or now_s - series.times_s[-1] > 2 * BUCKET_S
+    ):
         return False
     lows: dict[int, float] = {}
     highs: dict[int, float] = {}
     for at_s, value in zip(series.times_s, series.values, strict=True):
-        place = int(at_s // PART_S)
+        place = int(at_s // BUCKET_S)
         lows[place] = min(value, lows.get(place, value))
         highs[place] = max(value, highs.get(place, value))
     places = list(lows)
@@ -52,5 +56,9 @@ def _only_grows(series: Series, now_s: float) -> bool:
     while first > 0 and lows[places[first - 1]] < lows[places[first]]:
         first -= 1
     usual = max((highs[it] for it in places[:first]), default=0.0)
-    has_past = (places[first] - places[0]) * PART_S >= PAST_S
-    return has_past and len(places) - first > PARTS and series.values[-1] > TIMES * usual
+    has_past = (places[first] - places[0]) * BUCKET_S >= MIN_HISTORY_S
+    return (
+        has_past
+        and len(places) - first > RISING_BUCKETS
+        and series.values[-1] > GROWTH_FACTOR * usual
+    )

@@ -8,133 +8,135 @@ callers for the same period.
 
 from collections.abc import Sequence
 
-from engine.agents.logged_causes import CHANGE_REACH_MS, line_of_cause
-from engine.agents.routes import ILL_SHARE, runs_to_spare
-from engine.agents.slow_health_checks import answers_late
+from engine.agents.logged_causes import RECENT_CHANGE_MS, find_cause_line
+from engine.agents.routes import DEGRADED_SHARE, removable_replicas
+from engine.agents.slow_health_checks import has_slow_health_checks
 from engine.core.types import ServiceName
-from engine.telemetry.samples import HealthAnswer
+from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.series import Counts, LinkSeries
 from engine.telemetry.sliding_window import SlidingWindow
 
-LATELY_MS = 3_500
+RECENT_MS = 3_500
 EARLIER_MS = 20_000
 ANSWERS_MS = 5_000
-LEAST_ANSWERS = 3
-READING_MS = 5_500
+MIN_HEALTH_CHECKS = 3
+SCRAPE_SPAN_MS = 5_500
 """Slightly more than the interval between two scrapes of a service's own metrics."""
-LEAST_CALLS = 5
-TIMES = 5
+MIN_CALLS = 5
+FAILURE_RATIO = 5
 """If callers count this many failures for each that the callee counts, the link is at fault."""
 OWN_SHARE = 0.5
 """A service that works for less than this share of its callers' wait is not causing the wait."""
 QUICK_MS = 100
 """No caller times out sooner. A service that works longer may be the cause of the wait."""
-QUICK_TIMES = 2
+QUICK_FACTOR = 2
 """For a normally slow service, this multiple of the usual latency still counts as quick."""
-LEAST_MISSED = 10
+MIN_MISSED_CALLS = 10
 """Number of calls that must have been expected before their absence counts."""
-ABOUT = 0.8
+SIMILAR_COUNT_RATIO = 0.8
 """Two call counts are treated as equal if the smaller is at least this share of the larger."""
-LOUD = ("error", "critical")
+ERROR_LEVELS = ("error", "critical")
 
 
-def ill_callers(
+def cut_off_callers(
     window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> tuple[ServiceName, ...]:
     """Return the callers that cannot reach ``service`` although it is healthy."""
     spec = window.manifest.spec(service)
-    if spec is None or not _is_well(window, service, now_ms, is_asked=spec.kind == "http"):
+    if spec is None or not _is_healthy(window, service, now_ms, is_asked=spec.kind == "http"):
         return ()
     callers = [it.caller for it in window.manifest.call if it.callee == service]
     known = [ServiceName(it) for it in callers if window.manifest.spec(it) is not None]
     if spec.kind != "http":
-        return _unheard(window, service, known, now_ms)
-    ill = [it for it in known if _suffers(_lately(window, it, service, now_ms))]
+        return _unanswered_callers(window, service, known, now_ms)
+    ill = [it for it in known if _is_degraded(_recent_counts(window, it, service, now_ms))]
     if ill:
-        return tuple(ill) if _is_innocent(window, service, ill, now_ms) else ()
-    return tuple(it for it in known if _lost_by(window, it, now_ms) == service)
+        return tuple(ill) if _worked_normally(window, service, ill, now_ms) else ()
+    return tuple(it for it in known if _missing_callee(window, it, now_ms) == service)
 
 
-def answers_somebody(window: SlidingWindow, store: ServiceName, now_ms: int) -> bool:
+def answers_any_caller(window: SlidingWindow, store: ServiceName, now_ms: int) -> bool:
     """Check whether a datastore is up and is seen to respond to at least one caller."""
     status = window.status(store)
     return (
         status is not None
         and status.alive
         and any(
-            series.counts(now_ms - LATELY_MS, now_ms).answered_bytes
+            series.counts(now_ms - RECENT_MS, now_ms).answered_bytes
             for (_, callee), series in window.links.items()
             if callee == store and not series.carries_requests
         )
     )
 
 
-def _lately(window: SlidingWindow, caller: str, callee: ServiceName, now_ms: int) -> Counts:
-    return window.links[caller, callee].counts(now_ms - LATELY_MS, now_ms)
+def _recent_counts(window: SlidingWindow, caller: str, callee: ServiceName, now_ms: int) -> Counts:
+    return window.links[caller, callee].counts(now_ms - RECENT_MS, now_ms)
 
 
-def _suffers(counts: Counts) -> bool:
+def _is_degraded(counts: Counts) -> bool:
     bad = max(counts.failures, counts.late)
-    return counts.attempts >= LEAST_CALLS and bad >= ILL_SHARE * counts.attempts
+    return counts.attempts >= MIN_CALLS and bad >= DEGRADED_SHARE * counts.attempts
 
 
-def _is_well(window: SlidingWindow, service: ServiceName, now_ms: int, *, is_asked: bool) -> bool:
+def _is_healthy(
+    window: SlidingWindow, service: ServiceName, now_ms: int, *, is_asked: bool
+) -> bool:
     """Check whether all replicas are up, nothing is blocked, and health checks pass in time."""
     status = window.status(service)
     if status is None or not status.alive or not window.knows_status(service, now_ms):
         return False
-    if status.blockers or any(it.is_full for it in status.dials) or runs_to_spare(status):
+    if status.blockers or any(it.is_full for it in status.dials) or removable_replicas(status):
         return False
     answers = window.answers(service, now_ms - ANSWERS_MS, now_ms)
-    if is_asked and len(answers) < LEAST_ANSWERS:
+    if is_asked and len(answers) < MIN_HEALTH_CHECKS:
         return False
-    return all(it is HealthAnswer.WELL for it in answers) and not answers_late(
+    return all(it is HealthCheckResult.WELL for it in answers) and not has_slow_health_checks(
         window, service, now_ms
     )
 
 
-def _unheard(
+def _unanswered_callers(
     window: SlidingWindow, store: ServiceName, callers: Sequence[ServiceName], now_ms: int
 ) -> tuple[ServiceName, ...]:
     """Return the callers whose new connections to ``store`` get no response while others do."""
-    counts = {it: _lately(window, it, store, now_ms) for it in callers}
+    counts = {it: _recent_counts(window, it, store, now_ms) for it in callers}
     if not any(it.answered_bytes for it in counts.values()):
         return ()
     return tuple(
         caller
         for caller, it in counts.items()
         # A client waiting for a lock keeps its connection, and a refused client gets a response.
-        if it.connections >= LEAST_CALLS and it.asked_bytes and not it.answered_bytes
+        if it.connections >= MIN_CALLS and it.asked_bytes and not it.answered_bytes
     )
 
 
-def _is_innocent(
+def _worked_normally(
     window: SlidingWindow, service: ServiceName, callers: Sequence[ServiceName], now_ms: int
 ) -> bool:
     """Check whether a service's own metrics were normal while its ``callers`` were affected."""
     said = window.said(service)
-    if said is None or now_ms - said.at_ms > 2 * READING_MS:
+    if said is None or now_ms - said.at_ms > 2 * SCRAPE_SPAN_MS:
         return False
-    span = (said.at_ms - READING_MS, said.at_ms)
+    span = (said.at_ms - SCRAPE_SPAN_MS, said.at_ms)
     served = window.served(service, span[0])
-    if served is None or window.changed_ms(service, now_ms - CHANGE_REACH_MS) is not None:
+    if served is None or window.changed_ms(service, now_ms - RECENT_CHANGE_MS) is not None:
         return False
     told = [window.links[caller, service].counts(*span) for caller in callers]
     suffered = sum(max(it.failures, it.late) for it in told)
-    if suffered < LEAST_CALLS or TIMES * served[1] > suffered:
+    if suffered < MIN_CALLS or FAILURE_RATIO * served[1] > suffered:
         return False
     # Callers may time out because the service is slow. Its own processing time shows that.
     worked_ms = window.busy_ms(service, span[0])
     waited_ms = sum(it.busy_ms for it in told) / max(1, sum(it.requests for it in told))
     if 2 * sum(it.late for it in told) >= suffered:
         usual_ms = max(window.links[it, service].habit.mean_ms or 0.0 for it in callers)
-        quick_ms = min(OWN_SHARE * waited_ms, max(QUICK_MS, QUICK_TIMES * usual_ms))
+        quick_ms = min(OWN_SHARE * waited_ms, max(QUICK_MS, QUICK_FACTOR * usual_ms))
         return worked_ms is not None and worked_ms <= quick_ms
     # Callers may have timed out and retried. Then the service works longer than they wait.
     return worked_ms is None or worked_ms <= max(waited_ms, QUICK_MS)
 
 
-def _lost_by(window: SlidingWindow, caller: ServiceName, now_ms: int) -> ServiceName | None:
+def _missing_callee(window: SlidingWindow, caller: ServiceName, now_ms: int) -> ServiceName | None:
     """Return the service that ``caller`` has stopped calling and fails without, or None.
 
     A service whose name does not resolve gets no more calls, and neither do the services that would
@@ -142,11 +144,11 @@ def _lost_by(window: SlidingWindow, caller: ServiceName, now_ms: int) -> Service
     breaks ties.
     """
     into = [it for (_, callee), it in window.links.items() if callee == caller]
-    asked = [it.counts(now_ms - LATELY_MS, now_ms) for it in into]
+    asked = [it.counts(now_ms - RECENT_MS, now_ms) for it in into]
     failed, late = sum(it.failures for it in asked), sum(it.late for it in asked)
-    if failed < LEAST_CALLS or 2 * late >= failed:
+    if failed < MIN_CALLS or 2 * late >= failed:
         return None
-    if not _is_well(window, caller, now_ms, is_asked=True) or _has_own_trouble(
+    if not _is_healthy(window, caller, now_ms, is_asked=True) or _has_other_cause(
         window, caller, now_ms
     ):
         return None
@@ -155,36 +157,36 @@ def _lost_by(window: SlidingWindow, caller: ServiceName, now_ms: int) -> Service
         series = window.links[call.caller, call.callee]
         if call.caller != caller or not series.carries_requests:
             continue
-        counts = series.counts(now_ms - LATELY_MS, now_ms)
+        counts = series.counts(now_ms - RECENT_MS, now_ms)
         usual = _per_second_before(series, now_ms) * counts.span_ms / 1_000
-        if _suffers(counts):
+        if _is_degraded(counts):
             return None  # This link explains the failures.
-        if not counts.attempts and LEAST_MISSED <= usual <= 2 * failed:
+        if not counts.attempts and MIN_MISSED_CALLS <= usual <= 2 * failed:
             missed[call.callee] = usual
     often = max(missed.values(), default=0.0)
-    return next((it for it, usual in missed.items() if usual >= ABOUT * often), None)
+    return next((it for it, usual in missed.items() if usual >= SIMILAR_COUNT_RATIO * often), None)
 
 
 def _per_second_before(series: LinkSeries, now_ms: int) -> float:
     """Return the baseline calls per second, or the recent rate if there is no baseline yet."""
-    earlier = series.counts(now_ms - EARLIER_MS, now_ms - 2 * LATELY_MS)
+    earlier = series.counts(now_ms - EARLIER_MS, now_ms - 2 * RECENT_MS)
     return series.habit.per_second or 1_000 * earlier.attempts / max(1_000, earlier.span_ms)
 
 
-def _has_own_trouble(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+def _has_other_cause(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
     """Check whether a change, its log or one of its datastores explains why ``service`` fails."""
-    if window.changed_ms(service, now_ms - CHANGE_REACH_MS) is not None:
+    if window.changed_ms(service, now_ms - RECENT_CHANGE_MS) is not None:
         return True
-    if any(it.level in LOUD for it in window.logs(service, now_ms - LATELY_MS, now_ms)):
+    if any(it.level in ERROR_LEVELS for it in window.logs(service, now_ms - RECENT_MS, now_ms)):
         return True
     stores = [
         it.callee for it in window.manifest.call if it.caller == service and it.protocol != "http"
     ]
-    if any(line_of_cause(window, it, now_ms) is not None for it in (service, *stores)):
+    if any(find_cause_line(window, it, now_ms) is not None for it in (service, *stores)):
         return True
-    lately = {it: _lately(window, service, it, now_ms) for it in stores}
+    lately = {it: _recent_counts(window, service, it, now_ms) for it in stores}
     return any(
-        not _is_well(window, store, now_ms, is_asked=False)
+        not _is_healthy(window, store, now_ms, is_asked=False)
         or counts.connect_failures
         or (counts.asked_bytes and not counts.answered_bytes)
         for store, counts in lately.items()

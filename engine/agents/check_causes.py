@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from engine.agents.logged_causes import released_ms
-from engine.core.types import Evidence, ServiceName, Signal, SignalKind
+from engine.core.types import HypothesisEvidence, ServiceName, SignalId, SignalKind
 from engine.telemetry.probe_failures import (
     CERTIFICATE_EXPIRED,
     HEALTH_CHECK,
@@ -50,11 +50,11 @@ def needs_operator(window: SlidingWindow, service: ServiceName, now_ms: int) -> 
 
 
 def with_reason(
-    evidence: Iterable[Evidence], window: SlidingWindow, service: ServiceName, now_ms: int
-) -> list[Evidence]:
+    evidence: Iterable[HypothesisEvidence], window: SlidingWindow, service: ServiceName, now_ms: int
+) -> list[HypothesisEvidence]:
     """Return ``evidence`` with the reason of the failed check attached to the liveness of ``service``."""
     failure = own_failure(window, service, now_ms)
-    liveness = Signal(service, SignalKind.LIVENESS)
+    liveness = SignalId(service, SignalKind.LIVENESS)
     return [
         replace(it, template=failure.text) if failure is not None and it.signal == liveness else it
         for it in evidence

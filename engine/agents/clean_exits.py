@@ -5,8 +5,8 @@ fault by itself. Once its checks or those of its callers fail, it counts as down
 service.
 """
 
-from engine.agents.probe_evidence import is_kept
-from engine.core.lifecycle import State
+from engine.agents.probe_evidence import probe_passes
+from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import ServiceName
 from engine.telemetry.series import LinkSeries
 from engine.telemetry.sliding_window import Link, SlidingWindow
@@ -14,11 +14,11 @@ from engine.telemetry.sliding_window import Link, SlidingWindow
 __all__ = ["has_quit", "has_quit_unmissed", "is_missed", "logs_errors_without", "misses_stopped"]
 
 SPAN_MS = 6_000
-LEAST_FAILURES = 3
-LEAST_SHARE = 0.1
+MIN_FAILURES = 3
+MIN_FAILURE_SHARE = 0.1
 """A small share of requests always fails."""
 LOGGED_MS = 60_000
-"""The period in which a caller must log ``LEAST_FAILURES`` errors."""
+"""The period in which a caller must log ``MIN_FAILURES`` errors."""
 SHUTDOWN_MS = 15_000
 """Callers may fail this long before the recorded exit of a service, while it shuts down."""
 LAST_ERRORS_MS = 3_000
@@ -29,7 +29,7 @@ RECENT_STOP_MS = 600_000
 def has_quit(window: SlidingWindow, service: str) -> bool:
     """Check whether ``service`` exited cleanly by itself although it should keep running."""
     view = window.life(service)
-    return view is not None and view.life.state is State.QUIT
+    return view is not None and view.life.state is ProcessLifecycleState.QUIT
 
 
 def has_quit_unmissed(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
@@ -55,7 +55,7 @@ def logs_errors_without(
 ) -> bool:
     """Check whether ``caller`` keeps logging errors that began when ``service`` was stopped."""
     view = window.life(service)
-    if caller == service or view is None or view.life.state is not State.STOPPED:
+    if caller == service or view is None or view.life.state is not ProcessLifecycleState.STOPPED:
         return False
     stopped_ms = view.life.since_ms
     if view.met_ms - stopped_ms > SHUTDOWN_MS:
@@ -65,7 +65,7 @@ def logs_errors_without(
     if not errors:
         return False
     usual = {it.template for it in window.logs(caller, 0, stopped_ms - SHUTDOWN_MS)}
-    return sum(it.count for it in errors if it.template not in usual) >= LEAST_FAILURES
+    return sum(it.count for it in errors if it.template not in usual) >= MIN_FAILURES
 
 
 def misses_stopped(
@@ -87,6 +87,6 @@ def misses_stopped(
 
 def _fails(window: SlidingWindow, link: Link, series: LinkSeries, now_ms: int) -> bool:
     if window.is_own_page(link):
-        return not is_kept(series, now_ms)
+        return not probe_passes(series, now_ms)
     counts = series.counts(now_ms - SPAN_MS, now_ms)
-    return series.failures(counts) >= max(LEAST_FAILURES, LEAST_SHARE * counts.attempts)
+    return series.failures(counts) >= max(MIN_FAILURES, MIN_FAILURE_SHARE * counts.attempts)

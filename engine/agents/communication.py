@@ -11,62 +11,66 @@ which service is unresponsive. Log content is only compared, never treated as an
 template that is missing from the agent's own window is not accepted as evidence.
 """
 
-from engine.agents.judgement import Judgement, refusal
+from engine.agents.judgement import PlanJudgement, reject_plan
 from engine.agents.probe_evidence import gets_no_answer
-from engine.agents.repair_fit import fits
-from engine.agents.service_internals import dial_of, inside_of
-from engine.agents.symptom_location import store_in_trouble
+from engine.agents.repair_fit import is_remedy_for
+from engine.agents.service_internals import find_parameter, internal_state
+from engine.agents.symptom_location import failing_datastore
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import (
-    Adjust,
-    Evidence,
+    AssessmentVerdict,
     FaultKind,
-    Knob,
-    Plan,
+    HypothesisEvidence,
+    RemediationPlan,
     RollBack,
+    RuntimeParameterKind,
     ServiceName,
-    Signal,
+    SetParameter,
+    SignalId,
     SignalKind,
-    Verdict,
 )
 from engine.telemetry.probe_failures import reason_in
 from engine.telemetry.sliding_window import LogCount, SlidingWindow
 
-NOW_MS = 10_000
+RECENT_MS = 10_000
 SILENCE_MS = 2_000
-CHATTY = 5
+MIN_ACTIVE_LINES = 5
 """A service that logs this many lines within ``SILENCE_MS`` is neither down nor hung."""
-LOUD = ("error", "critical", "warning")
+HIGH_SEVERITY_LEVELS = ("error", "critical", "warning")
 BEFORE_MS = 60_000
-ITS_OWN_WORK = frozenset(
+INTERNAL_FAULT_KINDS = frozenset(
     {FaultKind.ERRORS, FaultKind.SLOW, FaultKind.BAD_DEPLOY, FaultKind.BAD_SETTINGS}
 )
 """Kinds of fault in which the service is running but works badly itself."""
-LEAST_BLAMED = 5
-LOUDER_TIMES = 3.0
-LEAST_LOUD = 2
+MIN_CALLEE_ERROR_LINES = 5
+ERROR_LOG_FACTOR = 3.0
+MIN_ERROR_LINES = 2
 """Number of logged failures from which the logs count as evidence."""
 
 
-def assess(window: SlidingWindow, manifest: Manifest, plan: Plan, now_ms: int) -> Judgement:
+def assess(
+    window: SlidingWindow, manifest: Manifest, plan: RemediationPlan, now_ms: int
+) -> PlanJudgement:
     """Assess whether the plan's hypothesis, evidence and actions agree with status and logs."""
     suspect = plan.hypothesis.service
     if not _is_coherent(plan, manifest):
-        return refusal(plan)
+        return reject_plan(plan)
     if window.is_stale(now_ms):
-        return Judgement(Verdict.ABSTAIN, 0)
-    inside = inside_of(window, suspect, now_ms)
+        return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
+    inside = internal_state(window, suspect, now_ms)
     is_told = inside.is_full or bool(inside.named)
     if not _change_happened(plan, window) or (
         plan.hypothesis.kind is FaultKind.USED_UP and not is_told
     ):
-        return refusal(plan)
-    if _invented_template(plan, window, now_ms):
-        return Judgement(Verdict.REJECT, 0, (_about(suspect, SignalKind.LOGS, -3_000),))
-    return _by_logs(window, manifest, plan, now_ms)
+        return reject_plan(plan)
+    if _quotes_unknown_template(plan, window, now_ms):
+        return PlanJudgement(
+            AssessmentVerdict.REJECT, 0, (_make_evidence(suspect, SignalKind.LOGS, -3_000),)
+        )
+    return _assess_by_logs(window, manifest, plan, now_ms)
 
 
-def _is_coherent(plan: Plan, manifest: Manifest) -> bool:
+def _is_coherent(plan: RemediationPlan, manifest: Manifest) -> bool:
     """Check whether the plan's hypothesis, evidence and actions are consistent."""
     hypothesis = plan.hypothesis
     suspect = hypothesis.service
@@ -74,7 +78,7 @@ def _is_coherent(plan: Plan, manifest: Manifest) -> bool:
         return False
     if any(action.service != suspect for action in plan.actions):
         return False
-    if not all(fits(action, hypothesis.kind) for action in plan.actions):
+    if not all(is_remedy_for(action, hypothesis.kind) for action in plan.actions):
         return False
     # Evidence about a database comes from its callers, and evidence about a caller from its
     # outgoing calls.
@@ -84,11 +88,11 @@ def _is_coherent(plan: Plan, manifest: Manifest) -> bool:
     return bool(about) and weight > 0 and 2 * len(about) > len(hypothesis.evidence)
 
 
-def _change_happened(plan: Plan, window: SlidingWindow) -> bool:
+def _change_happened(plan: RemediationPlan, window: SlidingWindow) -> bool:
     """Check whether the status confirms the change that the plan refers to, if there is one."""
     for action in plan.actions:
-        if isinstance(action, Adjust) and action.knob is Knob.SETTINGS:
-            dial = dial_of(window, action.service, Knob.SETTINGS)
+        if isinstance(action, SetParameter) and action.knob is RuntimeParameterKind.SETTINGS:
+            dial = find_parameter(window, action.service, RuntimeParameterKind.SETTINGS)
             if dial is None or not dial.since_ms or dial.now != action.old:
                 return False
         if not isinstance(action, RollBack):
@@ -106,7 +110,7 @@ def _change_happened(plan: Plan, window: SlidingWindow) -> bool:
     return True
 
 
-def _invented_template(plan: Plan, window: SlidingWindow, now_ms: int) -> bool:
+def _quotes_unknown_template(plan: RemediationPlan, window: SlidingWindow, now_ms: int) -> bool:
     """Check whether the evidence quotes a template that is not in a log that this agent follows."""
     for evidence in plan.hypothesis.evidence:
         service = evidence.signal.service
@@ -122,84 +126,103 @@ def _invented_template(plan: Plan, window: SlidingWindow, now_ms: int) -> bool:
     return False
 
 
-def _by_logs(window: SlidingWindow, manifest: Manifest, plan: Plan, now_ms: int) -> Judgement:
+def _assess_by_logs(
+    window: SlidingWindow, manifest: Manifest, plan: RemediationPlan, now_ms: int
+) -> PlanJudgement:
     """Return the verdict from the logs: reject, accept, or abstain if they show nothing."""
     suspect, kind = plan.hypothesis.service, plan.hypothesis.kind
     lately = window.logs(suspect, now_ms - SILENCE_MS, now_ms)
     # If only one of several replicas is unresponsive, the others keep logging.
-    others_write = inside_of(window, suspect, now_ms).has_ill_run
+    others_write = internal_state(window, suspect, now_ms).has_ill_run
     silent_kind = kind in (FaultKind.CRASH, FaultKind.HANG) and not others_write
-    if silent_kind and sum(count.count for count in lately) >= CHATTY:
-        return Judgement(Verdict.REJECT, 100, (_about(suspect, SignalKind.LOGS, -3_000),))
-    blamed = _blamed_below(window, manifest, suspect, now_ms)
-    if blamed is None and kind in ITS_OWN_WORK:
-        blamed = store_in_trouble(window, suspect, now_ms)
+    if silent_kind and sum(count.count for count in lately) >= MIN_ACTIVE_LINES:
+        return PlanJudgement(
+            AssessmentVerdict.REJECT, 100, (_make_evidence(suspect, SignalKind.LOGS, -3_000),)
+        )
+    blamed = _suspicious_callee(window, manifest, suspect, now_ms)
+    if blamed is None and kind in INTERNAL_FAULT_KINDS:
+        blamed = failing_datastore(window, suspect, now_ms)
     if blamed is not None:
-        return Judgement(Verdict.REJECT, 200, (_about(blamed, SignalKind.LOGS, -2_000),))
+        return PlanJudgement(
+            AssessmentVerdict.REJECT, 200, (_make_evidence(blamed, SignalKind.LOGS, -2_000),)
+        )
     speakers: tuple[ServiceName, ...] = (suspect,)
     if silent_kind or kind is FaultKind.UNREACHABLE or not window.logs(suspect, 0, now_ms):
         speakers = (
             suspect,
             *manifest.callers_of(suspect),
         )  # The suspect cannot log this, or its log is not followed.
-    own_lines = _loud(window.logs(suspect, now_ms - NOW_MS, now_ms))
-    if kind is FaultKind.UNREACHABLE and _errors(own_lines) >= LEAST_LOUD:
+    own_lines = _high_severity(window.logs(suspect, now_ms - RECENT_MS, now_ms))
+    if kind is FaultKind.UNREACHABLE and _errors(own_lines) >= MIN_ERROR_LINES:
         # A healthy service that is merely unreachable logs no errors of its own.
-        return Judgement(Verdict.REJECT, 200, (_about(suspect, SignalKind.LOGS, -2_000),))
+        return PlanJudgement(
+            AssessmentVerdict.REJECT, 200, (_make_evidence(suspect, SignalKind.LOGS, -2_000),)
+        )
     evidence = []
     for service in speakers:
-        loud = _loud(window.logs(service, now_ms - NOW_MS, now_ms))
-        if sum(count.count for count in loud) >= LEAST_LOUD:
-            signal = Signal(service, SignalKind.LOGS)
-            evidence.append(Evidence(signal, 1_000, loud[0].template))
+        loud = _high_severity(window.logs(service, now_ms - RECENT_MS, now_ms))
+        if sum(count.count for count in loud) >= MIN_ERROR_LINES:
+            signal = SignalId(service, SignalKind.LOGS)
+            evidence.append(HypothesisEvidence(signal, 1_000, loud[0].template))
     if silent_kind and window.is_halted(suspect, now_ms):
-        return Judgement(Verdict.ACCEPT, 900, (_about(suspect, SignalKind.LIVENESS, 3_000),))
+        return PlanJudgement(
+            AssessmentVerdict.ACCEPT, 900, (_make_evidence(suspect, SignalKind.LIVENESS, 3_000),)
+        )
     if not evidence:
-        if silent_kind and _is_gone(window, suspect, now_ms):
-            return Judgement(Verdict.ACCEPT, 800, (_about(suspect, SignalKind.LIVENESS, 3_000),))
-        return Judgement(Verdict.ABSTAIN, 0)
+        if silent_kind and _is_down(window, suspect, now_ms):
+            return PlanJudgement(
+                AssessmentVerdict.ACCEPT,
+                800,
+                (_make_evidence(suspect, SignalKind.LIVENESS, 3_000),),
+            )
+        return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
     own = evidence[0].signal.service == suspect
     score = 900 if own is not silent_kind else 800
-    return Judgement(Verdict.ACCEPT, score, tuple(evidence[:8]))
+    return PlanJudgement(AssessmentVerdict.ACCEPT, score, tuple(evidence[:8]))
 
 
-def _is_gone(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+def _is_down(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
     """Check whether the orchestrator reports a service as down or this agent's probes time out."""
     is_dead = not window.awaits_all and window.dead_for(service, now_ms)[0] >= 2
     return is_dead or gets_no_answer(window, service, now_ms)
 
 
-def _blamed_below(
+def _suspicious_callee(
     window: SlidingWindow, manifest: Manifest, suspect: ServiceName, now_ms: int
 ) -> ServiceName | None:
     """Return a service that the suspect calls and whose log has also changed, or None.
 
     Its log has changed if it has many new errors, or has gone silent while the suspect still logs.
     """
-    talks = sum(it.count for it in window.logs(suspect, now_ms - SILENCE_MS, now_ms)) >= CHATTY
+    talks = (
+        sum(it.count for it in window.logs(suspect, now_ms - SILENCE_MS, now_ms))
+        >= MIN_ACTIVE_LINES
+    )
     for call in manifest.call:
         if call.caller != suspect or call.protocol != "http":
             continue
-        lately = window.logs(call.callee, now_ms - NOW_MS, now_ms)
-        before = window.logs(call.callee, now_ms - BEFORE_MS, now_ms - 2 * NOW_MS)
-        loud, was_loud = (sum(it.count for it in _loud(them)) for them in (lately, before))
-        spans = (BEFORE_MS - 2 * NOW_MS) / NOW_MS
-        if loud >= LEAST_BLAMED and loud > LOUDER_TIMES * was_loud / spans:
+        lately = window.logs(call.callee, now_ms - RECENT_MS, now_ms)
+        before = window.logs(call.callee, now_ms - BEFORE_MS, now_ms - 2 * RECENT_MS)
+        loud, was_loud = (sum(it.count for it in _high_severity(them)) for them in (lately, before))
+        spans = (BEFORE_MS - 2 * RECENT_MS) / RECENT_MS
+        if loud >= MIN_CALLEE_ERROR_LINES and loud > ERROR_LOG_FACTOR * was_loud / spans:
             return call.callee
         said_before = sum(it.count for it in before) / spans
         just_now = window.logs(call.callee, now_ms - SILENCE_MS, now_ms)
-        if talks and said_before >= 2 * NOW_MS / 1_000 and not just_now:
+        if talks and said_before >= 2 * RECENT_MS / 1_000 and not just_now:
             return call.callee
     return None
 
 
-def _loud(counts: list[LogCount]) -> list[LogCount]:
-    return [count for count in counts if count.level in LOUD]
+def _high_severity(counts: list[LogCount]) -> list[LogCount]:
+    return [count for count in counts if count.level in HIGH_SEVERITY_LEVELS]
 
 
 def _errors(counts: list[LogCount]) -> int:
     return sum(it.count for it in counts if it.level in ("error", "critical"))
 
 
-def _about(service: ServiceName, kind: SignalKind, weight_permille: int) -> Evidence:
-    return Evidence(Signal(service, kind), weight_permille)
+def _make_evidence(
+    service: ServiceName, kind: SignalKind, weight_permille: int
+) -> HypothesisEvidence:
+    return HypothesisEvidence(SignalId(service, kind), weight_permille)

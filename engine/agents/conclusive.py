@@ -5,10 +5,10 @@ The first moments of an incident often show only that requests are affected. The
 
 from collections.abc import Sequence
 
-from engine.agents.broken_links import READING_MS
-from engine.agents.persistent_slowness import may_work_on
+from engine.agents.broken_links import SCRAPE_SPAN_MS
+from engine.agents.persistent_slowness import may_be_only_slow
 from engine.agents.stopwatch import Now
-from engine.core.types import FaultKind, Hypothesis, Plan, RestartService
+from engine.core.types import FaultKind, Hypothesis, RemediationPlan, RestartService
 from engine.telemetry.sliding_window import SlidingWindow
 
 CONCLUSIVE_PERMILLE = ((0, 850), (1_500, 700), (3_000, 500), (5_000, 0))
@@ -18,11 +18,11 @@ The first second of an alarm often has only one scrape, which cannot distinguish
 errors. The next scrape can. Of 30 live kills, 27 were clear at once, and in three the wrong kind
 led with 608 to 715 ‰.
 """
-UNEXPLAINED_MS = 3_000
+UNEXPLAINED_WAIT_MS = 3_000
 """How long to wait if errors or latency have no known cause. A retry storm or a log line shows slightly later than the failures."""
-HEARD_OUT_MS = READING_MS
+METRICS_WAIT_MS = SCRAPE_SPAN_MS
 """How long to wait if the suspect's own metrics have not been scraped since the incident began, or if it may be slow rather than hung."""
-_SUFFERS = (FaultKind.ERRORS, FaultKind.SLOW, FaultKind.UNREACHABLE)
+_SYMPTOM_ONLY_KINDS = (FaultKind.ERRORS, FaultKind.SLOW, FaultKind.UNREACHABLE)
 """Kinds of fault that only state that requests are affected."""
 
 
@@ -38,35 +38,37 @@ def is_conclusive(
     if not suspected:
         return wanted <= 0  # After the full wait, even an empty diagnosis is reported.
     best = suspected[0]
-    return best.probability_permille >= wanted and waited_ms >= _heard_out_ms(
+    return best.probability_permille >= wanted and waited_ms >= _required_wait_ms(
         best, window, since, now
     )
 
 
-def _heard_out_ms(best: Hypothesis, window: SlidingWindow, since: Now, now: Now) -> int:
+def _required_wait_ms(best: Hypothesis, window: SlidingWindow, since: Now, now: Now) -> int:
     """Return how long to wait for telemetry that may explain why requests are affected."""
     if best.kind is FaultKind.HANG:
-        return HEARD_OUT_MS if may_work_on(window, best.service, now.unix_ms) else 0
-    if best.kind not in _SUFFERS:
+        return METRICS_WAIT_MS if may_be_only_slow(window, best.service, now.unix_ms) else 0
+    if best.kind not in _SYMPTOM_ONLY_KINDS:
         return 0
-    is_heard = best.kind is FaultKind.UNREACHABLE or _has_told(window, best, since.unix_ms)
-    return UNEXPLAINED_MS if is_heard else HEARD_OUT_MS
+    is_heard = best.kind is FaultKind.UNREACHABLE or _has_fresh_metrics(window, best, since.unix_ms)
+    return UNEXPLAINED_WAIT_MS if is_heard else METRICS_WAIT_MS
 
 
-def may_be_in_vain(plan: Plan, window: SlidingWindow, opened_ms: int, now_ms: int) -> bool:
+def is_restart_premature(
+    plan: RemediationPlan, window: SlidingWindow, opened_ms: int, now_ms: int
+) -> bool:
     """Check whether it is too early to rule out a fault in the network path to the service.
 
     The service's own metrics show the difference, and each agent scrapes them at a different time.
     """
     return (
-        plan.hypothesis.kind in _SUFFERS
+        plan.hypothesis.kind in _SYMPTOM_ONLY_KINDS
         and all(isinstance(action, RestartService) for action in plan.actions)
-        and now_ms - opened_ms < HEARD_OUT_MS
-        and not _has_told(window, plan.hypothesis, opened_ms)
+        and now_ms - opened_ms < METRICS_WAIT_MS
+        and not _has_fresh_metrics(window, plan.hypothesis, opened_ms)
     )
 
 
-def _has_told(window: SlidingWindow, suspected: Hypothesis, since_ms: int) -> bool:
+def _has_fresh_metrics(window: SlidingWindow, suspected: Hypothesis, since_ms: int) -> bool:
     """Check whether the suspect has reported its own metrics since ``since_ms``, or has none."""
     said = window.said(suspected.service)
     return said is None or said.at_ms >= since_ms

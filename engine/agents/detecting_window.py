@@ -5,7 +5,7 @@ from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.telemetry.sliding_window import SlidingWindow
 
 
-def window_of(manifest: Manifest, *, awaits_all: bool = True) -> SlidingWindow:
+def create_window(manifest: Manifest, *, awaits_all: bool = True) -> SlidingWindow:
     """Return an empty window. See ``SlidingWindow`` for ``awaits_all``."""
     calls = [(call.caller, call.callee) for call in manifest.call]
     watch = LiveDetector([spec.name for spec in manifest.service], calls)

@@ -15,36 +15,43 @@ probes.
 
 from collections.abc import Collection, Mapping, Sequence
 
-from engine.agents.backlogs import backlogs
+from engine.agents.backlogs import backlog_anomalies
 from engine.agents.clean_exits import has_quit, has_quit_unmissed, misses_stopped
-from engine.agents.judgement import Judgement
-from engine.agents.logged_causes import REPEATED
+from engine.agents.judgement import PlanJudgement
+from engine.agents.logged_causes import MIN_REPEATS
 from engine.agents.old_logs import logs_a_fault, logs_errors, rests_on_old_lines
-from engine.agents.orchestrator_findings import HEALTH_CHECK_MS, standing_complaint
+from engine.agents.orchestrator_findings import HEALTH_CHECK_MS, persistent_finding
 from engine.agents.prediction import forecasts
-from engine.agents.probe_evidence import SAID_PERMILLE, broken_promises
-from engine.agents.recovery import ALARM_PERMILLE, LEAST_REQUESTS, is_outside
-from engine.agents.recovery import LEAST_RECOVERY_MS as LEAST_RECOVERY_MS
+from engine.agents.probe_evidence import FAILED_PROBE_PERMILLE, user_probe_anomalies
+from engine.agents.recovery import ALARM_PERMILLE, MIN_REQUESTS, is_external_caller
+from engine.agents.recovery import MIN_RECOVERY_MS as MIN_RECOVERY_MS
 from engine.agents.recovery import SETTLED_SPAN_MS as SETTLED_SPAN_MS
-from engine.agents.recovery import recovered as recovered
-from engine.agents.recovery import worse as worse
-from engine.agents.suppression import calm_from_ms, dependents_of, is_stopped
-from engine.agents.sustained_anomalies import lasting
-from engine.agents.symptom_location import shows_at
-from engine.consensus.cluster.findings import Complaint
+from engine.agents.recovery import has_recovered as has_recovered
+from engine.agents.recovery import has_worsened as has_worsened
+from engine.agents.suppression import dependents_of, is_stopped, suppressed_until_ms
+from engine.agents.sustained_anomalies import find_sustained_anomalies
+from engine.agents.symptom_location import indicator_services
+from engine.consensus.cluster.findings import OrchestratorFinding
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.core.stats.ratios import SPANS_MS, Guard, Off, Tally, off, silence
+from engine.core.stats.ratios import (
+    SPANS_MS,
+    IntervalCount,
+    RatioAnomaly,
+    StallGuard,
+    score_ratio,
+    silence_permille,
+)
 from engine.core.types import (
     MAX_ITEMS,
     Anomaly,
-    Evidence,
-    Plan,
+    AssessmentVerdict,
+    HypothesisEvidence,
+    RemediationPlan,
     ServiceName,
-    Signal,
+    SignalId,
     SignalKind,
-    Verdict,
 )
-from engine.telemetry.samples import HealthAnswer
+from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.series import Counts, LinkSeries
 from engine.telemetry.sliding_window import Link, SlidingWindow
 
@@ -53,23 +60,23 @@ WARM_UP_MS = 8_000
 REPORTED_PERMILLE = 500
 ALERT_PERMILLE = 970
 """An external alert opens an incident by itself, but counts less than direct observation."""
-TOLD_PERMILLE = 960
+EXPLICIT_EVIDENCE_PERMILLE = 960
 """Likelihood of a problem that a log or an orchestrator states explicitly."""
 HALTED_MS = 10_000
 """A service suspended by a signal for longer is failing, even without traffic. A debugger's pause is shorter."""
 SILENCE_SPAN_MS = 5_500
-SAID_MS = 15_000
+LOGGED_CAUSE_MS = 15_000
 """How long a cause that was named in a log still counts."""
-LASTS_MS = 45_000
+SUSTAINED_ANOMALY_MS = 45_000
 """How long a sustained anomaly may remain after its cause has ended."""
 _DEAD_PERMILLE = (0, 600, 960, 990)
-_ILL_PERMILLE = (0, 300, 700, 960, 990)
+_UNHEALTHY_PERMILLE = (0, 300, 700, 960, 990)
 
 
 _GUARDS = {
-    SignalKind.ERRORS: Guard(least_steps=2, worst_left_out=0),
+    SignalKind.ERRORS: StallGuard(least_steps=2, worst_left_out=0),
     # A brief stall delays all requests in flight at once, and may span two scrapes.
-    SignalKind.LATENCY: Guard(least_steps=3, worst_left_out=2),
+    SignalKind.LATENCY: StallGuard(least_steps=3, worst_left_out=2),
 }
 
 
@@ -80,44 +87,46 @@ def anomalies(
 
     Calls and log lines until ``over_ms`` belong to an incident that is over.
     """
-    found = sudden(window, manifest, now_ms, over_ms)
-    if _can_say(window, now_ms):
-        calm = calm_from_ms(window, manifest, now_ms)
+    found = fast_anomalies(window, manifest, now_ms, over_ms)
+    if _has_enough_data(window, now_ms):
+        calm = suppressed_until_ms(window, manifest, now_ms)
         found += [
             it
-            for it in lasting(window, manifest, now_ms)
-            if now_ms - calm.get(it.signal.service, 0) >= LASTS_MS
+            for it in find_sustained_anomalies(window, manifest, now_ms)
+            if now_ms - calm.get(it.signal.service, 0) >= SUSTAINED_ANOMALY_MS
             and not rests_on_old_lines(window, it.signal, over_ms, now_ms)
         ]
     found.sort(key=lambda anomaly: -anomaly.likelihood_permille)
-    likeliest: dict[Signal, Anomaly] = {}
+    likeliest: dict[SignalId, Anomaly] = {}
     for anomaly in found:
         likeliest.setdefault(anomaly.signal, anomaly)
     return tuple(likeliest.values())[:MAX_ITEMS]
 
 
-def sudden(
+def fast_anomalies(
     window: SlidingWindow, manifest: Manifest, now_ms: int, over_ms: int = 0
 ) -> list[Anomaly]:
     """Return the anomalies that are detected within seconds, and the forecast ones."""
-    found = _of_alerts(window, manifest)
-    if _can_say(window, now_ms):
-        calm = calm_from_ms(window, manifest, now_ms)
-        requests = calm_from_ms(window, manifest, now_ms, of_requests=True)
+    found = _alert_anomalies(window, manifest)
+    if _has_enough_data(window, now_ms):
+        calm = suppressed_until_ms(window, manifest, now_ms)
+        requests = suppressed_until_ms(window, manifest, now_ms, of_requests=True)
         for link, series in window.links.items():
             if window.is_own_page(link):
                 continue  # The agent's own probes are too few to compute a share.
-            found += _of_link(window, link, series, now_ms, over_ms, requests.get(link[1], 0))
-        found += _of_probes(window, manifest, now_ms, over_ms, requests)
-        found += _of_liveness(window, manifest, now_ms, calm, over_ms)
-        found += _of_causes(window, manifest, now_ms, calm, over_ms)
-        found += backlogs(window, manifest, now_ms)
-        found += _of_complaints(window, manifest, now_ms, calm)
+            found += _link_anomalies(
+                window, link, series, now_ms, over_ms, requests.get(link[1], 0)
+            )
+        found += _probe_anomalies(window, manifest, now_ms, over_ms, requests)
+        found += _liveness_anomalies(window, manifest, now_ms, calm, over_ms)
+        found += _log_anomalies(window, manifest, now_ms, calm, over_ms)
+        found += backlog_anomalies(window, manifest, now_ms)
+        found += _finding_anomalies(window, manifest, now_ms, calm)
         found += [forecast.anomaly for forecast in forecasts(window, now_ms)]
     return found
 
 
-def alarmed(
+def incident_subject(
     found: Sequence[Anomaly], manifest: Manifest, taken: Collection[str] = ()
 ) -> str | None:
     """Return the subject for a new incident: the affected SLO, else a service, else None.
@@ -129,69 +138,81 @@ def alarmed(
         return None
     # Once any anomaly passes the threshold, even slight user impact makes the SLO the subject.
     promise = manifest.objective.subject
-    if promise not in taken and any(is_outside(a.signal.caller, manifest) for a in found):
+    if promise not in taken and any(is_external_caller(a.signal.caller, manifest) for a in found):
         return promise
     # Prefer liveness to errors, because it locates the fault better.
     loud.sort(key=lambda a: (a.signal.kind is not SignalKind.LIVENESS, -a.likelihood_permille))
     return next((a.signal.service for a in loud if a.signal.service not in taken), None)
 
 
-def assess(window: SlidingWindow, manifest: Manifest, plan: Plan, now_ms: int) -> Judgement:
+def assess(
+    window: SlidingWindow, manifest: Manifest, plan: RemediationPlan, now_ms: int
+) -> PlanJudgement:
     """Assess whether calls and health checks show an anomaly in the plan's target itself.
 
     Affected callers only show that some dependency is failing, not which one.
     """
-    if not _can_say(window, now_ms):
-        return Judgement(Verdict.ABSTAIN, 0)
+    if not _has_enough_data(window, now_ms):
+        return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
     ended = [it.service for it in plan.actions if has_quit(window, it.service)]
     if ended:
         # This agent sees the exit. The agent that ran the probe sees its effect on users.
-        signal = Signal(ended[0], SignalKind.LIVENESS)
-        return Judgement(Verdict.ACCEPT, TOLD_PERMILLE, (Evidence(signal, 5 * TOLD_PERMILLE),))
+        signal = SignalId(ended[0], SignalKind.LIVENESS)
+        return PlanJudgement(
+            AssessmentVerdict.ACCEPT,
+            EXPLICIT_EVIDENCE_PERMILLE,
+            (HypothesisEvidence(signal, 5 * EXPLICIT_EVIDENCE_PERMILLE),),
+        )
     real = [a for a in anomalies(window, manifest, now_ms) if a.likelihood_permille >= 800]
     if not real:
-        return Judgement(Verdict.REJECT, 50, _calm(window, manifest))
+        return PlanJudgement(AssessmentVerdict.REJECT, 50, _healthy_link_evidence(window, manifest))
     targets = {action.service for action in plan.actions}
-    shown_at = set[str]().union(*(shows_at(window, manifest, it, now_ms) for it in targets))
+    shown_at = set[str]().union(
+        *(indicator_services(window, manifest, it, now_ms) for it in targets)
+    )
     on_path = [anomaly for anomaly in real if anomaly.signal.service in shown_at]
     chosen = on_path or real
     sign = 1 if on_path else -1
-    evidence = tuple(Evidence(a.signal, sign * 5 * a.likelihood_permille) for a in chosen[:8])
+    evidence = tuple(
+        HypothesisEvidence(a.signal, sign * 5 * a.likelihood_permille) for a in chosen[:8]
+    )
     if not on_path:
-        return Judgement(Verdict.REJECT, 100, evidence)
+        return PlanJudgement(AssessmentVerdict.REJECT, 100, evidence)
     deeper = [it for it in real if it.signal.caller in targets and it.signal.service not in targets]
     if deeper:
         # The targets' dependencies are also affected, so the targets only pass failures on.
-        against = tuple(Evidence(a.signal, -4 * a.likelihood_permille) for a in deeper[:8])
-        return Judgement(Verdict.REJECT, 200, against)
-    return Judgement(Verdict.ACCEPT, on_path[0].likelihood_permille, evidence)
+        against = tuple(
+            HypothesisEvidence(a.signal, -4 * a.likelihood_permille) for a in deeper[:8]
+        )
+        return PlanJudgement(AssessmentVerdict.REJECT, 200, against)
+    return PlanJudgement(AssessmentVerdict.ACCEPT, on_path[0].likelihood_permille, evidence)
 
 
 # --- Detectors for single signals -----------------------------------------------------------------
 
 
-def _of_link(
+def _link_anomalies(
     window: SlidingWindow, link: Link, series: LinkSeries, now_ms: int, over_ms: int, calm_ms: int
 ) -> list[Anomaly]:
     caller, callee = link
     found = []
     for kind in _GUARDS:
-        judged = _share_off(series, kind, now_ms, max(over_ms, calm_ms))
+        judged = _share_deviation(series, kind, now_ms, max(over_ms, calm_ms))
         if judged.permille >= REPORTED_PERMILLE:
             observed = round(1_000 * judged.bad / judged.total)
-            expected = round(1_000 * _usual(series, kind))
-            signal = Signal(callee, kind, caller)
+            expected = round(1_000 * _baseline_share(series, kind))
+            signal = SignalId(callee, kind, caller)
             found.append(Anomaly(signal, observed, expected, judged.total, judged.permille))
     is_calm = now_ms - calm_ms >= SILENCE_SPAN_MS
     silent = _silence_permille(window, link, series, now_ms) if is_calm else 0
     if silent >= REPORTED_PERMILLE:
         # The usual traffic has stopped completely.
-        signal = Signal(callee, SignalKind.TRAFFIC, caller)
+        signal = SignalId(callee, SignalKind.TRAFFIC, caller)
         found.append(Anomaly(signal, 0, 1_000, SILENCE_SPAN_MS // 1_000, silent))
     return found
 
 
-def _of_probes(
+def _probe_anomalies(
     window: SlidingWindow, manifest: Manifest, now_ms: int, over_ms: int, calm: Mapping[str, int]
 ) -> list[Anomaly]:
     """Return anomalies for the probes that failed after the suppression times in ``calm``.
@@ -199,7 +220,7 @@ def _of_probes(
     If a start or stop is overdue, one such failure makes the earlier failures count too, because
     the outage began with them.
     """
-    found = broken_promises(window, now_ms, over_ms, calm)
+    found = user_probe_anomalies(window, now_ms, over_ms, calm)
     overdue = {
         name
         for spec in manifest.service
@@ -210,30 +231,34 @@ def _of_probes(
     }
     if not overdue:
         return found
-    whole = {it.signal: it for it in broken_promises(window, now_ms, over_ms)}
+    whole = {it.signal: it for it in user_probe_anomalies(window, now_ms, over_ms)}
     return [whole.get(it.signal, it) if it.signal.service in overdue else it for it in found]
 
 
-def _bad(series: LinkSeries, counts: Counts, kind: SignalKind) -> int:
+def _bad_count(series: LinkSeries, counts: Counts, kind: SignalKind) -> int:
     return series.failures(counts) if kind is SignalKind.ERRORS else counts.late
 
 
-def _usual(series: LinkSeries, kind: SignalKind) -> float:
+def _baseline_share(series: LinkSeries, kind: SignalKind) -> float:
     return series.habit.error_share if kind is SignalKind.ERRORS else series.late_share
 
 
-def _share_off(series: LinkSeries, kind: SignalKind, now_ms: int, over_ms: int) -> Off:
+def _share_deviation(
+    series: LinkSeries, kind: SignalKind, now_ms: int, over_ms: int
+) -> RatioAnomaly:
     """Return the likelihood that the share of failed or slow calls is above its baseline."""
     guard = _GUARDS[kind]
     since_ms = max(now_ms - SPANS_MS[-1], over_ms + series.lag_ms)
     # Skip the costly per-step analysis in the common case of too few bad calls.
-    if _bad(series, series.counts(since_ms, now_ms), kind) < guard.least_steps:
-        return Off()
+    if _bad_count(series, series.counts(since_ms, now_ms), kind) < guard.least_steps:
+        return RatioAnomaly()
     tallies = [
-        Tally(step.begin_ms, step.end_ms, _bad(series, step.counts, kind), step.counts.attempts)
+        IntervalCount(
+            step.begin_ms, step.end_ms, _bad_count(series, step.counts, kind), step.counts.attempts
+        )
         for step in series.steps(since_ms, now_ms)
     ]
-    return off(tallies, _usual(series, kind), series.habit.requests, guard, now_ms)
+    return score_ratio(tallies, _baseline_share(series, kind), series.habit.requests, guard, now_ms)
 
 
 def _silence_permille(window: SlidingWindow, link: Link, series: LinkSeries, now_ms: int) -> int:
@@ -251,12 +276,12 @@ def _silence_permille(window: SlidingWindow, link: Link, series: LinkSeries, now
     into = [other for (_, callee), other in window.links.items() if callee == link[0]]
     arriving = sum(other.counts(now_ms - SILENCE_SPAN_MS, now_ms).attempts for other in into)
     expected = sum(other.habit.per_second for other in into) * counts.span_ms / 1_000
-    if not into or arriving < 0.4 * expected or arriving < LEAST_REQUESTS:
+    if not into or arriving < 0.4 * expected or arriving < MIN_REQUESTS:
         return 0
-    return silence(usual)
+    return silence_permille(usual)
 
 
-def _of_liveness(
+def _liveness_anomalies(
     window: SlidingWindow,
     manifest: Manifest,
     now_ms: int,
@@ -264,9 +289,11 @@ def _of_liveness(
     over_ms: int = 0,
 ) -> list[Anomaly]:
     found = []
-    permilles = _ILL_PERMILLE if window.awaits_all else SAID_PERMILLE
+    permilles = _UNHEALTHY_PERMILLE if window.awaits_all else FAILED_PROBE_PERMILLE
     runs = {
-        spec.name: _ill_since(window, spec.name, now_ms, max(over_ms, calm.get(spec.name, 0)))
+        spec.name: _failed_checks_since(
+            window, spec.name, now_ms, max(over_ms, calm.get(spec.name, 0))
+        )
         for spec in manifest.service
     }
     all_ill = sum(run > 0 for run in runs.values())
@@ -281,31 +308,33 @@ def _of_liveness(
         if not window.awaits_all or others_ill * 2 <= len(runs) - 1:
             permille = max(permille, permilles[min(runs[spec.name], len(permilles) - 1)])
         if window.halted_for_ms(spec.name, now_ms) >= HALTED_MS:
-            permille = max(permille, TOLD_PERMILLE)
+            permille = max(permille, EXPLICIT_EVIDENCE_PERMILLE)
         if permille >= REPORTED_PERMILLE:
-            signal = Signal(spec.name, SignalKind.LIVENESS)
+            signal = SignalId(spec.name, SignalKind.LIVENESS)
             found.append(Anomaly(signal, 0, 1_000, max(gone, runs[spec.name]), permille))
     return found
 
 
-def _of_alerts(window: SlidingWindow, manifest: Manifest) -> list[Anomaly]:
+def _alert_anomalies(window: SlidingWindow, manifest: Manifest) -> list[Anomaly]:
     """Return an anomaly for each service with a firing external alert, which is trusted as is."""
     return [
-        Anomaly(Signal(spec.name, SignalKind.ALERT), 0, 1_000, len(firing), ALERT_PERMILLE)
+        Anomaly(SignalId(spec.name, SignalKind.ALERT), 0, 1_000, len(firing), ALERT_PERMILLE)
         for spec in manifest.service
         if (firing := window.alerts(spec.name))
     ]
 
 
-def _of_causes(
+def _log_anomalies(
     window: SlidingWindow, manifest: Manifest, now_ms: int, calm: Mapping[str, int], over_ms: int
 ) -> list[Anomaly]:
     """Return an anomaly for each service that keeps logging a problem, even if no request fails."""
     return [
-        Anomaly(Signal(spec.name, SignalKind.LOGS), 1_000, 0, REPEATED, TOLD_PERMILLE)
+        Anomaly(
+            SignalId(spec.name, SignalKind.LOGS), 1_000, 0, MIN_REPEATS, EXPLICIT_EVIDENCE_PERMILLE
+        )
         for spec in manifest.service
         if (
-            now_ms - calm.get(spec.name, 0) >= SAID_MS
+            now_ms - calm.get(spec.name, 0) >= LOGGED_CAUSE_MS
             and logs_a_fault(window, spec.name, over_ms, now_ms)
         )
         or (
@@ -316,26 +345,30 @@ def _of_causes(
     ]
 
 
-def _of_complaints(
+def _finding_anomalies(
     window: SlidingWindow, manifest: Manifest, now_ms: int, calm: Mapping[str, int]
 ) -> list[Anomaly]:
     """Return anomalies for services with no serving pod and for releases that do not start."""
     found = []
     for spec in manifest.service:
-        said = standing_complaint(window, spec.name, now_ms)
-        if said is not None and not _may_follow_work(said, calm.get(spec.name, 0), now_ms):
+        said = persistent_finding(window, spec.name, now_ms)
+        if said is not None and not _may_follow_manual_change(said, calm.get(spec.name, 0), now_ms):
             kind = SignalKind.RELEASE if said.is_new_release else SignalKind.LIVENESS
-            found.append(Anomaly(Signal(spec.name, kind), 0, 1_000, 1, TOLD_PERMILLE))
+            found.append(
+                Anomaly(SignalId(spec.name, kind), 0, 1_000, 1, EXPLICIT_EVIDENCE_PERMILLE)
+            )
     return found
 
 
-def _may_follow_work(said: Complaint, calm_ms: int, now_ms: int) -> bool:
+def _may_follow_manual_change(said: OrchestratorFinding, calm_ms: int, now_ms: int) -> bool:
     """Check whether a container may still be marked as failing after a manual restart or deploy."""
     is_docker_symptom = said.meaning.is_symptom and said.meaning.incident_after_ms is not None
     return is_docker_symptom and now_ms - calm_ms < HEALTH_CHECK_MS
 
 
-def _ill_since(window: SlidingWindow, service: ServiceName, now_ms: int, calm_ms: int) -> int:
+def _failed_checks_since(
+    window: SlidingWindow, service: ServiceName, now_ms: int, calm_ms: int
+) -> int:
     """Count the consecutive failed health checks since ``calm_ms``.
 
     Return 0 for a service that was stopped on purpose.
@@ -344,15 +377,15 @@ def _ill_since(window: SlidingWindow, service: ServiceName, now_ms: int, calm_ms
         return 0
     if not window.awaits_all:
         return len(window.bad_answers(service, calm_ms, now_ms))
-    run = _ill_run(window, service, now_ms)
+    run = _failed_check_streak(window, service, now_ms)
     return min(run, len(window.answers(service, calm_ms, now_ms))) if calm_ms else run
 
 
-def _ill_run(window: SlidingWindow, service: ServiceName, now_ms: int) -> int:
+def _failed_check_streak(window: SlidingWindow, service: ServiceName, now_ms: int) -> int:
     """Count the consecutive failed health checks up to now."""
     run = 0
     for answer in reversed(window.answers(service, now_ms - 8_000, now_ms)):
-        if answer is HealthAnswer.WELL:
+        if answer is HealthCheckResult.WELL:
             break
         run += 1
     return run
@@ -361,15 +394,17 @@ def _ill_run(window: SlidingWindow, service: ServiceName, now_ms: int) -> int:
 # --- Helpers --------------------------------------------------------------------------------------
 
 
-def _can_say(window: SlidingWindow, now_ms: int) -> bool:
+def _has_enough_data(window: SlidingWindow, now_ms: int) -> bool:
     """Check whether the window is fresh and past its warm-up time."""
     return not window.is_stale(now_ms) and window.watched_ms(now_ms) >= WARM_UP_MS
 
 
-def _calm(window: SlidingWindow, manifest: Manifest) -> tuple[Evidence, ...]:
+def _healthy_link_evidence(
+    window: SlidingWindow, manifest: Manifest
+) -> tuple[HypothesisEvidence, ...]:
     """Return the user-facing links as evidence that nothing is wrong."""
     return tuple(
-        Evidence(Signal(callee, SignalKind.ERRORS, caller), -3_000)
+        HypothesisEvidence(SignalId(callee, SignalKind.ERRORS, caller), -3_000)
         for (caller, callee) in window.links
-        if is_outside(caller, manifest)
+        if is_external_caller(caller, manifest)
     )[:8]

@@ -10,82 +10,82 @@ from functools import lru_cache
 
 import msgspec
 
-from engine.agents.broken_links import ill_callers
+from engine.agents.broken_links import cut_off_callers
 from engine.agents.check_causes import with_reason
-from engine.agents.exception_surges import last_words, outcry
+from engine.agents.exception_surges import last_new_exception, own_error_spike
 from engine.agents.facts import changed_ms, facts_of
-from engine.agents.judgement import Judgement
-from engine.agents.logged_causes import line_of_cause
+from engine.agents.judgement import PlanJudgement
+from engine.agents.logged_causes import find_cause_line
 from engine.agents.new_errors import new_errors
-from engine.agents.orchestrator_findings import complaint_for_people
-from engine.agents.persistent_slowness import is_slow_for_good
-from engine.agents.probe_evidence import suffers_since_ms
-from engine.agents.repair_fit import fits
+from engine.agents.orchestrator_findings import finding_needing_operator
+from engine.agents.persistent_slowness import stays_slow_after_restart
+from engine.agents.probe_evidence import user_impact_since_ms
+from engine.agents.repair_fit import is_remedy_for
 from engine.agents.resource_kinds import resource_kind
 from engine.agents.service_internals import settings_changed_ms
 from engine.agents.suppression import is_stopped, overdue_starts
 from engine.agents.sustained_anomalies import began_ms
 from engine.analysis.diagnosis.calls import (
-    Earned,
-    Graph,
-    Trouble,
+    CallSymptoms,
+    DependencyGraph,
+    SuspectContribution,
+    attribute_broken_links,
     call_reasons,
-    earned,
-    past_ill_links,
-    troubles,
+    suspect_contributions,
+    symptoms_by_service,
 )
-from engine.analysis.diagnosis.evidence import LEAST_WEIGHT, Ground, Reason
-from engine.analysis.diagnosis.facts import Fact, fact_reasons, left_waiting, onset_ms
-from engine.analysis.diagnosis.fault_kinds import kinds
-from engine.analysis.diagnosis.finding import NOTHING_FOUND, RULED_OUT, find
-from engine.analysis.diagnosis.ranking import Ranking, Suspect
-from engine.consensus.cluster.findings import ComplaintKind
+from engine.analysis.diagnosis.evidence import MIN_WEIGHT, CauseEvidence, EvidenceKind
+from engine.analysis.diagnosis.facts import ServiceFacts, blocked_callers, fact_reasons, onset_ms
+from engine.analysis.diagnosis.fault_kinds import fault_probabilities
+from engine.analysis.diagnosis.finding import NOTHING_FOUND, RULED_OUT, find_root_cause
+from engine.analysis.diagnosis.ranking import RankedSuspect, Ranking
+from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import (
-    Adjust,
-    Evidence,
+    AssessmentVerdict,
     FaultKind,
     Hypothesis,
-    Knob,
-    Plan,
+    HypothesisEvidence,
+    RemediationPlan,
     Repair,
     RestartService,
+    RuntimeParameterKind,
     ServiceName,
-    Signal,
+    SetParameter,
+    SignalId,
     SignalKind,
-    Verdict,
 )
 from engine.telemetry.sliding_window import USERS, LogCount, SlidingWindow
 
-LATELY_MS = 10_000
+RECENT_MS = 10_000
 """How far back to look if the onset of the failure is unknown."""
 INCONCLUSIVE = 0.5
 """No diagnosis is given if the probability that no service is the cause reaches this value."""
 RULED_OUT_WEIGHT = 1.5
 MAX_HYPOTHESES = 6
 MAX_EVIDENCE = 8
-LEAST_PERMILLE = 10
-PLAIN_WORDS = 4_000
+MIN_PERMILLE = 10
+LOGGED_CAUSE_WEIGHT = 4_000
 """Weight of a log line that names the cause."""
-LAST_WORDS = 1_000
+FINAL_ERROR_WEIGHT = 1_000
 """Weight of the last error that a service logged before it exited. The exit weighs more."""
-OVERDUE_START = 4.0
+OVERDUE_START_WEIGHT = 4.0
 """Weight of a start after which users were never served. A logged cause weighs more."""
 NEW_ERROR = 5.0
 """Weight of an error that a service has logged only since the probe gets server errors."""
-UNHEARD = 6_000
+BROKEN_LINK_WEIGHT = 6_000
 """Weight of a link that passes no traffic."""
 _SIGNALS = {
-    Ground.FAILURES: SignalKind.ERRORS,
-    Ground.TIME: SignalKind.LATENCY,
-    Ground.WAY: SignalKind.LATENCY,
-    Ground.MISSING: SignalKind.TRAFFIC,
-    Ground.SILENT: SignalKind.TRAFFIC,
-    Ground.LINES: SignalKind.LOGS,
-    Ground.GONE: SignalKind.LIVENESS,
-    Ground.EVENTS: SignalKind.EVENTS,
-    Ground.ALERT: SignalKind.ALERT,
-    Ground.CHANGE: SignalKind.RELEASE,
+    EvidenceKind.FAILURES: SignalKind.ERRORS,
+    EvidenceKind.TIME: SignalKind.LATENCY,
+    EvidenceKind.WAY: SignalKind.LATENCY,
+    EvidenceKind.MISSING: SignalKind.TRAFFIC,
+    EvidenceKind.SILENT: SignalKind.TRAFFIC,
+    EvidenceKind.LINES: SignalKind.LOGS,
+    EvidenceKind.GONE: SignalKind.LIVENESS,
+    EvidenceKind.EVENTS: SignalKind.EVENTS,
+    EvidenceKind.ALERT: SignalKind.ALERT,
+    EvidenceKind.CHANGE: SignalKind.RELEASE,
 }
 
 
@@ -96,20 +96,20 @@ class Diagnosis(msgspec.Struct, frozen=True):
     ruled_out: tuple[Hypothesis, ...] = ()
 
 
-class _Case(msgspec.Struct, frozen=True):
+class _DiagnosisInput(msgspec.Struct, frozen=True):
     """Everything that is known about the services."""
 
-    troubles: Mapping[str, Trouble]
-    facts: Mapping[str, Fact]
-    earned: Sequence[Earned]
-    graph: Graph
+    troubles: Mapping[str, CallSymptoms]
+    facts: Mapping[str, ServiceFacts]
+    earned: Sequence[SuspectContribution]
+    graph: DependencyGraph
     users_fail: bool = False
     """Whether the probe of the user-facing URL fails, which no service's call data shows."""
     jobs: frozenset[str] = frozenset()
     kept_down: frozenset[str] = frozenset()
     """Services that were stopped on purpose or held back by a deployment. They did not crash."""
 
-    def kinds(self, service: str, reasons: Sequence[Reason] = ()) -> dict[FaultKind, float]:
+    def kinds(self, service: str, reasons: Sequence[CauseEvidence] = ()) -> dict[FaultKind, float]:
         """Return the probability of each kind of fault, given that ``service`` is the cause.
 
         ``reasons`` is the evidence against the service. It supplies the symptom if call counts show none.
@@ -120,23 +120,29 @@ class _Case(msgspec.Struct, frozen=True):
             return {FaultKind.UNREACHABLE: 1.0}
         hidden = self.graph.hidden.get(service, frozenset())
         callers = [trouble for name, trouble in self.troubles.items() if name in hidden]
-        trouble = _as_reasoned(self.troubles[service], reasons)
-        cries_out = any(it.ground is Ground.LINES for it in reasons)
+        trouble = _apply_strongest_reason(self.troubles[service], reasons)
+        cries_out = any(it.ground is EvidenceKind.LINES for it in reasons)
         if trouble.weight <= 0 and (self.users_fail or cries_out):
             # The probe or its own log shows that it fails, but not how.
-            trouble = trouble._replace(ground=Ground.FAILURES, weight=LEAST_WEIGHT)
-        return kinds(trouble, self.facts[service], callers)
+            trouble = trouble._replace(ground=EvidenceKind.FAILURES, weight=MIN_WEIGHT)
+        return fault_probabilities(trouble, self.facts[service], callers)
 
 
-def _as_reasoned(trouble: Trouble, reasons: Sequence[Reason]) -> Trouble:
+def _apply_strongest_reason(
+    trouble: CallSymptoms, reasons: Sequence[CauseEvidence]
+) -> CallSymptoms:
     """Take the symptom from the strongest reason if the service's call counts look normal."""
-    suffers = [it for it in reasons if it.ground in (Ground.TIME, Ground.WAY, Ground.FAILURES)]
+    suffers = [
+        it
+        for it in reasons
+        if it.ground in (EvidenceKind.TIME, EvidenceKind.WAY, EvidenceKind.FAILURES)
+    ]
     if trouble.weight > 0 or not suffers:
         return trouble
     worst = max(suffers, key=lambda reason: reason.weight)
-    if worst.ground is Ground.FAILURES:
-        return trouble._replace(ground=Ground.FAILURES, weight=worst.weight)
-    return trouble._replace(ground=Ground.TIME, late_weight=worst.weight)
+    if worst.ground is EvidenceKind.FAILURES:
+        return trouble._replace(ground=EvidenceKind.FAILURES, weight=worst.weight)
+    return trouble._replace(ground=EvidenceKind.TIME, late_weight=worst.weight)
 
 
 def rank(
@@ -153,27 +159,32 @@ def rank(
     """
     if window.is_stale(now_ms):
         return Diagnosis()
-    case = _case(window, manifest, now_ms, replaced)
+    case = _collect_input(window, manifest, now_ms, replaced)
     known = [*call_reasons(case.earned), *fact_reasons(case.facts, case.troubles, case.graph)]
     errors = new_errors(window, now_ms) if case.users_fail else {}
     known += [
-        Reason(name, Ground.LINES, NEW_ERROR, it.template)
+        CauseEvidence(name, EvidenceKind.LINES, NEW_ERROR, it.template)
         for name, it in errors.items()
         if not case.facts[name].named_cause
     ]
     if case.users_fail:
         late = overdue_starts(window, now_ms)
-        known += [Reason(it, Ground.GONE, OVERDUE_START, str(Ground.GONE)) for it in late]
+        known += [
+            CauseEvidence(it, EvidenceKind.GONE, OVERDUE_START_WEIGHT, str(EvidenceKind.GONE))
+            for it in late
+        ]
     onsets = [onset_ms(case.troubles[name], fact) for name, fact in case.facts.items()]
     since_ms = min(
         (at for at in onsets if at is not None),
-        default=began_ms(window, now_ms) or suffers_since_ms(window, now_ms) or now_ms - LATELY_MS,
+        default=began_ms(window, now_ms)
+        or user_impact_since_ms(window, now_ms)
+        or now_ms - RECENT_MS,
     )
-    excused = left_waiting(case.facts, case.graph, now_ms, among)
-    found = find(
+    excused = blocked_callers(case.facts, case.graph, now_ms, among)
+    found = find_root_cause(
         window.history, since_ms / 1e3, now_ms / 1e3, None, told=True, known=known, excused=excused
     )
-    ranking = found.ranking if among is None else _given(found.ranking, among)
+    ranking = found.ranking if among is None else _restrict_ranking(found.ranking, among)
     if ranking.nothing >= INCONCLUSIVE:
         return Diagnosis()
     hypotheses = []
@@ -183,14 +194,14 @@ def rank(
         )
         for kind, part in case.kinds(suspect.service, suspect.reasons).items():
             permille = int(1_000 * suspect.probability * part)
-            if permille >= LEAST_PERMILLE:
+            if permille >= MIN_PERMILLE:
                 name = ServiceName(suspect.service)
                 hypotheses.append(Hypothesis(name, kind, permille, evidence))
     hypotheses.sort(key=lambda hypothesis: -hypothesis.probability_permille)
     return Diagnosis(tuple(hypotheses[:MAX_HYPOTHESES]), _ruled_out(ranking.suspects, case))
 
 
-def _given(ranking: Ranking, among: Collection[str]) -> Ranking:
+def _restrict_ranking(ranking: Ranking, among: Collection[str]) -> Ranking:
     """Return the ranking renormalized to the services in ``among``."""
     kept = [suspect for suspect in ranking.suspects if suspect.service in among]
     left = ranking.nothing + sum(suspect.probability for suspect in kept)
@@ -205,50 +216,50 @@ def _given(ranking: Ranking, among: Collection[str]) -> Ranking:
 def assess(
     window: SlidingWindow,
     manifest: Manifest,
-    plan: Plan,
+    plan: RemediationPlan,
     now_ms: int,
     among: Collection[ServiceName] | None = None,
     replaced: Collection[ServiceName] = (),
-) -> Judgement:
+) -> PlanJudgement:
     """Assess whether this agent's own ranking supports the plan's target and remedy."""
     diagnosis = rank(window, manifest, now_ms, among, replaced)
     if not diagnosis.hypotheses:
-        return Judgement(Verdict.ABSTAIN, 0)
+        return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
     targets = {action.service for action in plan.actions}
     of_target = [h for h in diagnosis.hypotheses if h.service in targets]
     suspected = sum(h.probability_permille for h in of_target)
     mended = sum(
         h.probability_permille
         for h in of_target
-        if any(_mends(action, h, window, now_ms) for action in plan.actions)
+        if any(_is_remedy(action, h, window, now_ms) for action in plan.actions)
     )
     best = diagnosis.hypotheses[0]
     if suspected >= 500 and mended * 2 >= suspected:
-        return Judgement(Verdict.ACCEPT, mended, of_target[0].evidence)
+        return PlanJudgement(AssessmentVerdict.ACCEPT, mended, of_target[0].evidence)
     if suspected >= 500 and mended * 5 <= suspected:
-        return Judgement(Verdict.REJECT, mended, of_target[0].evidence)
+        return PlanJudgement(AssessmentVerdict.REJECT, mended, of_target[0].evidence)
     elsewhere = sum(h.probability_permille for h in diagnosis.hypotheses) - suspected
     if elsewhere >= 700:
-        return Judgement(Verdict.REJECT, suspected, best.evidence)
-    return Judgement(Verdict.ABSTAIN, suspected)
+        return PlanJudgement(AssessmentVerdict.REJECT, suspected, best.evidence)
+    return PlanJudgement(AssessmentVerdict.ABSTAIN, suspected)
 
 
-def _mends(action: Repair, hypothesis: Hypothesis, window: SlidingWindow, now_ms: int) -> bool:
+def _is_remedy(action: Repair, hypothesis: Hypothesis, window: SlidingWindow, now_ms: int) -> bool:
     """Check whether ``action`` would fix the fault if ``hypothesis`` is right."""
-    if not fits(action, hypothesis.kind):
+    if not is_remedy_for(action, hypothesis.kind):
         return False
-    if isinstance(action, Adjust) and action.knob is Knob.ROUTE:
-        return action.about in ill_callers(window, hypothesis.service, now_ms)
+    if isinstance(action, SetParameter) and action.knob is RuntimeParameterKind.ROUTE:
+        return action.about in cut_off_callers(window, hypothesis.service, now_ms)
     is_in_vain = isinstance(action, RestartService) and hypothesis.kind is FaultKind.SLOW
-    return not (is_in_vain and is_slow_for_good(window, hypothesis.service, now_ms))
+    return not (is_in_vain and stays_slow_after_restart(window, hypothesis.service, now_ms))
 
 
 # --- Input from the window ------------------------------------------------------------------------
 
 
-def _case(
+def _collect_input(
     window: SlidingWindow, manifest: Manifest, now_ms: int, replaced: Collection[ServiceName]
-) -> _Case:
+) -> _DiagnosisInput:
     services = [spec.name for spec in manifest.service]
     # User impact does not locate the cause, and must not count against the entry service.
     links = {
@@ -256,23 +267,27 @@ def _case(
         for (caller, callee), series in window.links.items()
         if caller != USERS
     }
-    graph = _with_ill_links(graph_of(manifest), window, now_ms)
+    graph = _with_broken_links(graph_of(manifest), window, now_ms)
     own = {link for link in graph.ill if _was_changed(window, link[0], now_ms)}
     links = {link: series for link, series in links.items() if link not in own}
     graph = graph._replace(ill=graph.ill - own)
-    seen = past_ill_links(troubles(services, links, now_ms), graph)
+    seen = attribute_broken_links(symptoms_by_service(services, links, now_ms), graph)
     cut_off = {callee for _, callee in graph.ill}
     facts = facts_of(window, manifest, seen, now_ms, replaced, cut_off)
-    graph = _with_untold_calls(_heard_out(graph, facts, seen), manifest, facts, window, now_ms)
-    users_fail = suffers_since_ms(window, now_ms) is not None
+    graph = _with_unobserved_calls(
+        _without_healthy_store_callers(graph, facts, seen), manifest, facts, window, now_ms
+    )
+    users_fail = user_impact_since_ms(window, now_ms) is not None
     jobs = frozenset(str(it.name) for it in manifest.service if it.job)
     kept_down = frozenset(
         name
         for name, fact in facts.items()
         if is_stopped(window, ServiceName(name))
-        or any(it.kind is ComplaintKind.HELD_BACK for it in fact.complaints)
+        or any(it.kind is OrchestratorFindingKind.HELD_BACK for it in fact.complaints)
     )
-    return _Case(seen, facts, earned(seen, graph), graph, users_fail, jobs, kept_down)
+    return _DiagnosisInput(
+        seen, facts, suspect_contributions(seen, graph), graph, users_fail, jobs, kept_down
+    )
 
 
 def _was_changed(window: SlidingWindow, caller: str, now_ms: int) -> bool:
@@ -285,7 +300,7 @@ def _was_changed(window: SlidingWindow, caller: str, now_ms: int) -> bool:
 
 
 @lru_cache(maxsize=8)
-def graph_of(manifest: Manifest) -> Graph:
+def graph_of(manifest: Manifest) -> DependencyGraph:
     """Return the call graph of the manifest."""
     names = [str(spec.name) for spec in manifest.service]
     hidden = {
@@ -295,21 +310,25 @@ def graph_of(manifest: Manifest) -> Graph:
         for name in names
     }
     reached_by = {name: frozenset({name, *map(str, manifest.callers_of(name))}) for name in names}
-    return Graph(reached_by, hidden)
+    return DependencyGraph(reached_by, hidden)
 
 
-def _with_ill_links(graph: Graph, window: SlidingWindow, now_ms: int) -> Graph:
+def _with_broken_links(
+    graph: DependencyGraph, window: SlidingWindow, now_ms: int
+) -> DependencyGraph:
     """Return the graph with the links marked on which calls do not reach a healthy callee."""
-    ill = {name: ill_callers(window, ServiceName(name), now_ms) for name in graph.reached_by}
+    ill = {name: cut_off_callers(window, ServiceName(name), now_ms) for name in graph.reached_by}
     # Callers that reach a datastore are no evidence about the links of those that do not.
     hidden = {
         name: graph.hidden[name] & frozenset(callers) for name, callers in ill.items() if callers
     }
     calls = frozenset((caller, name) for name, callers in ill.items() for caller in callers)
-    return Graph(graph.reached_by, {**graph.hidden, **hidden}, calls)
+    return DependencyGraph(graph.reached_by, {**graph.hidden, **hidden}, calls)
 
 
-def _heard_out(graph: Graph, facts: Mapping[str, Fact], seen: Mapping[str, Trouble]) -> Graph:
+def _without_healthy_store_callers(
+    graph: DependencyGraph, facts: Mapping[str, ServiceFacts], seen: Mapping[str, CallSymptoms]
+) -> DependencyGraph:
     """Return the graph adjusted so that healthy callers cannot clear a datastore that logs a cause.
 
     For example, a full disk fails writers but not readers.
@@ -322,9 +341,13 @@ def _heard_out(graph: Graph, facts: Mapping[str, Fact], seen: Mapping[str, Troub
     return graph._replace(hidden=hidden)
 
 
-def _with_untold_calls(
-    graph: Graph, manifest: Manifest, facts: Mapping[str, Fact], window: SlidingWindow, now_ms: int
-) -> Graph:
+def _with_unobserved_calls(
+    graph: DependencyGraph,
+    manifest: Manifest,
+    facts: Mapping[str, ServiceFacts],
+    window: SlidingWindow,
+    now_ms: int,
+) -> DependencyGraph:
     """Return the graph adjusted so that a service that was down can explain its callers' failures.
 
     This applies to calls without telemetry, whose failures cannot be traced otherwise.
@@ -340,15 +363,19 @@ def _with_untold_calls(
 
 
 def _evidence(
-    suspect: Suspect, case: _Case, window: SlidingWindow, now_ms: int, new_error: LogCount | None
-) -> tuple[Evidence, ...]:
+    suspect: RankedSuspect,
+    case: _DiagnosisInput,
+    window: SlidingWindow,
+    now_ms: int,
+    new_error: LogCount | None,
+) -> tuple[HypothesisEvidence, ...]:
     """Return the evidence for and against a suspect, strongest first.
 
     A log line or an orchestrator finding that names the cause comes before everything else.
     """
     found = [
-        Evidence(
-            Signal(
+        HypothesisEvidence(
+            SignalId(
                 ServiceName(each.trouble.service),
                 _SIGNALS[each.trouble.ground],
                 each.trouble.caller,
@@ -359,18 +386,18 @@ def _evidence(
         if each.suspect == suspect.service
     ]
     found += [
-        _told(reason, case.facts[suspect.service], window)
+        _reason_as_evidence(reason, case.facts[suspect.service], window)
         for reason in suspect.reasons
-        if reason.ground is not Ground.CALLS and round(1_000 * reason.weight) > 0
+        if reason.ground is not EvidenceKind.CALLS and round(1_000 * reason.weight) > 0
     ]
     shown = {it.signal.caller for it in found if it.signal.service == suspect.service}
     found += [
-        Evidence(_silence(suspect.service, caller, window), UNHEARD)
+        HypothesisEvidence(_broken_link_signal(suspect.service, caller, window), BROKEN_LINK_WEIGHT)
         for caller, callee in sorted(case.graph.ill)
         if callee == suspect.service and caller not in shown
     ]
     found.sort(key=lambda evidence: -abs(evidence.weight_permille))
-    complaint = complaint_for_people(window, ServiceName(suspect.service), now_ms)
+    complaint = finding_needing_operator(window, ServiceName(suspect.service), now_ms)
     if complaint is not None:
         found.sort(key=lambda evidence: evidence.signal.kind is not SignalKind.EVENTS)
     service = ServiceName(suspect.service)
@@ -378,48 +405,54 @@ def _evidence(
     if replicas:
         # Operators need the name of the replica first.
         events = [it for it in found if it.signal.kind is SignalKind.EVENTS]
-        weight = max((it.weight_permille for it in events), default=PLAIN_WORDS)
-        named = [Evidence(Signal(service, SignalKind.EVENTS), weight, it) for it in replicas]
+        weight = max((it.weight_permille for it in events), default=LOGGED_CAUSE_WEIGHT)
+        named = [
+            HypothesisEvidence(SignalId(service, SignalKind.EVENTS), weight, it) for it in replicas
+        ]
         found = [*named, *(it for it in found if it not in events)]
-    said = line_of_cause(window, service, now_ms) or outcry(window, service, now_ms)
+    said = find_cause_line(window, service, now_ms) or own_error_spike(window, service, now_ms)
     if said is None and new_error is not None:
         said = new_error
-        found = [it for it in found if it.signal != Signal(service, SignalKind.LOGS)]
+        found = [it for it in found if it.signal != SignalId(service, SignalKind.LOGS)]
     if said is not None:
-        signal = Signal(service, SignalKind.LOGS)
-        found.insert(0, Evidence(signal, PLAIN_WORDS, said.template))
+        signal = SignalId(service, SignalKind.LOGS)
+        found.insert(0, HypothesisEvidence(signal, LOGGED_CAUSE_WEIGHT, said.template))
     elif case.facts[suspect.service].gone:
         # The last error explains why the service is down, which operators look for first.
-        words = last_words(window, service, now_ms)
+        words = last_new_exception(window, service, now_ms)
         if words and words not in {it.template for it in found}:
-            found.insert(1, Evidence(Signal(service, SignalKind.LOGS), LAST_WORDS, words))
+            found.insert(
+                1, HypothesisEvidence(SignalId(service, SignalKind.LOGS), FINAL_ERROR_WEIGHT, words)
+            )
     return tuple(with_reason(found[:MAX_EVIDENCE], window, service, now_ms))
 
 
-def _silence(callee: str, caller: str, window: SlidingWindow) -> Signal:
+def _broken_link_signal(callee: str, caller: str, window: SlidingWindow) -> SignalId:
     """Return the signal for a caller that cannot reach a callee although no call is seen to fail."""
     name = ServiceName(callee)
     # A datastore's queries are not counted, and a service whose name does not resolve gets no
     # calls.
     is_counted = window.links[caller, name].carries_requests
-    return Signal(name, SignalKind.TRAFFIC if is_counted else SignalKind.ERRORS, caller)
+    return SignalId(name, SignalKind.TRAFFIC if is_counted else SignalKind.ERRORS, caller)
 
 
-def _told(reason: Reason, fact: Fact, window: SlidingWindow) -> Evidence:
+def _reason_as_evidence(
+    reason: CauseEvidence, fact: ServiceFacts, window: SlidingWindow
+) -> HypothesisEvidence:
     """Convert a reason to evidence, using this window's template for a log line."""
     weight = round(1_000 * reason.weight)
     service = ServiceName(reason.service)
-    if reason.ground is Ground.LINES:
+    if reason.ground is EvidenceKind.LINES:
         template = fact.new_template or _template(reason, window)
-        return Evidence(Signal(service, SignalKind.LOGS), weight, template)
-    if reason.ground is Ground.EVENTS:
-        return Evidence(Signal(service, SignalKind.EVENTS), weight, reason.signal)
-    if reason.ground in (Ground.RUNNING_OUT, Ground.RESOURCE):
-        return Evidence(Signal(service, resource_kind(reason.signal)), weight)
-    return Evidence(Signal(service, _SIGNALS[reason.ground]), weight)
+        return HypothesisEvidence(SignalId(service, SignalKind.LOGS), weight, template)
+    if reason.ground is EvidenceKind.EVENTS:
+        return HypothesisEvidence(SignalId(service, SignalKind.EVENTS), weight, reason.signal)
+    if reason.ground in (EvidenceKind.RUNNING_OUT, EvidenceKind.RESOURCE):
+        return HypothesisEvidence(SignalId(service, resource_kind(reason.signal)), weight)
+    return HypothesisEvidence(SignalId(service, _SIGNALS[reason.ground]), weight)
 
 
-def _template(reason: Reason, window: SlidingWindow) -> str:
+def _template(reason: CauseEvidence, window: SlidingWindow) -> str:
     """Return the window's template for the log lines of ``reason``, or an empty string if expired."""
     miner = window.history.templates
     for count in window.logs(reason.service, 0, 1 << 62):
@@ -428,7 +461,7 @@ def _template(reason: Reason, window: SlidingWindow) -> str:
     return ""
 
 
-def _ruled_out(suspects: Sequence[Suspect], case: _Case) -> tuple[Hypothesis, ...]:
+def _ruled_out(suspects: Sequence[RankedSuspect], case: _DiagnosisInput) -> tuple[Hypothesis, ...]:
     """Return the unhealthy or recently changed services that were ruled out, with the evidence."""
     probability = {suspect.service: suspect.probability for suspect in suspects}
     cleared = []
@@ -441,8 +474,8 @@ def _ruled_out(suspects: Sequence[Suspect], case: _Case) -> tuple[Hypothesis, ..
         kind = max(found, key=lambda kind: found[kind])
         signal_kind = _SIGNALS[trouble.ground]
         reasons = tuple(
-            Evidence(
-                Signal(ServiceName(callee), signal_kind, name),
+            HypothesisEvidence(
+                SignalId(ServiceName(callee), signal_kind, name),
                 -round(1_000 * trouble.weight * part),
             )
             for callee, part in trouble.callee_shares.items()

@@ -1,27 +1,27 @@
 """The decision to escalate a suspected fault because no permitted action fixes it. No I/O."""
 
 from engine.agents.backlogs import growing_queue
-from engine.agents.broken_links import answers_somebody
+from engine.agents.broken_links import answers_any_caller
 from engine.agents.check_causes import needs_operator
-from engine.agents.exception_surges import outcry
-from engine.agents.logged_causes import is_out_of_reach, line_for_people, released_ms
-from engine.agents.orchestrator_findings import complaint_for_people
-from engine.agents.persistent_slowness import is_slow_for_good, works_on
-from engine.agents.probe_evidence import suffers_since_ms
-from engine.agents.repair_planning import is_seen_unwell, plan
-from engine.agents.suppression import is_one_of_many, is_overdue
+from engine.agents.exception_surges import own_error_spike
+from engine.agents.logged_causes import is_unmanaged, line_needing_operator, released_ms
+from engine.agents.orchestrator_findings import finding_needing_operator
+from engine.agents.persistent_slowness import is_slow_but_working, stays_slow_after_restart
+from engine.agents.probe_evidence import user_impact_since_ms
+from engine.agents.repair_planning import has_own_symptoms, plan
+from engine.agents.suppression import is_overdue, is_widespread_failure
 from engine.consensus.cluster.catalogues import Catalogue
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import FaultKind, Hypothesis, RestartService
 from engine.telemetry.sliding_window import SlidingWindow
 
-_ELSEWHERE = (FaultKind.UNREACHABLE, FaultKind.REFUSED)
+_EXTERNAL_FAULT_KINDS = (FaultKind.UNREACHABLE, FaultKind.REFUSED)
 """Faults that lie outside the named service, so restarting it would not help."""
-_OF_CALLERS = (FaultKind.ERRORS, FaultKind.SLOW, FaultKind.HANG)
+_CALLER_OBSERVED_KINDS = (FaultKind.ERRORS, FaultKind.SLOW, FaultKind.HANG)
 """Faults that are inferred from the effect on the service's callers."""
 
 
-def is_for_people(
+def needs_escalation(
     suspected: Hypothesis,
     window: SlidingWindow,
     manifest: Manifest,
@@ -32,17 +32,19 @@ def is_for_people(
     service = suspected.service
     if (
         suspected.kind is FaultKind.FAILED  # Running a failed job twice may do harm.
-        or is_out_of_reach(window, service)
-        or is_one_of_many(window, service, now_ms)
-        or line_for_people(window, service, now_ms) is not None
+        or is_unmanaged(window, service)
+        or is_widespread_failure(window, service, now_ms)
+        or line_needing_operator(window, service, now_ms) is not None
         or needs_operator(window, service, now_ms)
-        or complaint_for_people(window, service, now_ms) is not None
-        or not is_seen_unwell(suspected, window)
+        or finding_needing_operator(window, service, now_ms) is not None
+        or not has_own_symptoms(suspected, window)
         or growing_queue(window, service, now_ms)
     ):
         return True
-    throws = suspected.kind is FaultKind.ERRORS and outcry(window, service, now_ms) is not None
-    users_fail = suffers_since_ms(window, now_ms) is not None
+    throws = (
+        suspected.kind is FaultKind.ERRORS and own_error_spike(window, service, now_ms) is not None
+    )
+    users_fail = user_impact_since_ms(window, now_ms) is not None
     if throws or (users_fail and is_overdue(window, service, now_ms)):
         # It throws exceptions or does not start. A restart would not help, but a rollback may.
         return released_ms(window, service, now_ms) is None
@@ -52,14 +54,16 @@ def is_for_people(
     if (
         spec is not None
         and spec.kind != "http"
-        and suspected.kind in _OF_CALLERS
-        and answers_somebody(window, service, now_ms)
+        and suspected.kind in _CALLER_OBSERVED_KINDS
+        and answers_any_caller(window, service, now_ms)
     ):
         return True  # A datastore is not restarted on evidence from its callers alone.
-    slow = suspected.kind is FaultKind.SLOW and is_slow_for_good(window, service, now_ms)
+    slow = suspected.kind is FaultKind.SLOW and stays_slow_after_restart(window, service, now_ms)
     # The diagnosing agent may not have seen yet that the service is only slow.
-    slow = slow or (suspected.kind in _OF_CALLERS and works_on(window, service, now_ms))
-    if suspected.kind not in _ELSEWHERE and not slow:
+    slow = slow or (
+        suspected.kind in _CALLER_OBSERVED_KINDS and is_slow_but_working(window, service, now_ms)
+    )
+    if suspected.kind not in _EXTERNAL_FAULT_KINDS and not slow:
         return False
     found = plan((suspected,), window, manifest, now_ms, now_ms, frozenset(), catalogue)
     return found is None or any(isinstance(it, RestartService) for it in found.actions)

@@ -9,52 +9,55 @@ evidence.
 from collections.abc import Collection, Iterator
 
 from engine.agents import detection
-from engine.agents.logged_causes import NEWS_MS
-from engine.agents.sustained_anomalies import lasting
+from engine.agents.logged_causes import NEW_LINE_MS
+from engine.agents.sustained_anomalies import find_sustained_anomalies
 from engine.core.types import Anomaly, ServiceName, SignalKind
 from engine.telemetry.sliding_window import SlidingWindow
 
-__all__ = ["RELAYED_ONLY", "firsthand", "is_relayed_only"]
+__all__ = ["RELAYED_ONLY", "has_direct_evidence", "is_relayed_only"]
 
 RELAYED_ONLY = "relayed telemetry only"
 """The reason for requiring approval when no agent has direct evidence."""
-LATELY_MS = 60_000
-LOUD = ("error", "critical")
+RECENT_MS = 60_000
+ERROR_LEVELS = ("error", "critical")
 
 
-def firsthand(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+def has_direct_evidence(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
     """Check whether this agent directly observes a problem with ``service``.
 
     That can be a failed health check, an exit, failed or slow calls in its own queries or on its
     own port, a new error in a log that it follows, or an alert or level that it fetched.
     """
-    if not all(window.alive_since(service, now_ms - LATELY_MS, now_ms)):
+    if not all(window.alive_since(service, now_ms - RECENT_MS, now_ms)):
         return True
-    if any(it.signal.service == service and not copied for it, copied in _seen(window, now_ms)):
+    if any(
+        it.signal.service == service and not copied
+        for it, copied in _anomalies_with_origin(window, now_ms)
+    ):
         return True
-    everyday = {it.template for it in window.logs(service, 0, now_ms - NEWS_MS)}
+    everyday = {it.template for it in window.logs(service, 0, now_ms - NEW_LINE_MS)}
     return any(
-        line.level in LOUD and not line.relayed and line.template not in everyday
-        for line in window.logs(service, now_ms - LATELY_MS, now_ms)
+        line.level in ERROR_LEVELS and not line.relayed and line.template not in everyday
+        for line in window.logs(service, now_ms - RECENT_MS, now_ms)
     )
 
 
 def is_relayed_only(window: SlidingWindow, services: Collection[ServiceName], now_ms: int) -> bool:
     """Check whether ``services`` have a problem that this agent knows only from the relay."""
-    found = _seen(window, now_ms)
+    found = _anomalies_with_origin(window, now_ms)
     told = any(it.signal.service in services and copied for it, copied in found)
-    return told and not any(firsthand(window, service, now_ms) for service in services)
+    return told and not any(has_direct_evidence(window, service, now_ms) for service in services)
 
 
-def _seen(window: SlidingWindow, now_ms: int) -> Iterator[tuple[Anomaly, bool]]:
+def _anomalies_with_origin(window: SlidingWindow, now_ms: int) -> Iterator[tuple[Anomaly, bool]]:
     """Yield each anomaly, and whether it is based on relayed telemetry."""
-    for anomaly in detection.sudden(window, window.manifest, now_ms):
+    for anomaly in detection.fast_anomalies(window, window.manifest, now_ms):
         yield anomaly, _is_relayed(window, anomaly, now_ms)
-    for anomaly in lasting(window, window.manifest, now_ms):
+    for anomaly in find_sustained_anomalies(window, window.manifest, now_ms):
         # One service's spans and metrics also describe others, so any relayed data could cause
         # this.
-        lines = window.logs(anomaly.signal.service, now_ms - LATELY_MS, now_ms)
-        copied_lines = any(it.relayed for it in lines if it.level in LOUD)
+        lines = window.logs(anomaly.signal.service, now_ms - RECENT_MS, now_ms)
+        copied_lines = any(it.relayed for it in lines if it.level in ERROR_LEVELS)
         yield anomaly, window.provenance.has_copies(now_ms) or copied_lines
 
 
@@ -64,7 +67,7 @@ def _is_relayed(window: SlidingWindow, anomaly: Anomaly, now_ms: int) -> bool:
     if signal.kind is SignalKind.ALERT:
         return all(alert.relayed for alert in window.alerts(signal.service))
     if signal.kind is SignalKind.LOGS:
-        lines = window.logs(signal.service, now_ms - LATELY_MS, now_ms)
+        lines = window.logs(signal.service, now_ms - RECENT_MS, now_ms)
         return all(line.relayed for line in lines if line.cause)
     if signal.kind is SignalKind.QUEUE and window.provenance.has_copies(now_ms):
         return True  # A queue's length is a plain metric, and the window keeps no origin for those.

@@ -3,32 +3,36 @@
 import msgspec
 
 from engine.core.types import (
-    Evidence,
+    AssessmentVerdict,
     FaultKind,
-    Plan,
+    HypothesisEvidence,
+    RemediationPlan,
     RollBack,
     ServiceName,
-    Signal,
+    SignalId,
     SignalKind,
-    Verdict,
 )
 
 
-class Judgement(msgspec.Struct, frozen=True):
+class PlanJudgement(msgspec.Struct, frozen=True):
     """A verdict (accept, reject or abstain) with its score and evidence."""
 
-    verdict: Verdict
+    verdict: AssessmentVerdict
     score_permille: int
-    evidence: tuple[Evidence, ...] = ()
+    evidence: tuple[HypothesisEvidence, ...] = ()
 
 
-def refusal(plan: Plan, score_permille: int = 0, service: ServiceName | None = None) -> Judgement:
+def reject_plan(
+    plan: RemediationPlan, score_permille: int = 0, service: ServiceName | None = None
+) -> PlanJudgement:
     """Return a rejection that cites the plan's claimed signal on its suspect or on ``service``."""
-    signal = Signal(service or plan.hypothesis.service, claimed_signal(plan))
-    return Judgement(Verdict.REJECT, score_permille, (Evidence(signal, -5_000),))
+    signal = SignalId(service or plan.hypothesis.service, claimed_signal(plan))
+    return PlanJudgement(
+        AssessmentVerdict.REJECT, score_permille, (HypothesisEvidence(signal, -5_000),)
+    )
 
 
-def claimed_signal(plan: Plan) -> SignalKind:
+def claimed_signal(plan: RemediationPlan) -> SignalKind:
     """Return the kind of signal in which the fault that ``plan`` addresses would show."""
     kind = plan.hypothesis.kind
     if kind is FaultKind.BAD_DEPLOY or any(isinstance(it, RollBack) for it in plan.actions):

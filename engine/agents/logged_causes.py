@@ -13,21 +13,21 @@ from engine.remediation.orchestrators.discovered import kind_of
 from engine.telemetry.known_causes import CAUSES
 from engine.telemetry.sliding_window import Link, LogCount, SlidingWindow
 
-NEWS_MS = 180_000
+NEW_LINE_MS = 180_000
 """A log line that already appeared longer ago than this is routine, whatever its text."""
-TRUE_MS = 60_000
+CAUSE_VALID_MS = 60_000
 """How long a cause counts after it was last logged. It may have been fixed by then."""
-CHANGE_REACH_MS = 120_000
+RECENT_CHANGE_MS = 120_000
 """A release that went live longer ago is no longer suspected."""
-SAID_REACH_MS = 600_000
+FAILING_RELEASE_MS = 600_000
 """How long a release stays suspect if the orchestrator reports that no instance of it works. A leak or a failing probe takes minutes to show."""
-REPEATED = 3
-LATELY_MS = 15_000
+MIN_REPEATS = 3
+RECENT_MS = 15_000
 DATABASES = ("db", "database", "sql")
-LOUD = ("warning", "error", "critical")
-REFUSALS = frozenset({"credential-refused", "rights-refused"})
+HIGH_SEVERITY_LEVELS = ("warning", "error", "critical")
+ACCESS_DENIED_CAUSES = frozenset({"credential-refused", "rights-refused"})
 """Causes that a datastore logs when it rejects a client, including unknown clients."""
-OF_ANOTHER = "dependency-fails"
+DEPENDENCY_FAILURE = "dependency-fails"
 """The only cause that lies in another service, which may be part of the fleet."""
 
 
@@ -36,38 +36,46 @@ def released_ms(window: SlidingWindow, service: ServiceName, now_ms: int) -> int
     status = window.status(service)
     said = () if status is None else status.complaints
     is_said = any(not it.serves and it.meaning.release_may_bring for it in said)
-    return window.changed_ms(service, now_ms - (SAID_REACH_MS if is_said else CHANGE_REACH_MS))
+    return window.changed_ms(
+        service, now_ms - (FAILING_RELEASE_MS if is_said else RECENT_CHANGE_MS)
+    )
 
 
-def line_for_people(window: SlidingWindow, service: ServiceName, now_ms: int) -> LogCount | None:
+def line_needing_operator(
+    window: SlidingWindow, service: ServiceName, now_ms: int
+) -> LogCount | None:
     """Return the log line that names a cause that only an operator can fix, or None."""
-    said = line_of_cause(window, service, now_ms)
+    said = find_cause_line(window, service, now_ms)
     return said if said is not None and not CAUSES[said.cause].restart_mends else None
 
 
-def line_of_cause(window: SlidingWindow, service: ServiceName, now_ms: int) -> LogCount | None:
+def find_cause_line(window: SlidingWindow, service: ServiceName, now_ms: int) -> LogCount | None:
     """Return the log line that names the cause of a service's failure, or None."""
-    said = _said_within(TRUE_MS, window, service, now_ms)
+    said = _cause_line_within(CAUSE_VALID_MS, window, service, now_ms)
     # Prefer a recent line, because the cause in an older one may have been fixed.
-    return said and (_said_within(LATELY_MS, window, service, now_ms) or said)
+    return said and (_cause_line_within(RECENT_MS, window, service, now_ms) or said)
 
 
-def _said_within(
+def _cause_line_within(
     span_ms: int, window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> LogCount | None:
     said = window.logs(service, now_ms - span_ms, now_ms)
-    lately = [it for it in said if it.cause and it.level in LOUD]
+    lately = [it for it in said if it.cause and it.level in HIGH_SEVERITY_LEVELS]
     # A cause that is often transient, such as a lock, must be logged repeatedly.
-    lately = [it for it in lately if it.count >= REPEATED or not CAUSES[it.cause].may_pass]
+    lately = [it for it in lately if it.count >= MIN_REPEATS or not CAUSES[it.cause].may_pass]
     if released_ms(window, service, now_ms) is not None:
         lately = [it for it in lately if not CAUSES[it.cause].may_come_with_release]
-    if any(it.cause == OF_ANOTHER for it in lately) and _fails_below(window, service, now_ms):
-        lately = [it for it in lately if it.cause != OF_ANOTHER]
-    if any(it.cause in REFUSALS for it in lately) and _refuses_a_caller(window, service, now_ms):
-        lately = [it for it in lately if it.cause not in REFUSALS]
+    if any(it.cause == DEPENDENCY_FAILURE for it in lately) and _has_failing_dependency(
+        window, service, now_ms
+    ):
+        lately = [it for it in lately if it.cause != DEPENDENCY_FAILURE]
+    if any(it.cause in ACCESS_DENIED_CAUSES for it in lately) and _refuses_a_caller(
+        window, service, now_ms
+    ):
+        lately = [it for it in lately if it.cause not in ACCESS_DENIED_CAUSES]
     if not lately:
         return None
-    everyday = {it.template for it in window.logs(service, 0, now_ms - NEWS_MS - 1)}
+    everyday = {it.template for it in window.logs(service, 0, now_ms - NEW_LINE_MS - 1)}
     return next((it for it in lately if it.template not in everyday), None)
 
 
@@ -91,64 +99,66 @@ def _refuses_a_caller(window: SlidingWindow, service: ServiceName, now_ms: int) 
     callers = [it.caller for it in window.manifest.call if it.callee == service]
     known = [ServiceName(it) for it in callers if window.manifest.spec(it) is not None]
     return window.dead_for(service, now_ms)[0] > 0 or any(
-        line.cause in REFUSALS
+        line.cause in ACCESS_DENIED_CAUSES
         for caller in known
-        for line in window.logs(caller, now_ms - TRUE_MS, now_ms)
+        for line in window.logs(caller, now_ms - CAUSE_VALID_MS, now_ms)
     )
 
 
-def is_out_of_reach(window: SlidingWindow, service: ServiceName) -> bool:
+def is_unmanaged(window: SlidingWindow, service: ServiceName) -> bool:
     """Check whether no configured source reports on ``service``, so it cannot be restarted."""
     return not window.awaits_all and window.status(service) is None
 
 
-def insists(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+def logs_cause_repeatedly(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
     """Check whether a service logs a known cause repeatedly, which alone opens an incident."""
-    said = line_of_cause(window, service, now_ms)
-    if said is None or (said.cause == OF_ANOTHER and _asked(window, service)):
+    said = find_cause_line(window, service, now_ms)
+    if said is None or (said.cause == DEPENDENCY_FAILURE and _http_dependencies(window, service)):
         return False  # Logs arrive before the call data that would show which service is at fault.
-    if said.cause in REFUSALS and _is_store(window, service):
+    if said.cause in ACCESS_DENIED_CAUSES and _is_store(window, service):
         return False  # Outsiders guess passwords all day. A rejected service of the fleet logs that itself.
-    lately = window.logs(service, now_ms - LATELY_MS, now_ms)
-    return sum(it.count for it in lately if it.cause == said.cause) >= REPEATED
+    lately = window.logs(service, now_ms - RECENT_MS, now_ms)
+    return sum(it.count for it in lately if it.cause == said.cause) >= MIN_REPEATS
 
 
-def still_says(window: SlidingWindow, service: ServiceName, since_ms: int, now_ms: int) -> bool:
+def still_logs_cause(
+    window: SlidingWindow, service: ServiceName, since_ms: int, now_ms: int
+) -> bool:
     """Check whether a service has logged a cause of its own since ``since_ms``.
 
     A cause that a restart fixes counts only if it was logged recently.
     """
-    asks, is_store = _asked(window, service), _is_store(window, service)
+    asks, is_store = _http_dependencies(window, service), _is_store(window, service)
     said = [
         it
         for it in window.logs(service, since_ms, now_ms)
-        if it.cause and not (is_store and it.cause in REFUSALS)
+        if it.cause and not (is_store and it.cause in ACCESS_DENIED_CAUSES)
     ]
-    lately = {it.cause for it in window.logs(service, now_ms - LATELY_MS, now_ms)}
+    lately = {it.cause for it in window.logs(service, now_ms - RECENT_MS, now_ms)}
     return any(
         it.cause in lately
         if CAUSES[it.cause].restart_mends
-        else not (it.cause == OF_ANOTHER and asks)
+        else not (it.cause == DEPENDENCY_FAILURE and asks)
         for it in said
     )
 
 
-def _asked(window: SlidingWindow, service: ServiceName) -> list[ServiceName]:
+def _http_dependencies(window: SlidingWindow, service: ServiceName) -> list[ServiceName]:
     """Return the services of the fleet that ``service`` calls over HTTP."""
     calls = window.manifest.call
     return [it.callee for it in calls if it.caller == service and it.protocol == "http"]
 
 
-def _fails_below(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+def _has_failing_dependency(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
     """Check whether a direct or indirect dependency of ``service`` is down or fails its callers.
 
     A dependency that is down is known at once. Failing calls are known only when their telemetry arrives.
     """
-    reached, waiting = {service}, [service] if _asked(window, service) else []
+    reached, waiting = {service}, [service] if _http_dependencies(window, service) else []
     while waiting:
         caller = waiting.pop()
         for callee in [it.callee for it in window.manifest.call if it.caller == caller]:
-            if window.dead_for(callee, now_ms)[0] or _fails(window, (caller, callee), now_ms):
+            if window.dead_for(callee, now_ms)[0] or _link_fails(window, (caller, callee), now_ms):
                 return True
             if callee not in reached:
                 reached.add(callee)
@@ -156,9 +166,9 @@ def _fails_below(window: SlidingWindow, service: ServiceName, now_ms: int) -> bo
     return False
 
 
-def _fails(window: SlidingWindow, link: Link, now_ms: int) -> bool:
+def _link_fails(window: SlidingWindow, link: Link, now_ms: int) -> bool:
     """Check whether calls on ``link`` fail more often than usual."""
     series = window.links[link]
-    counts, habit = series.counts(now_ms - LATELY_MS, now_ms), series.habit
+    counts, habit = series.counts(now_ms - RECENT_MS, now_ms), series.habit
     usual = (habit.error_share, habit.requests)
     return log_bayes_factor(counts.failures, counts.attempts, *usual) > 1.0

@@ -7,12 +7,12 @@ the service's log is the only evidence of where the failed probes end.
 from itertools import pairwise
 
 from engine.agents.exception_surges import is_client_error
-from engine.agents.probe_evidence import REMEMBERED_MS, lately
+from engine.agents.probe_evidence import REMEMBERED_MS, recent_streak
 from engine.agents.suppression import dependents_of, is_stopped
 from engine.core.types import ServiceName
 from engine.telemetry.probe_failures import PROBE, status_reason
 from engine.telemetry.series import LinkSeries
-from engine.telemetry.severity import names_thrown
+from engine.telemetry.severity import names_exception
 from engine.telemetry.sliding_window import USERS, LogCount, SlidingWindow
 
 MIN_LINES = 2
@@ -53,7 +53,7 @@ def _new_error(
     window: SlidingWindow, service: ServiceName, probe: LinkSeries, now_ms: int
 ) -> LogCount | None:
     """Return the error that ``service`` repeats now and did not log between two good probes."""
-    answers = lately(probe, 0, now_ms)
+    answers = recent_streak(probe, 0, now_ms)
     errors = [
         it
         for it in window.logs(service, max(answers.since_ms, now_ms - CURRENT_MS), now_ms)
@@ -75,7 +75,7 @@ def _new_error(
     ]
     routine = {it.template for period in healthy for it in window.logs(service, *period)}
     new = (it for it in errors if it.template not in routine)
-    return max(new, key=lambda it: names_thrown(it.template), default=None)
+    return max(new, key=lambda it: names_exception(it.template), default=None)
 
 
 def _may_be_proxy(
@@ -84,7 +84,7 @@ def _may_be_proxy(
     """Check whether ``service`` may only be reporting the failure of an HTTP service behind it."""
     specs = map(window.manifest.spec, _dependencies(window, service))
     forwards = any(it is not None and it.kind == "http" for it in specs)
-    return forwards and (reason in _GATEWAY_ERRORS or not names_thrown(error.template))
+    return forwards and (reason in _GATEWAY_ERRORS or not names_exception(error.template))
 
 
 def _dependencies(window: SlidingWindow, service: ServiceName) -> list[ServiceName]:

@@ -11,19 +11,19 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.agents.stopwatch import Now
-from engine.consensus.state_machine import Council, Happening, IncidentStatus
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus, StateEvent
 from engine.consensus.state_machine.entry_times import BOOKKEEPING, HORIZON
 from engine.core.types import (
     MAX_ITEMS,
     AgentId,
+    AgentProbeReport,
     EntryTime,
     EntryTimes,
     IncidentKey,
-    Opened,
+    IncidentOpened,
     Operation,
     ProbeRun,
     ProbeSummary,
-    Tried,
 )
 
 SEND_AFTER_MS = 1_000
@@ -48,7 +48,7 @@ class _ProbeResult(NamedTuple):
 class ObservationRecorder:
     """The source of one agent's ``EntryTimes`` and ``ProbeSummary`` operations."""
 
-    def __init__(self, agent: AgentId, council: Council) -> None:
+    def __init__(self, agent: AgentId, council: IncidentStateMachine) -> None:
         """Start with nothing recorded. The caller applies entries to ``council``."""
         self._agent = agent
         self._council = council
@@ -65,10 +65,10 @@ class ObservationRecorder:
 
     def record_submission(self, operation: Operation, now: Now) -> None:
         """Remember when this agent claimed an incident: without a quorum, ordering takes long."""
-        if isinstance(operation, Opened) and len(self._claimed_ms) < MAX_CLAIMS:
+        if isinstance(operation, IncidentOpened) and len(self._claimed_ms) < MAX_CLAIMS:
             self._claimed_ms.setdefault(operation.incident, now.monotonic_ms)
 
-    def record_probes(self, newest: Iterable[Tried], now: Now) -> None:
+    def record_probes(self, newest: Iterable[AgentProbeReport], now: Now) -> None:
         """Record the latest results of the user-facing probes, skipping those already seen."""
         for it in newest:
             if self._newest_probe_ms.get(it.service) == it.at_ms:
@@ -80,7 +80,7 @@ class ObservationRecorder:
                 self._probes.append(_ProbeResult(now.monotonic_ms - age_ms, not it.failing_ms))
 
     def record_entry(
-        self, number: int, happenings: Sequence[Happening], now: Now, *, is_live: bool = True
+        self, number: int, happenings: Sequence[StateEvent], now: Now, *, is_live: bool = True
     ) -> None:
         """Record the time of the entry that was just applied, unless it is only bookkeeping.
 
@@ -107,11 +107,11 @@ class ObservationRecorder:
             elif it.kind == "closed" and it.incident is not None:
                 self._close(it.incident, it.note, now)
 
-    def _claim_waited_ms(self, happenings: Sequence[Happening], now: Now) -> int:
+    def _claim_waited_ms(self, happenings: Sequence[StateEvent], now: Now) -> int:
         """Return how long ago this agent claimed the incident that the entry opens, or 0."""
         waited_ms = 0
         for it in happenings:
-            if isinstance(it.operation, Opened):
+            if isinstance(it.operation, IncidentOpened):
                 key = it.operation.incident
                 if it.kind == "opened" and key in self._claimed_ms:
                     waited_ms = max(waited_ms, now.monotonic_ms - self._claimed_ms[key])

@@ -1,11 +1,17 @@
 """Whether a log still shows a fault after an incident has ended. No I/O."""
 
 from engine.agents.clean_exits import LOGGED_MS
-from engine.agents.exception_surges import LOUD_LEVELS, outcry
-from engine.agents.logged_causes import LATELY_MS, LOUD, REPEATED, insists, line_of_cause
+from engine.agents.exception_surges import ERROR_LEVELS, own_error_spike
+from engine.agents.logged_causes import (
+    HIGH_SEVERITY_LEVELS,
+    MIN_REPEATS,
+    RECENT_MS,
+    find_cause_line,
+    logs_cause_repeatedly,
+)
 from engine.agents.sustained_anomalies import onsets_ms
 from engine.core.lifecycle import Who
-from engine.core.types import ServiceName, Signal, SignalKind
+from engine.core.types import ServiceName, SignalId, SignalKind
 from engine.telemetry.sliding_window import LogCount, SlidingWindow
 
 IN_TRANSIT_MS = 1_000
@@ -17,11 +23,13 @@ BEFORE_ONSET_MS = 30_000
 def logs_a_fault(window: SlidingWindow, service: ServiceName, ended_ms: int, now_ms: int) -> bool:
     """Check whether ``service`` repeats a known cause or a new exception, also after ``ended_ms``."""
     ended_ms = max(ended_ms, _dependencies_back_ms(window, service, now_ms))
-    if insists(window, service, now_ms) and (named := line_of_cause(window, service, now_ms)):
-        lines = _lines_after(window, service, ended_ms, now_ms, LATELY_MS)
-        if sum(it.count for it in lines if it.cause == named.cause) >= REPEATED:
+    if logs_cause_repeatedly(window, service, now_ms) and (
+        named := find_cause_line(window, service, now_ms)
+    ):
+        lines = _lines_after(window, service, ended_ms, now_ms, RECENT_MS)
+        if sum(it.count for it in lines if it.cause == named.cause) >= MIN_REPEATS:
             return True
-    thrown = outcry(window, service, now_ms)
+    thrown = own_error_spike(window, service, now_ms)
     return thrown is not None and any(
         it.template == thrown.template for it in _lines_after(window, service, ended_ms, now_ms)
     )
@@ -29,10 +37,10 @@ def logs_a_fault(window: SlidingWindow, service: ServiceName, ended_ms: int, now
 
 def logs_errors(window: SlidingWindow, service: ServiceName, ended_ms: int, now_ms: int) -> bool:
     """Check whether ``service`` has logged an error after ``ended_ms``."""
-    return any(it.level in LOUD_LEVELS for it in _lines_after(window, service, ended_ms, now_ms))
+    return any(it.level in ERROR_LEVELS for it in _lines_after(window, service, ended_ms, now_ms))
 
 
-def rests_on_old_lines(window: SlidingWindow, signal: Signal, ended_ms: int, now_ms: int) -> bool:
+def rests_on_old_lines(window: SlidingWindow, signal: SignalId, ended_ms: int, now_ms: int) -> bool:
     """Check whether a lasting log anomaly has had no unusual line since ``ended_ms``."""
     if signal.kind is not SignalKind.LOGS:
         return False
@@ -42,7 +50,7 @@ def rests_on_old_lines(window: SlidingWindow, signal: Signal, ended_ms: int, now
     onset_ms = onsets_ms(window, now_ms).get(signal, now_ms)
     usual = {it.template for it in window.logs(signal.service, 0, onset_ms - BEFORE_ONSET_MS)}
     lines = _lines_after(window, signal.service, ended_ms, now_ms)
-    return not any(it.level in LOUD and it.template not in usual for it in lines)
+    return not any(it.level in HIGH_SEVERITY_LEVELS and it.template not in usual for it in lines)
 
 
 def _dependencies_back_ms(window: SlidingWindow, service: ServiceName, now_ms: int) -> int:

@@ -6,24 +6,24 @@
 from collections.abc import Iterator, Sequence
 
 from engine.agents import detection, prediction
-from engine.agents.scope import Scope, causes_of, joined_subjects
+from engine.agents.scope import IncidentScope, causes_of, joined_subjects
 from engine.agents.stopwatch import Now
 from engine.agents.suppression import awaits_status
-from engine.agents.symptom_attribution import Belongings
-from engine.consensus.state_machine import Council, Incident
+from engine.agents.symptom_attribution import SymptomAttributor
+from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
 from engine.consensus.state_machine.incident_opening import MAX_OPEN_INCIDENTS
 from engine.core.types import (
     MAX_ITEMS,
     AgentId,
+    AgentRole,
     Anomaly,
-    Cited,
+    ForecastWarning,
     IncidentKey,
-    Opened,
+    IncidentOpened,
     Operation,
-    Role,
     ServiceName,
     SignalKind,
-    Warned,
+    SymptomSourcesCited,
 )
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -38,22 +38,24 @@ FURTHER_OPENS_AFTER_MS = 2_000
 """Extra wait while another incident is open, because the anomaly may be one of its symptoms."""
 AWAITS_STATUS_MS = 15_000
 """Extra wait while the orchestrator does not respond. A call to Docker times out after 10 s."""
-RESPEAK_MS = 5_000
+RECLAIM_AFTER_MS = 5_000
 """A claim that the state machine has not accepted by then is repeated with the current number."""
 
 
-class Lookout:
+class IncidentOpener:
     """Opens incidents for the anomalies of one agent that no open incident explains."""
 
-    def __init__(self, agent: AgentId, role: Role, council: Council, window: SlidingWindow) -> None:
+    def __init__(
+        self, agent: AgentId, role: AgentRole, council: IncidentStateMachine, window: SlidingWindow
+    ) -> None:
         """Start without history. The caller keeps ``council`` and ``window`` up to date."""
         self._agent = agent
         self._role = role
         self._council = council
         self._window = window
-        self._belongings = Belongings(council, window)
+        self._belongings = SymptomAttributor(council, window)
         self._uneasy_since: int | None = None
-        self._opened_at = -RESPEAK_MS
+        self._opened_at = -RECLAIM_AFTER_MS
         self._claimed = ""
         """The subject of the newest claim."""
         self._closed_at = -SETTLE_MS
@@ -75,7 +77,7 @@ class Lookout:
             it for it in seen if not any(self._belongings.explains(each, it) for each in waiting)
         ]
         taken = self._taken(waiting)
-        subject = detection.alarmed(anomalies, manifest, taken) or self._foretold(
+        subject = detection.incident_subject(anomalies, manifest, taken) or self._foretold(
             now, self._belongings.scopes
         )
         if subject is None or subject in taken:
@@ -84,24 +86,24 @@ class Lookout:
         if self._uneasy_since is None:
             self._uneasy_since = now.monotonic_ms
         is_crowded = len(waiting) >= MAX_OPEN_INCIDENTS
-        if is_crowded and self._council.law.fold < Cited.SINCE:
+        if is_crowded and self._council.law.fold < SymptomSourcesCited.SINCE:
             return  # The claim would be ignored until another incident closes.
-        patience = 0 if self._role is Role.DETECTION else DEPUTY_OPENS_AFTER_MS
+        patience = 0 if self._role is AgentRole.DETECTION else DEPUTY_OPENS_AFTER_MS
         patience += FURTHER_OPENS_AFTER_MS if waiting else 0
         affected = {it.signal.service for it in anomalies}
         is_alert = any(it.signal.kind is SignalKind.ALERT for it in anomalies)
         if not is_alert and awaits_status(self._window, affected, now.unix_ms):
             patience += AWAITS_STATUS_MS
         settled = now.monotonic_ms - self._closed_at >= SETTLE_MS
-        quiet = now.monotonic_ms - self._opened_at >= RESPEAK_MS
+        quiet = now.monotonic_ms - self._opened_at >= RECLAIM_AFTER_MS
         # A claim that joins an incident uses no number, so the next may follow as soon as it
         # applies.
         quiet |= is_crowded and self._claimed in taken
         if settled and quiet and now.monotonic_ms - self._uneasy_since >= patience:
             self._opened_at, self._claimed = now.monotonic_ms, subject
-            yield Opened(self._council.next_key(subject), tuple(anomalies[:MAX_ITEMS]))
+            yield IncidentOpened(self._council.next_key(subject), tuple(anomalies[:MAX_ITEMS]))
 
-    def _taken(self, waiting: Sequence[Incident]) -> set[str]:
+    def _taken(self, waiting: Sequence[IncidentLifecycleState]) -> set[str]:
         """Return the subjects that already have an incident or have joined one."""
         taken = {incident.subject for incident in waiting}
         for incident in waiting:
@@ -111,7 +113,7 @@ class Lookout:
                 taken |= {subject for subject, who in case.joined.items() if self._agent in who}
         return taken
 
-    def signs_of(self, incident: Incident, now: Now) -> tuple[Anomaly, ...]:
+    def signs_of(self, incident: IncidentLifecycleState, now: Now) -> tuple[Anomaly, ...]:
         """Return this agent's anomalies that belong to ``incident``.
 
         Anomalies that an earlier or already diagnosed incident explains are left out.
@@ -146,7 +148,7 @@ class Lookout:
             if key in told or self._agent in self._council.warnings.get(key, {}):
                 continue
             told.add(key)
-            yield Warned(
+            yield ForecastWarning(
                 key,
                 forecast.signal,
                 forecast.crosses_at_ms,
@@ -154,7 +156,7 @@ class Lookout:
                 forecast.latest_ms,
             )
 
-    def _foretold(self, now: Now, scopes: Sequence[Scope]) -> ServiceName | None:
+    def _foretold(self, now: Now, scopes: Sequence[IncidentScope]) -> ServiceName | None:
         """Return a service near its limit about which this agent and at least f others have warned."""
         for forecast in prediction.forecasts(self._window, now.unix_ms):
             service = forecast.signal.service

@@ -2,27 +2,34 @@
 
 from msgspec.structs import replace
 
-from engine.agents.judgement import Judgement
-from engine.agents.logged_causes import line_for_people, released_ms
-from engine.agents.probe_evidence import suffers_since_ms
-from engine.consensus.cluster.findings import Complaint, ComplaintKind
-from engine.core.types import Evidence, Plan, ServiceName, Signal, SignalKind, Verdict
+from engine.agents.judgement import PlanJudgement
+from engine.agents.logged_causes import line_needing_operator, released_ms
+from engine.agents.probe_evidence import user_impact_since_ms
+from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
+from engine.core.types import (
+    AssessmentVerdict,
+    HypothesisEvidence,
+    RemediationPlan,
+    ServiceName,
+    SignalId,
+    SignalKind,
+)
 from engine.telemetry.sliding_window import SlidingWindow
 
-STANDS_MS = 60_000
+MIN_FINDING_AGE_MS = 60_000
 """How long a finding must last before it opens an incident by itself."""
-DOWN_MS = 30_000
+MIN_OUTAGE_AGE_MS = 30_000
 """How long a finding must last if no part of the service works."""
-PASSES_MS = 600_000
+MIN_TRANSIENT_AGE_MS = 600_000
 """How long a possibly transient finding must last while the previous release still serves. Kubernetes gives up on a rollout after the same time."""
 HEALTH_CHECK_MS = 35_000
 """Docker changes its verdict at the next health check, which by default comes after 30 s."""
-_UNHEALTHY = frozenset({ComplaintKind.UNHEALTHY, ComplaintKind.ALL_UNHEALTHY})
+_UNHEALTHY = frozenset({OrchestratorFindingKind.UNHEALTHY, OrchestratorFindingKind.ALL_UNHEALTHY})
 
 
-def complaints_of(
+def current_findings(
     window: SlidingWindow, service: ServiceName, now_ms: int
-) -> tuple[Complaint, ...]:
+) -> tuple[OrchestratorFinding, ...]:
     """Return the current findings for a service, strongest first.
 
     Findings about a new release that may still start are left out during a grace period.
@@ -33,22 +40,24 @@ def complaints_of(
     return tuple(
         _by_dependencies(window, service, it)
         for it in status.complaints
-        if not (it.is_new_release and it.meaning.may_pass) or _stands(it, now_ms)
+        if not (it.is_new_release and it.meaning.may_pass) or _has_persisted(it, now_ms)
         if not _may_be_stale(window, it, now_ms)
     )
 
 
-def _by_dependencies(window: SlidingWindow, service: ServiceName, found: Complaint) -> Complaint:
+def _by_dependencies(
+    window: SlidingWindow, service: ServiceName, found: OrchestratorFinding
+) -> OrchestratorFinding:
     """Return ``found``, without the claim of a shared cause if ``service`` has no dependency."""
-    if found.kind is not ComplaintKind.ALL_UNHEALTHY:
+    if found.kind is not OrchestratorFindingKind.ALL_UNHEALTHY:
         return found
     has_dependency = any(it.caller == service for it in window.manifest.call)
-    return found if has_dependency else replace(found, kind=ComplaintKind.UNHEALTHY)
+    return found if has_dependency else replace(found, kind=OrchestratorFindingKind.UNHEALTHY)
 
 
-def _may_be_stale(window: SlidingWindow, found: Complaint, now_ms: int) -> bool:
+def _may_be_stale(window: SlidingWindow, found: OrchestratorFinding, now_ms: int) -> bool:
     """Check whether an ``unhealthy`` mark dates from an outage that ended before Docker's next check."""
-    if found.kind not in _UNHEALTHY or suffers_since_ms(window, now_ms) is not None:
+    if found.kind not in _UNHEALTHY or user_impact_since_ms(window, now_ms) is not None:
         return False
     for link, series in window.links.items():
         if not window.is_own_page(link):
@@ -66,23 +75,27 @@ def _may_be_stale(window: SlidingWindow, found: Complaint, now_ms: int) -> bool:
     return False
 
 
-def standing_complaint(
+def persistent_finding(
     window: SlidingWindow, service: ServiceName, now_ms: int
-) -> Complaint | None:
+) -> OrchestratorFinding | None:
     """Return a finding that alone is an incident: a service is down or a release does not start.
 
     One failing pod among several is left to Kubernetes. Docker does not replace replicas, so there
     one failing replica is enough.
     """
-    for it in complaints_of(window, service, now_ms):
+    for it in current_findings(window, service, now_ms):
         after_ms = it.meaning.incident_after_ms
         if after_ms is not None and now_ms - it.since_ms >= after_ms:
             return it
     # A finding that is harmless so far must not hide another that has lasted long.
-    found = [it for it in _of_all(window, service, now_ms) if it.meaning.incident_after_ms is None]
-    said = next((it for it in found if not it.is_new_release or _stands(it, now_ms)), None)
+    found = [
+        it
+        for it in _service_wide_findings(window, service, now_ms)
+        if it.meaning.incident_after_ms is None
+    ]
+    said = next((it for it in found if not it.is_new_release or _has_persisted(it, now_ms)), None)
     view = window.life(service)
-    if said is None or not _stands(said, now_ms):
+    if said is None or not _has_persisted(said, now_ms):
         return None
     # A slow start looks like a fault, so allow the startup time that is configured.
     is_awaited = said.meaning.may_pass and view is not None and view.is_coming(now_ms)
@@ -91,14 +104,14 @@ def standing_complaint(
 
 def has_failing_replica(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
     """Check whether one replica fails while others work, and the orchestrator will not replace it."""
-    return any(it.is_of_one_replica for it in complaints_of(window, service, now_ms))
+    return any(it.is_of_one_replica for it in current_findings(window, service, now_ms))
 
 
-def complaint_for_people(
+def finding_needing_operator(
     window: SlidingWindow, service: ServiceName, now_ms: int
-) -> Complaint | None:
+) -> OrchestratorFinding | None:
     """Return a finding that neither a restart nor a rollback can fix, or None."""
-    said = next(iter(_of_all(window, service, now_ms)), None)
+    said = next(iter(_service_wide_findings(window, service, now_ms)), None)
     if said is None or said.is_new_release:
         return said  # The live release works. It is the new rollout that must be withdrawn.
     changed = released_ms(window, service, now_ms) is not None
@@ -106,31 +119,35 @@ def complaint_for_people(
     return None if may_mend else said
 
 
-def told_to_people(window: SlidingWindow, plan: Plan, now_ms: int) -> Judgement | None:
+def reject_if_operator_needed(
+    window: SlidingWindow, plan: RemediationPlan, now_ms: int
+) -> PlanJudgement | None:
     """Return a rejection if a log or the orchestrator shows a cause that needs an operator.
 
     Otherwise return None. The proposer may have read the log before the cause appeared.
     """
     service = plan.hypothesis.service
-    line = line_for_people(window, service, now_ms)
+    line = line_needing_operator(window, service, now_ms)
     if line is not None:
-        said = Evidence(Signal(service, SignalKind.LOGS), -4_000, line.template)
-        return Judgement(Verdict.REJECT, 0, (said,))
-    complaint = complaint_for_people(window, service, now_ms)
+        said = HypothesisEvidence(SignalId(service, SignalKind.LOGS), -4_000, line.template)
+        return PlanJudgement(AssessmentVerdict.REJECT, 0, (said,))
+    complaint = finding_needing_operator(window, service, now_ms)
     if complaint is not None:
-        said = Evidence(Signal(service, SignalKind.EVENTS), -4_000, complaint.in_words)
-        return Judgement(Verdict.REJECT, 0, (said,))
+        said = HypothesisEvidence(SignalId(service, SignalKind.EVENTS), -4_000, complaint.in_words)
+        return PlanJudgement(AssessmentVerdict.REJECT, 0, (said,))
     return None
 
 
-def _of_all(window: SlidingWindow, service: ServiceName, now_ms: int) -> list[Complaint]:
+def _service_wide_findings(
+    window: SlidingWindow, service: ServiceName, now_ms: int
+) -> list[OrchestratorFinding]:
     """Return the findings about the whole service, a new release, or an unreplaced replica."""
-    said = complaints_of(window, service, now_ms)
+    said = current_findings(window, service, now_ms)
     return [it for it in said if it.is_new_release or not it.serves or it.is_of_one_replica]
 
 
-def _stands(complaint: Complaint, now_ms: int) -> bool:
+def _has_persisted(complaint: OrchestratorFinding, now_ms: int) -> bool:
     if not complaint.serves:
-        return now_ms - complaint.since_ms >= DOWN_MS
+        return now_ms - complaint.since_ms >= MIN_OUTAGE_AGE_MS
     patient = complaint.is_new_release and complaint.meaning.may_pass
-    return now_ms - complaint.since_ms >= (PASSES_MS if patient else STANDS_MS)
+    return now_ms - complaint.since_ms >= (MIN_TRANSIENT_AGE_MS if patient else MIN_FINDING_AGE_MS)

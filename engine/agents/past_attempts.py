@@ -5,26 +5,28 @@ from collections.abc import Collection, Iterator
 
 from engine.agents.suppression import is_stopped
 from engine.consensus.cluster.action_catalogue import tag_of
-from engine.consensus.state_machine import Attempt, Incident
+from engine.consensus.state_machine import Attempt, IncidentLifecycleState
 from engine.core.types import (
-    Adjust,
-    Generation,
-    Knob,
+    InstanceId,
     OutcomeKind,
     Repair,
     RestartService,
     RollBack,
+    RuntimeParameterKind,
     ServiceName,
+    SetParameter,
 )
 from engine.telemetry.sliding_window import SlidingWindow
 
-TRIES = 2
+MAX_TRIES = 2
 """Tries for an action that could not be executed. For example, a port may have been busy at first."""
-BEFORE_MS = 1_000
+ACTION_MARGIN_MS = 1_000
 """A request this close to the action may have reached the old or the new process."""
 
 
-def spent(incident: Incident, window: SlidingWindow) -> frozenset[tuple[ServiceName, str]]:
+def exhausted_actions(
+    incident: IncidentLifecycleState, window: SlidingWindow
+) -> frozenset[tuple[ServiceName, str]]:
     """Return the actions of earlier attempts that should not be tried again.
 
     An executed action is exhausted while the process instance that it produced is alive, because
@@ -42,7 +44,7 @@ def spent(incident: Incident, window: SlidingWindow) -> frozenset[tuple[ServiceN
     failed = Counter(
         (action.service, tag_of(action)) for attempt in former for action in _not_done(attempt)
     )
-    return frozenset(done | {it for it, times in failed.items() if times >= TRIES})
+    return frozenset(done | {it for it, times in failed.items() if times >= MAX_TRIES})
 
 
 def did_not_hold(attempt: Attempt, window: SlidingWindow, acted_ms: int = 0) -> bool:
@@ -58,37 +60,43 @@ def did_not_hold(attempt: Attempt, window: SlidingWindow, acted_ms: int = 0) -> 
     )
 
 
-def replaced(incident: Incident) -> frozenset[ServiceName]:
+def restarted_services(incident: IncidentLifecycleState) -> frozenset[ServiceName]:
     """Return the services that were restarted or rolled back in this incident."""
     done = (action for attempt in incident.attempts for action, _ in _done(attempt))
     return frozenset(it.service for it in done if isinstance(it, (RestartService, RollBack)))
 
 
-def lapses_ms(attempt: Attempt) -> int:
+def revert_after_ms(attempt: Attempt) -> int:
     """Return how long an attempt's parameter changes last before reverting; 0 if permanent."""
-    return max((1_000 * it.lapses_s for it in _turned(attempt)), default=0)
+    return max((1_000 * it.lapses_s for it in _adjustments(attempt)), default=0)
 
 
-def turned_away_ms(attempt: Attempt) -> int:
+def load_shedding_ms(attempt: Attempt) -> int:
     """Return for how long an attempt sheds load, or 0 if it does not.
 
     Requests fail on purpose during that time and do not show whether the fix works.
     """
-    shed = [it for it in _turned(attempt) if it.knob is Knob.ADMITTED]
+    shed = [it for it in _adjustments(attempt) if it.knob is RuntimeParameterKind.ADMITTED]
     return max((1_000 * it.lapses_s for it in shed), default=0)
 
 
-def still_turns_away(attempt: Attempt, window: SlidingWindow) -> bool:
+def is_shedding_load(attempt: Attempt, window: SlidingWindow) -> bool:
     """Check whether the latest status shows that the attempt's load shedding is still active."""
-    for action in _turned(attempt):
+    for action in _adjustments(attempt):
         status = window.status(action.service)
         dial = status.dial(action.knob, action.about) if status is not None else None
-        if action.knob is Knob.ADMITTED and dial is not None and dial.now == action.new:
+        if (
+            action.knob is RuntimeParameterKind.ADMITTED
+            and dial is not None
+            and dial.now == action.new
+        ):
             return True
     return False
 
 
-def had_gone(window: SlidingWindow, services: Collection[ServiceName], acted_ms: int) -> bool:
+def recovered_before_action(
+    window: SlidingWindow, services: Collection[ServiceName], acted_ms: int
+) -> bool:
     """Check whether ``services`` were seen to recover before the action at ``acted_ms``.
 
     If so, the action was not what ended the failure.
@@ -102,26 +110,26 @@ def had_gone(window: SlidingWindow, services: Collection[ServiceName], acted_ms:
     for service in services:
         bad, good = window.health_ms(service)
         ill, well = ill + bad, well + good
-    between = [it for it in well if ill and max(ill) < it < acted_ms - BEFORE_MS]
+    between = [it for it in well if ill and max(ill) < it < acted_ms - ACTION_MARGIN_MS]
     return bool(between)
 
 
-def _turned(attempt: Attempt) -> list[Adjust]:
+def _adjustments(attempt: Attempt) -> list[SetParameter]:
     actions = attempt.live.plan.actions if attempt.live is not None else ()
-    return [it for it in actions if isinstance(it, Adjust)]
+    return [it for it in actions if isinstance(it, SetParameter)]
 
 
-def _done(attempt: Attempt) -> Iterator[tuple[Repair, Generation | None]]:
+def _done(attempt: Attempt) -> Iterator[tuple[Repair, InstanceId | None]]:
     """Yield each executed action with the process instance that it produced, if known."""
-    for step, action in _with(OutcomeKind.DONE, attempt):
+    for step, action in _steps_with_outcome(OutcomeKind.DONE, attempt):
         yield action, attempt.generations.get(step)
 
 
 def _not_done(attempt: Attempt) -> Iterator[Repair]:
-    return (action for _, action in _with(OutcomeKind.NOT_DONE, attempt))
+    return (action for _, action in _steps_with_outcome(OutcomeKind.NOT_DONE, attempt))
 
 
-def _with(outcome: OutcomeKind, attempt: Attempt) -> Iterator[tuple[int, Repair]]:
+def _steps_with_outcome(outcome: OutcomeKind, attempt: Attempt) -> Iterator[tuple[int, Repair]]:
     """Yield the steps of an attempt that have the given outcome."""
     actions = attempt.certificate.plan.actions if attempt.certificate is not None else ()
     return (
@@ -129,7 +137,7 @@ def _with(outcome: OutcomeKind, attempt: Attempt) -> Iterator[tuple[int, Repair]
     )
 
 
-def _is_gone(service: ServiceName, run: Generation, window: SlidingWindow) -> bool:
+def _is_gone(service: ServiceName, run: InstanceId, window: SlidingWindow) -> bool:
     """Check whether the orchestrator reports that ``run`` has ended. Return False if unknown."""
     status = window.status(service)
     if status is None or status.generation is None or is_stopped(window, service):

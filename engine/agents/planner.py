@@ -15,57 +15,81 @@ from typing import Protocol
 
 import msgspec
 
-from engine.agents import background_operations as standing_orders
-from engine.agents import diagnosis, repair_planning
-from engine.agents.assessment import is_timely, judge, rests_on_relayed, span_ms
-from engine.agents.conclusive import CONCLUSIVE_PERMILLE, is_conclusive, may_be_in_vain
-from engine.agents.escalation import is_for_people
+from engine.agents import background_operations, diagnosis, repair_planning
+from engine.agents.assessment import assess_plan, has_valid_expiry, plan_ttl_ms, rests_on_relayed
+from engine.agents.conclusive import CONCLUSIVE_PERMILLE, is_conclusive, is_restart_premature
+from engine.agents.escalation import needs_escalation
 from engine.agents.opening import (
     DEPUTY_OPENS_AFTER_MS,
     FURTHER_OPENS_AFTER_MS,
     SETTLE_MS,
-    Lookout,
+    IncidentOpener,
 )
-from engine.agents.past_attempts import had_gone, replaced, spent, turned_away_ms
-from engine.agents.probe_evidence import has_yet_to_look, said_ill, suffers_since_ms, suspects_of
+from engine.agents.past_attempts import (
+    exhausted_actions,
+    load_shedding_ms,
+    recovered_before_action,
+    restarted_services,
+)
+from engine.agents.probe_evidence import (
+    has_yet_to_probe,
+    reported_unhealthy,
+    suspects_of,
+    user_impact_since_ms,
+)
 from engine.agents.resource_kinds import known_evidence, known_hypotheses
 from engine.agents.scope import causes_of, suspects
-from engine.agents.similar_incidents import with_memory
-from engine.agents.sources import named_by, sources_of, unsettled
+from engine.agents.similar_incidents import weigh_by_history
+from engine.agents.sources import cited_by, sources_of, unrecovered_sources
 from engine.agents.stopwatch import Now, Stopwatch
-from engine.agents.suppression import is_one_of_many, is_overdue, is_worth_waiting, why_it_waits
-from engine.agents.timeouts import PAST_THE_END_MS, TO_ANSWER_MS, deadlines, suited
+from engine.agents.suppression import (
+    is_overdue,
+    is_widespread_failure,
+    restart_block_reason,
+    should_keep_waiting,
+)
+from engine.agents.timeouts import (
+    EXPIRY_MARGIN_MS,
+    MIN_APPROVAL_TIME_MS,
+    adjust_deadlines,
+    deadlines,
+)
 from engine.agents.verification import has_failed, is_over
 from engine.consensus.cluster.certificate import certificate_digest, sign_body
-from engine.consensus.state_machine import Council, Incident, IncidentStatus, Proposal
+from engine.consensus.state_machine import (
+    IncidentLifecycleState,
+    IncidentStateMachine,
+    IncidentStatus,
+    ProposalState,
+)
 from engine.consensus.state_machine.authority import role_of
 from engine.core.codec import digest_of, encode
 from engine.core.signing import Signer
 from engine.core.types import (
     MAX_ITEMS,
     AgentId,
+    AgentRole,
     Anomaly,
-    Assessed,
-    Certified,
-    Cited,
-    Cleared,
-    Corroborated,
-    Diagnosed,
-    Eased,
-    Elapsed,
+    AssessmentVerdict,
+    CertificateSigned,
+    IncidentCorroborated,
+    IncidentDiagnosed,
     IncidentKey,
-    Opened,
+    IncidentOpened,
+    IncidentRecovered,
+    IncidentStep,
+    IncidentWorsened,
     Operation,
-    Outdated,
-    Proposed,
-    Recovered,
-    Role,
+    PlanAssessed,
+    PlanOutdated,
+    PlanProposed,
+    RecoveryPrecededAction,
     ServiceName,
-    Step,
-    Verdict,
-    Worse,
+    StepTimedOut,
+    SymptomSourcesCited,
+    SymptomSourcesCleared,
 )
-from engine.telemetry.probe_schedule import all_asked_ms
+from engine.telemetry.probe_schedule import all_checked_ms
 from engine.telemetry.sliding_window import STALE_MS, SlidingWindow
 
 # Includes names that other modules define and that external programs import from here.
@@ -75,7 +99,7 @@ __all__ = [
     "FURTHER_OPENS_AFTER_MS",
     "PEER_PROPOSES_AFTER_MS",
     "SETTLE_MS",
-    "Mind",
+    "AgentPlanner",
     "Now",
     "StatementLog",
 ]
@@ -85,10 +109,10 @@ PEER_PROPOSES_AFTER_MS = 500
 
 OVERDUE_ESCALATES_MS = 5_000
 """How long an incident still waits for an overdue start while users fail."""
-SAY_AGAIN_MS = 30_000
+RESUBMIT_INTERVAL_MS = 30_000
 _STANDING = "standing"
-MOST_SEEN = 64
-MOST_AT_ONCE = 8
+MAX_TRACKED_INCIDENTS = 64
+MAX_BACKGROUND_OPERATIONS = 8
 """Limit per step on operations that are not urgent. A whole fleet may have been restarted."""
 
 
@@ -104,14 +128,14 @@ class StatementLog(Protocol):
         ...
 
 
-class Mind:
+class AgentPlanner:
     """Decides which operations one agent submits, from its window and the state machine."""
 
     def __init__(
         self,
         agent: AgentId,
         signer: Signer,
-        council: Council,
+        council: IncidentStateMachine,
         window: SlidingWindow,
         spoken: StatementLog,
     ) -> None:
@@ -124,7 +148,7 @@ class Mind:
         self._council = council
         self._window = window
         self._spoken = spoken
-        self._lookout = Lookout(agent, role, council, window)
+        self._lookout = IncidentOpener(agent, role, council, window)
         self._stopwatch = Stopwatch()
         self._said: set[tuple[str, ...]] = set()
         self._seen: dict[IncidentKey, tuple[Anomaly, ...]] = {}
@@ -137,24 +161,24 @@ class Mind:
         self._window.forget_alerts(now.unix_ms)
         said: list[Operation] = list(self._lookout.watch(now))
         for operation in said:
-            if isinstance(operation, Opened):
+            if isinstance(operation, IncidentOpened):
                 self._seen[operation.incident] = operation.anomalies
         for incident in self._council.open_incidents:
             said += self._attend(incident, now)
         epoch = str(self._council.genesis.epoch)
-        said += islice(self._stand_by(epoch, now), MOST_AT_ONCE)
+        said += islice(self._stand_by(epoch, now), MAX_BACKGROUND_OPERATIONS)
         # Keep state for open incidents only, so that memory use is bounded.
         live = {incident.key for incident in self._council.open_incidents}
         self._stopwatch.keep_only(live)
         self._said = {key for key in self._said if key[1] in live or key[1] == epoch}
         known = self._council.incidents  # A claim may not have been ordered yet.
         kept = [it for it in self._seen.items() if it[0] in live or it[0] not in known]
-        self._seen = dict(kept[-MOST_SEEN:])
+        self._seen = dict(kept[-MAX_TRACKED_INCIDENTS:])
         return said
 
     def _stand_by(self, epoch: str, now: Now) -> Iterator[Operation]:
         """Yield the pending operations that do not belong to an incident."""
-        waiting = standing_orders.due(self._council, self._window, self.agent, now.unix_ms)
+        waiting = background_operations.due(self._council, self._window, self.agent, now.unix_ms)
         due = {(_STANDING, epoch, digest_of("said", encode(it)).hex()): it for it in waiting}
         # An operation that is in the ledger is no longer due and can be forgotten.
         self._said = {it for it in self._said if it[0] != _STANDING or it in due}
@@ -172,7 +196,7 @@ class Mind:
         self._said.add(identity)
         return True
 
-    def _attend(self, incident: Incident, now: Now) -> Iterator[Operation]:
+    def _attend(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         """Yield the operations that the status of an open incident calls for."""
         self._stopwatch.entered(incident, now)
         yield from self._corroborate(incident, now)
@@ -202,7 +226,7 @@ class Mind:
         yield from self._judge_recovered(incident, now)
         yield from self._elapse(incident, now)
 
-    def _comes_back(self, incident: Incident, now: Now) -> bool:
+    def _comes_back(self, incident: IncidentLifecycleState, now: Now) -> bool:
         """Check whether the suspect is starting up, in which case no plan is needed yet."""
         diagnosed = incident.last_diagnosis
         if incident.status is not IncidentStatus.DIAGNOSED or diagnosed is None:
@@ -210,20 +234,22 @@ class Mind:
         if not diagnosed.hypotheses:
             return False
         suspect = diagnosed.hypotheses[0].service
-        if is_one_of_many(self._window, suspect, now.unix_ms):
+        if is_widespread_failure(self._window, suspect, now.unix_ms):
             return False  # A widespread failure is not a startup that will end by itself.
-        if not why_it_waits(self._window, suspect, now.unix_ms):
+        if not restart_block_reason(self._window, suspect, now.unix_ms):
             return False
         since_ms = self._stopwatch.awaited(incident, now).unix_ms
-        users_fail = suffers_since_ms(self._window, now.unix_ms) is not None
+        users_fail = user_impact_since_ms(self._window, now.unix_ms) is not None
         is_late = is_overdue(self._window, suspect, now.unix_ms)
         if users_fail and is_late and now.unix_ms - since_ms >= OVERDUE_ESCALATES_MS:
             return False  # The grace period must not delay the page.
-        return is_worth_waiting(self._window, suspect, since_ms, now.unix_ms)
+        return should_keep_waiting(self._window, suspect, since_ms, now.unix_ms)
 
     # --- Which agent acts -------------------------------------------------------------------------
 
-    def _is_my_turn(self, incident: Incident, role: Role, step: Step) -> bool:
+    def _is_my_turn(
+        self, incident: IncidentLifecycleState, role: AgentRole, step: IncidentStep
+    ) -> bool:
         if self.role is role:
             return True
         return self._council.says_enough(incident.attempt.elapsed.get(step, ()))
@@ -235,28 +261,28 @@ class Mind:
 
     # --- From a claim to a plan -------------------------------------------------------------------
 
-    def _corroborate(self, incident: Incident, now: Now) -> Iterator[Operation]:
+    def _corroborate(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         waiting = {IncidentStatus.CLAIMED, IncidentStatus.OPEN}
         if self.agent in incident.witnesses or incident.status not in waiting:
             return
         signs = self._lookout.signs_of(incident, now)
         if signs and self._once("corroborated", incident.key):
             self._seen[incident.key] = signs
-            yield Corroborated(incident.key, signs)
+            yield IncidentCorroborated(incident.key, signs)
 
-    def _cite(self, incident: Incident) -> Iterator[Operation]:
+    def _cite(self, incident: IncidentLifecycleState) -> Iterator[Operation]:
         """Cite the sources that showed this agent the incident, so that they survive its restart."""
         seen = self._seen.get(incident.key)
-        if self._council.law.fold < Cited.SINCE or seen is None:
+        if self._council.law.fold < SymptomSourcesCited.SINCE or seen is None:
             return
         if self.agent not in incident.witnesses or not self._once("cited", incident.key):
             return
         sources = sources_of(self._window, seen)
         if sources:
-            yield Cited(incident.key, sources)
+            yield SymptomSourcesCited(incident.key, sources)
 
-    def _diagnose(self, incident: Incident, now: Now) -> Iterator[Operation]:
-        if not self._is_my_turn(incident, Role.DIAGNOSIS, Step.DIAGNOSE):
+    def _diagnose(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
+        if not self._is_my_turn(incident, AgentRole.DIAGNOSIS, IncidentStep.DIAGNOSE):
             return
         if self.agent in incident.attempt.diagnoses:
             return
@@ -266,22 +292,22 @@ class Mind:
             manifest,
             now.unix_ms,
             suspects(incident, self._council.open_incidents, manifest),
-            replaced(incident),
+            restarted_services(incident),
         )
-        suspected = with_memory(found.hypotheses, incident, self._council)
+        suspected = weigh_by_history(found.hypotheses, incident, self._council)
         since = self._stopwatch.watched_since(incident, now)
         if not is_conclusive(suspected, self._window, since, now):
             return
-        if not suspected and self._has_yet_to_look(said_ill(incident), incident, now):
+        if not suspected and self._has_yet_to_look(reported_unhealthy(incident), incident, now):
             return  # Other agents have probed already, and may diagnose once this step times out.
         if self._once("diagnosed", incident.key, str(incident.attempt.number)):
             fold = self._council.law.fold
             hypotheses = known_hypotheses(suspected, fold)
             ruled_out = known_hypotheses(found.ruled_out, fold)
-            yield Diagnosed(incident.key, incident.attempt.number, hypotheses, ruled_out)
+            yield IncidentDiagnosed(incident.key, incident.attempt.number, hypotheses, ruled_out)
 
-    def _propose(self, incident: Incident, now: Now) -> Iterator[Operation]:
-        if not self._is_my_turn(incident, Role.RESOLUTION, Step.PROPOSE):
+    def _propose(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
+        if not self._is_my_turn(incident, AgentRole.RESOLUTION, IncidentStep.PROPOSE):
             return
         ahead = self._peers_ahead(incident.attempt.number)
         if self._stopwatch.waited_ms(incident, now) < ahead * PEER_PROPOSES_AFTER_MS:
@@ -296,26 +322,26 @@ class Mind:
             self._council.manifest,
             now.unix_ms,
             now.unix_ms,
-            spent(incident, self._window),
+            exhausted_actions(incident, self._window),
             self._council.law.catalogue,
         )
         if plan is None or rests_on_relayed(plan, self._council, self._window, now.unix_ms):
             return  # If no other agent has direct evidence either, the incident is escalated.
         opened_ms = self._stopwatch.opened_ms(incident, now)
-        if may_be_in_vain(plan, self._window, opened_ms, now.unix_ms):
+        if is_restart_premature(plan, self._window, opened_ms, now.unix_ms):
             return
         if self._once("proposed", incident.key, str(incident.attempt.number)):
             # Stay below the maximum lifetime, because the signers' clocks may be behind this one.
-            not_after_ms = now.unix_ms + span_ms(plan, self._council) * 9 // 10
+            not_after_ms = now.unix_ms + plan_ttl_ms(plan, self._council) * 9 // 10
             lasting = msgspec.structs.replace(plan, not_after_ms=not_after_ms)
-            yield Proposed(incident.key, incident.attempt.number, lasting)
+            yield PlanProposed(incident.key, incident.attempt.number, lasting)
 
-    def _is_for_people(self, incident: Incident, now: Now) -> bool:
+    def _is_for_people(self, incident: IncidentLifecycleState, now: Now) -> bool:
         """Check whether, on this agent's evidence, only an operator can fix the top hypothesis."""
         diagnosed = incident.last_diagnosis
         if diagnosed is None or not diagnosed.hypotheses:
             return False
-        return is_for_people(
+        return needs_escalation(
             diagnosed.hypotheses[0],
             self._window,
             self._council.manifest,
@@ -325,7 +351,7 @@ class Mind:
 
     # --- From a plan to its certificate -----------------------------------------------------------
 
-    def _assess_all(self, incident: Incident, now: Now) -> Iterator[Operation]:
+    def _assess_all(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         for proposal in list(incident.attempt.proposals.values()):
             if self.agent in proposal.assessments or proposal.refused:
                 continue
@@ -342,24 +368,26 @@ class Mind:
             if self._once("assessed", incident.key, proposal.digest.hex()):
                 yield given
 
-    def _assess(self, incident: Incident, proposal: Proposal, now: Now) -> Operation | None:
+    def _assess(
+        self, incident: IncidentLifecycleState, proposal: ProposalState, now: Now
+    ) -> Operation | None:
         """Return this agent's assessment of a plan, or None to wait for more evidence.
 
         An agent neither rejects nor abstains before it has probed the suspect since the incident began.
         """
-        judgement = judge(
+        judgement = assess_plan(
             self.role, proposal.plan, incident, self._council, self._window, now.unix_ms
         )
         patience_ms = self._council.rules.patience.assess_ms // 2
         is_patient = self._stopwatch.waited_ms(incident, now) < patience_ms
-        if judgement.verdict is Verdict.ABSTAIN and is_patient:
+        if judgement.verdict is AssessmentVerdict.ABSTAIN and is_patient:
             return None
         suspect = {proposal.plan.hypothesis.service}
-        if judgement.verdict is not Verdict.ACCEPT and self._has_yet_to_look(
+        if judgement.verdict is not AssessmentVerdict.ACCEPT and self._has_yet_to_look(
             suspect, incident, now
         ):
             return None
-        return Assessed(
+        return PlanAssessed(
             incident.key,
             proposal.digest,
             judgement.verdict,
@@ -367,65 +395,69 @@ class Mind:
             known_evidence(judgement.evidence, self._council.law.fold),
         )
 
-    def _may_look(self, services: set[ServiceName], incident: Incident, now: Now) -> bool:
+    def _may_look(
+        self, services: set[ServiceName], incident: IncidentLifecycleState, now: Now
+    ) -> bool:
         """Check whether some agent may not yet have probed ``services`` since the incident began."""
         if self._window.awaits_all or not any(map(self._window.is_asked, services)):
             return False
-        return self._stopwatch.open_for_ms(incident, now) < all_asked_ms(self._council.genesis.n)
+        return self._stopwatch.open_for_ms(incident, now) < all_checked_ms(self._council.genesis.n)
 
-    def _has_yet_to_look(self, services: set[ServiceName], incident: Incident, now: Now) -> bool:
+    def _has_yet_to_look(
+        self, services: set[ServiceName], incident: IncidentLifecycleState, now: Now
+    ) -> bool:
         """Check whether this agent has yet to probe ``services`` since the incident began."""
         if not self._may_look(services, incident, now):
             return False
         opened_ms = self._stopwatch.opened_ms(incident, now)
-        return any(has_yet_to_look(self._window, it, opened_ms, now.unix_ms) for it in services)
+        return any(has_yet_to_probe(self._window, it, opened_ms, now.unix_ms) for it in services)
 
-    def _find_outdated(self, incident: Incident, now: Now) -> Iterator[Operation]:
-        """Yield ``Outdated`` for each pending plan that can no longer be executed."""
-        if self._council.law.fold < Outdated.SINCE:
+    def _find_outdated(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
+        """Yield ``PlanOutdated`` for each pending plan that can no longer be executed."""
+        if self._council.law.fold < PlanOutdated.SINCE:
             return
         for proposal in incident.attempt.proposals.values():
             is_live = not proposal.refused and repair_planning.is_outdated(
                 proposal.plan, self._window, now.unix_ms
             )
             if is_live and self._once("outdated", incident.key, proposal.digest.hex()):
-                yield Outdated(incident.key, proposal.digest)
+                yield PlanOutdated(incident.key, proposal.digest)
 
-    def _renew(self, incident: Incident, now: Now) -> Iterator[Operation]:
+    def _renew(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         """Request a new plan if a freeze used up the end of the current plan's lifetime.
 
         Nothing failed, so this does not use up an attempt.
         """
         live = incident.attempt.live
-        if live is None or self._council.law.fold < Outdated.SINCE:
+        if live is None or self._council.law.fold < PlanOutdated.SINCE:
             return
         # An agent that started after the freeze only sees that the plan arrived already expired.
         came_late = self._stopwatch.entered(incident, now).unix_ms >= live.plan.not_after_ms
-        is_short = live.plan.not_after_ms - now.unix_ms < TO_ANSWER_MS
+        is_short = live.plan.not_after_ms - now.unix_ms < MIN_APPROVAL_TIME_MS
         if (self._council.frozen and is_short) or came_late:
             self._stopwatch.hold_up(incident, now)
-        is_over = now.unix_ms >= live.plan.not_after_ms + PAST_THE_END_MS
+        is_over = now.unix_ms >= live.plan.not_after_ms + EXPIRY_MARGIN_MS
         # A plan that is only proposed stays pending until the unfreeze, however long that takes.
         is_due = is_over and incident.status is not IncidentStatus.PROPOSED
         is_renewed = is_due and self._stopwatch.was_held_up(incident)
         if is_renewed and self._once("outdated", incident.key, live.digest.hex()):
-            yield Outdated(incident.key, live.digest)
+            yield PlanOutdated(incident.key, live.digest)
 
-    def _certify(self, incident: Incident, now: Now) -> Iterator[Operation]:
+    def _certify(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         attempt = incident.attempt
         body, chosen = attempt.body, attempt.live
         if body is None or chosen is None or self.agent in attempt.signatures:
             return
-        if self._council.frozen or not is_timely(chosen.plan, self._council, now.unix_ms):
+        if self._council.frozen or not has_valid_expiry(chosen.plan, self._council, now.unix_ms):
             return
         if self._once("certified", incident.key, str(attempt.number)):
             digest = certificate_digest(body)
             signature = sign_body(body, self._signer)
-            yield Certified(incident.key, chosen.digest, digest, signature)
+            yield CertificateSigned(incident.key, chosen.digest, digest, signature)
 
     # --- Verifying the outcome --------------------------------------------------------------------
 
-    def _judge_recovered(self, incident: Incident, now: Now) -> Iterator[Operation]:
+    def _judge_recovered(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         underway = {IncidentStatus.DECIDED, IncidentStatus.CERTIFIED, IncidentStatus.UNDOING}
         attempt = incident.attempt
         if incident.status in underway or self.agent in attempt.recovered:
@@ -433,50 +465,53 @@ class Mind:
         since_ms = self._stopwatch.entered(incident, now).unix_ms
         if not is_over(incident, self._council, self._window, since_ms, now.unix_ms):
             return
-        if unsettled(incident, self._council, self._window, since_ms, now.unix_ms):
+        if unrecovered_sources(incident, self._council, self._window, since_ms, now.unix_ms):
             return
         number = str(attempt.number)
         if self._had_gone(incident, now) and self._once("eased", incident.key, number):
-            yield Eased(incident.key, attempt.number)
-            return  # ``Eased`` must take effect before the incident closes.
+            yield RecoveryPrecededAction(incident.key, attempt.number)
+            return  # ``RecoveryPrecededAction`` must take effect before the incident closes.
         # Resubmit until it takes effect, because the failure may have recurred in between.
-        again = str(now.monotonic_ms // SAY_AGAIN_MS)
-        named = named_by(self.agent, incident, self._council)
+        again = str(now.monotonic_ms // RESUBMIT_INTERVAL_MS)
+        named = cited_by(self.agent, incident, self._council)
         if named:
-            # Submit ``Recovered`` only after this takes effect, or they might be ordered in
+            # Submit ``IncidentRecovered`` only after this takes effect, or they might be ordered in
             # reverse.
             if self._once("cleared", incident.key, number, again):
-                yield Cleared(incident.key, named[:MAX_ITEMS])
+                yield SymptomSourcesCleared(incident.key, named[:MAX_ITEMS])
         elif self._once("recovered", incident.key, number, str(incident.status), again):
-            yield Recovered(incident.key, attempt.number)
+            yield IncidentRecovered(incident.key, attempt.number)
 
-    def _had_gone(self, incident: Incident, now: Now) -> bool:
+    def _had_gone(self, incident: IncidentLifecycleState, now: Now) -> bool:
         """Check whether the failure ended before the fix, which means that the fix did not help."""
-        if incident.status is not IncidentStatus.ACTED or self._council.law.fold < Eased.SINCE:
+        if (
+            incident.status is not IncidentStatus.ACTED
+            or self._council.law.fold < RecoveryPrecededAction.SINCE
+        ):
             return False
         begun_ms = self._stopwatch.certified_ms(incident, now)
-        return had_gone(self._window, causes_of(incident), begun_ms)
+        return recovered_before_action(self._window, causes_of(incident), begun_ms)
 
-    def _judge_worse(self, incident: Incident, now: Now) -> Iterator[Operation]:
+    def _judge_worse(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         attempt = incident.attempt
         if self.agent in attempt.undo_orders:
             return
         if has_failed(incident, self._council, self._window, self._stopwatch, now) and self._once(
             "worse", incident.key, str(attempt.number)
         ):
-            yield Worse(incident.key, attempt.number)
+            yield IncidentWorsened(incident.key, attempt.number)
 
-    def _elapse(self, incident: Incident, now: Now) -> Iterator[Operation]:
-        """Yield ``Elapsed`` for each step that has timed out on this agent's monotonic clock."""
+    def _elapse(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
+        """Yield ``StepTimedOut`` for each step that has timed out on this agent's monotonic clock."""
         attempt, waited_ms = incident.attempt, self._stopwatch.waited_ms(incident, now)
         entered_ms = self._stopwatch.entered(incident, now).unix_ms
         is_for_people = self._is_for_people(incident, now)
-        lag_ms = self._window.lag_ms(causes_of(incident)) + turned_away_ms(attempt)
+        lag_ms = self._window.lag_ms(causes_of(incident)) + load_shedding_ms(attempt)
         patience = self._council.rules.patience
         awaited = deadlines(incident, patience, entered_ms)
         status_age_ms = self._window.status_age_ms(now.unix_ms)
         is_blind = status_age_ms is not None and status_age_ms > STALE_MS
-        for step, after_ms in suited(
+        for step, after_ms in adjust_deadlines(
             awaited,
             incident,
             is_for_people=is_for_people,
@@ -487,10 +522,10 @@ class Mind:
             voices = attempt.elapsed.get(step, ())
             if waited_ms < after_ms or self.agent in voices:
                 continue
-            if step is Step.ASSESS and self._may_look(suspects_of(incident), incident, now):
+            if step is IncidentStep.ASSESS and self._may_look(suspects_of(incident), incident, now):
                 continue
             if self._once("elapsed", incident.key, str(attempt.number), str(step)):
-                yield Elapsed(incident.key, attempt.number, step)
+                yield StepTimedOut(incident.key, attempt.number, step)
 
 
 Spoken = StatementLog

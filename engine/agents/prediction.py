@@ -7,47 +7,47 @@ only if the limit is too near for an operator to respond in time.
 
 import msgspec
 
-from engine.agents.judgement import Judgement, claimed_signal
+from engine.agents.judgement import PlanJudgement, claimed_signal
 from engine.agents.orchestrator_findings import has_failing_replica
 from engine.agents.probe_evidence import gets_no_answer
 from engine.agents.service_internals import settings_changed_ms
-from engine.agents.symptom_location import did_well_since, shows_at
-from engine.analysis.diagnosis.calls import LEAST_BAD
+from engine.agents.symptom_location import indicator_services, worked_after_change
+from engine.analysis.diagnosis.calls import MIN_BAD
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.core.stats.exhaustion_forecasts import Foreseen
+from engine.core.stats.exhaustion_forecasts import ExhaustionForecast
 from engine.core.types import (
-    Adjust,
     Anomaly,
-    Evidence,
+    AssessmentVerdict,
     FaultKind,
-    Knob,
-    Plan,
+    HypothesisEvidence,
+    RemediationPlan,
     RestartService,
     RollBack,
+    RuntimeParameterKind,
     ServiceName,
-    Signal,
+    SetParameter,
+    SignalId,
     SignalKind,
-    Verdict,
 )
 from engine.telemetry.series import LinkSeries
 from engine.telemetry.sliding_window import SlidingWindow
 
 HORIZON_MS = 600_000
 """The swarm acts on a limit that is reached within this time. Later ones only cause a warning."""
-FORESEEN_PERMILLE = 900
+FORECAST_PERMILLE = 900
 """The likelihood that a forecast comes true: the precision measured in ``docs/detection.md``."""
-NOW_MS = 4_500
+RECENT_MS = 4_500
 BEFORE_MS = 13_500
-LEAST_TIME_LEFT_MS = 1_000
+MIN_TIME_LEFT_MS = 1_000
 LONG_AGO_MS = 100_000
 """Lookback for the earlier load, which is needed because a lasting overload becomes the baseline."""
-GROWN_TIMES = 1.2
+GROWTH_FACTOR = 1.2
 
 
-class Forecast(msgspec.Struct, frozen=True):
+class LimitForecast(msgspec.Struct, frozen=True):
     """A limit that will be reached if the trend continues. Times are in Unix milliseconds."""
 
-    signal: Signal
+    signal: SignalId
     began_ms: int
     """When the trend began."""
     crosses_at_ms: int
@@ -57,18 +57,18 @@ class Forecast(msgspec.Struct, frozen=True):
     """The forecast expressed as a current anomaly."""
 
 
-def forecasts(window: SlidingWindow, now_ms: int) -> tuple[Forecast, ...]:
+def forecasts(window: SlidingWindow, now_ms: int) -> tuple[LimitForecast, ...]:
     """Return the expected limit crossings, soonest first."""
     if window.is_stale(now_ms):
         return ()
     return tuple(map(_forecast, window.outlook.standing(now_ms / 1_000)))
 
 
-def _forecast(foreseen: Foreseen) -> Forecast:
-    signal = Signal(ServiceName(foreseen.service), SignalKind(foreseen.kind))
+def _forecast(foreseen: ExhaustionForecast) -> LimitForecast:
+    signal = SignalId(ServiceName(foreseen.service), SignalKind(foreseen.kind))
     observed, usual = (round(1_000 * share) for share in (foreseen.share, foreseen.usual_share))
-    anomaly = Anomaly(signal, observed, usual, foreseen.samples, FORESEEN_PERMILLE)
-    return Forecast(
+    anomaly = Anomaly(signal, observed, usual, foreseen.samples, FORECAST_PERMILLE)
+    return LimitForecast(
         signal,
         began_ms=round(1_000 * foreseen.began_s),
         crosses_at_ms=round(1_000 * foreseen.crosses_s),
@@ -91,9 +91,9 @@ def expects_recovery(
         return None
     if window.dead_for(service, now_ms)[0] >= 2:
         return False
-    around = shows_at(window, manifest, service, now_ms)
+    around = indicator_services(window, manifest, service, now_ms)
     shares = [
-        (_bad_share(series, now_ms - NOW_MS, now_ms), _bad_share(series, *_before(now_ms)))
+        (_bad_share(series, now_ms - RECENT_MS, now_ms), _bad_share(series, *_before(now_ms)))
         for (_, callee), series in window.links.items()
         if callee in around
     ]
@@ -104,45 +104,51 @@ def expects_recovery(
     return all(late <= 0.2 * early for late, early in suffering)
 
 
-def assess(window: SlidingWindow, manifest: Manifest, plan: Plan, now_ms: int) -> Judgement:
+def assess(
+    window: SlidingWindow, manifest: Manifest, plan: RemediationPlan, now_ms: int
+) -> PlanJudgement:
     """Assess whether the plan is needed, since the fault will not heal itself, and is not too late."""
-    signal = Signal(plan.hypothesis.service, SignalKind.ERRORS)
-    if plan.not_after_ms - now_ms < LEAST_TIME_LEFT_MS:
-        return Judgement(Verdict.REJECT, 0, (Evidence(signal, -5_000),))
+    signal = SignalId(plan.hypothesis.service, SignalKind.ERRORS)
+    if plan.not_after_ms - now_ms < MIN_TIME_LEFT_MS:
+        return PlanJudgement(AssessmentVerdict.REJECT, 0, (HypothesisEvidence(signal, -5_000),))
     if plan.hypothesis.kind is FaultKind.LEAK:
-        return _of_leak(window, plan.hypothesis.service, now_ms)
-    if plan.hypothesis.kind is FaultKind.OVERLOADED and not _grows(
+        return _assess_leak(window, plan.hypothesis.service, now_ms)
+    if plan.hypothesis.kind is FaultKind.OVERLOADED and not _load_has_grown(
         window, plan.hypothesis.service, now_ms
     ):
-        signal = Signal(plan.hypothesis.service, SignalKind.TRAFFIC)
-        return Judgement(Verdict.REJECT, 50, (Evidence(signal, -3_000),))
+        signal = SignalId(plan.hypothesis.service, SignalKind.TRAFFIC)
+        return PlanJudgement(AssessmentVerdict.REJECT, 50, (HypothesisEvidence(signal, -3_000),))
     suspect = plan.hypothesis.service
     if window.is_halted(suspect, now_ms) or has_failing_replica(window, suspect, now_ms):
         # Only another signal resumes a halted process, and Docker replaces no replica.
-        alive = Signal(plan.hypothesis.service, SignalKind.LIVENESS)
-        return Judgement(Verdict.ACCEPT, 950, (Evidence(alive, 3_000),))
-    if _comes_at_another_time(plan, window, now_ms):
-        changed = Signal(plan.hypothesis.service, claimed_signal(plan))
-        return Judgement(Verdict.REJECT, 100, (Evidence(changed, -3_000),))
+        alive = SignalId(plan.hypothesis.service, SignalKind.LIVENESS)
+        return PlanJudgement(AssessmentVerdict.ACCEPT, 950, (HypothesisEvidence(alive, 3_000),))
+    if _onset_contradicts_plan(plan, window, now_ms):
+        changed = SignalId(plan.hypothesis.service, claimed_signal(plan))
+        return PlanJudgement(AssessmentVerdict.REJECT, 100, (HypothesisEvidence(changed, -3_000),))
     heals = expects_recovery(window, manifest, plan.hypothesis.service, now_ms)
     if heals is None:
-        return Judgement(Verdict.ABSTAIN, 0)
+        return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
     if heals:
-        return Judgement(Verdict.REJECT, 100, (Evidence(signal, -3_000),))
+        return PlanJudgement(AssessmentVerdict.REJECT, 100, (HypothesisEvidence(signal, -3_000),))
     gone = window.dead_for(plan.hypothesis.service, now_ms)[0] >= 2
     if gone or gets_no_answer(window, plan.hypothesis.service, now_ms):
-        signal = Signal(plan.hypothesis.service, SignalKind.LIVENESS)
-    return Judgement(Verdict.ACCEPT, 950 if gone else 800, (Evidence(signal, 3_000),))
+        signal = SignalId(plan.hypothesis.service, SignalKind.LIVENESS)
+    return PlanJudgement(
+        AssessmentVerdict.ACCEPT, 950 if gone else 800, (HypothesisEvidence(signal, 3_000),)
+    )
 
 
-def _comes_at_another_time(plan: Plan, window: SlidingWindow, now_ms: int) -> bool:
+def _onset_contradicts_plan(plan: RemediationPlan, window: SlidingWindow, now_ms: int) -> bool:
     """Check whether the onset of the failure contradicts the plan's action.
 
     A rollback does not help if the change worked at first. A restart does not help if the change
     never worked.
     """
     for action in plan.actions:
-        is_turned_back = isinstance(action, Adjust) and action.knob is Knob.SETTINGS
+        is_turned_back = (
+            isinstance(action, SetParameter) and action.knob is RuntimeParameterKind.SETTINGS
+        )
         if not isinstance(action, RollBack | RestartService) and not is_turned_back:
             continue
         released = window.changed_ms(action.service, now_ms - LONG_AGO_MS) or 0
@@ -150,12 +156,15 @@ def _comes_at_another_time(plan: Plan, window: SlidingWindow, now_ms: int) -> bo
         changed_ms, goes_back = configured if is_turned_back else released, True
         if isinstance(action, RestartService):
             changed_ms, goes_back = max(released, configured), False
-        if changed_ms and did_well_since(window, action.service, changed_ms, now_ms) is goes_back:
+        if (
+            changed_ms
+            and worked_after_change(window, action.service, changed_ms, now_ms) is goes_back
+        ):
             return True
     return False
 
 
-def _of_leak(window: SlidingWindow, service: ServiceName, now_ms: int) -> Judgement:
+def _assess_leak(window: SlidingWindow, service: ServiceName, now_ms: int) -> PlanJudgement:
     """Assess whether this agent also forecasts that ``service`` will soon exhaust a resource."""
     near = [
         forecast
@@ -163,26 +172,28 @@ def _of_leak(window: SlidingWindow, service: ServiceName, now_ms: int) -> Judgem
         if forecast.signal.service == service and forecast.crosses_at_ms - now_ms <= HORIZON_MS
     ]
     if not near:
-        return Judgement(Verdict.ABSTAIN, 0)
-    evidence = tuple(Evidence(forecast.signal, 5 * FORESEEN_PERMILLE) for forecast in near[:8])
-    return Judgement(Verdict.ACCEPT, FORESEEN_PERMILLE, evidence)
+        return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
+    evidence = tuple(
+        HypothesisEvidence(forecast.signal, 5 * FORECAST_PERMILLE) for forecast in near[:8]
+    )
+    return PlanJudgement(AssessmentVerdict.ACCEPT, FORECAST_PERMILLE, evidence)
 
 
-def _grows(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+def _load_has_grown(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
     """Check whether ``service`` is up and has more load than recently or than its baseline."""
     if window.dead_for(service, now_ms)[0]:
         return False
     into = [it for (_, callee), it in window.links.items() if callee == service]
-    lately = [it.counts(now_ms - NOW_MS, now_ms) for it in into]
+    lately = [it.counts(now_ms - RECENT_MS, now_ms) for it in into]
     asked = sum(1_000 * it.attempts / max(1, it.span_ms) for it in lately)
     usual = sum(it.habit.per_second for it in into)
     earlier = [it.counts(now_ms - LONG_AGO_MS, now_ms - LONG_AGO_MS // 2) for it in into]
     before = sum(1_000 * it.attempts / max(1, it.span_ms) for it in earlier)
-    return asked > GROWN_TIMES * min(usual, before or usual)
+    return asked > GROWTH_FACTOR * min(usual, before or usual)
 
 
 def _before(now_ms: int) -> tuple[int, int]:
-    return now_ms - BEFORE_MS, now_ms - NOW_MS
+    return now_ms - BEFORE_MS, now_ms - RECENT_MS
 
 
 def _bad_share(series: LinkSeries, from_ms: int, to_ms: int) -> float | None:
@@ -191,4 +202,4 @@ def _bad_share(series: LinkSeries, from_ms: int, to_ms: int) -> float | None:
         return None
     bad = max(counts.failures, counts.late)
     # A healthy link also has one or two bad requests.
-    return bad / counts.attempts if bad >= LEAST_BAD else 0.0
+    return bad / counts.attempts if bad >= MIN_BAD else 0.0

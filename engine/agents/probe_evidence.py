@@ -12,52 +12,54 @@ from typing import NamedTuple
 
 from engine.agents.suppression import is_stopped
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.consensus.state_machine import Incident, IncidentStatus
-from engine.core.types import AgentId, Anomaly, ServiceName, Signal, SignalKind, Tried
-from engine.telemetry.probe_schedule import SHORT_RUN
-from engine.telemetry.samples import HealthAnswer
+from engine.consensus.state_machine import IncidentLifecycleState, IncidentStatus
+from engine.core.types import AgentId, AgentProbeReport, Anomaly, ServiceName, SignalId, SignalKind
+from engine.telemetry.probe_schedule import MAX_FAILURES_FOR_FOLLOW_UP
+from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.series import LinkSeries
-from engine.telemetry.sliding_window import STANDS_MS, USERS, SlidingWindow, unkept
+from engine.telemetry.sliding_window import CHECK_VALID_MS, USERS, SlidingWindow, probe_source_name
 
 __all__ = [
-    "SAID_PERMILLE",
-    "WAITED_MS",
-    "Answers",
-    "awaited",
-    "broken_promises",
+    "FAILED_PROBE_PERMILLE",
+    "MIN_BLOCKED_MS",
+    "ProbeStreak",
     "gets_no_answer",
-    "has_seen_it_end",
-    "has_yet_to_look",
-    "in_question",
-    "is_kept",
-    "is_kept_again",
-    "lately",
-    "let_users_wait",
-    "suffers_since_ms",
-    "tried",
+    "has_yet_to_probe",
+    "incident_probe_targets",
+    "latest_probe_results",
+    "probe_passed_since",
+    "probe_passes",
+    "probes_show_recovery",
+    "recent_streak",
+    "services_blocking_users",
+    "starting_services",
+    "user_impact_since_ms",
+    "user_probe_anomalies",
 ]
 
-SAID_PERMILLE = (0, 900, 970, 990)
+FAILED_PROBE_PERMILLE = (0, 900, 970, 990)
 """Likelihood by number of consecutive failures, with the last value for any more. One failure confirms a claim, and two open an incident."""
 SLOW_PERMILLE = (0, 700, 900, 970)
 """Likelihood by number of consecutive slow responses. It is lower because a busy machine also slows a page for a while."""
-SLOW_TIMES = 3.0
+SLOW_FACTOR = 3.0
 """Multiple of the usual latency that counts as slow. An agent learns the usual latency in about twenty minutes."""
-REMEMBERED_MS = STANDS_MS
-WAITED_MS = 3_000.0
+REMEMBERED_MS = CHECK_VALID_MS
+MIN_BLOCKED_MS = 3_000.0
 """A probe that failed sooner was not waiting for a blocked service."""
-LEAST_TIMED = 8.0
+MIN_LATENCY_SAMPLES = 8.0
 """Number of responses that are needed to know a page's usual latency."""
 INTERMITTENT_MS = 60_000
 INTERMITTENT_FAILURES = 3
 """So many failed probes within ``INTERMITTENT_MS`` are an outage even with good ones between them."""
 STEADY_AFTER = 6
 """Good probes in a row that end intermittent failures. One round of follow-up requests provides them."""
-_SOUGHT = frozenset({IncidentStatus.OPEN, IncidentStatus.DIAGNOSED, IncidentStatus.HANDED_OVER})
-NOBODY: Mapping[str, int] = MappingProxyType({})
+_CAUSE_SEARCH_STATUSES = frozenset(
+    {IncidentStatus.OPEN, IncidentStatus.DIAGNOSED, IncidentStatus.HANDED_OVER}
+)
+NO_SUPPRESSION: Mapping[str, int] = MappingProxyType({})
 
 
-class Answers(NamedTuple):
+class ProbeStreak(NamedTuple):
     """The latest consecutive results of the user-facing probe that are bad in the same way."""
 
     errors: int
@@ -69,7 +71,9 @@ class Answers(NamedTuple):
     """When the first probe of the streak was sent."""
 
 
-def in_question(incidents: Iterable[Incident], manifest: Manifest) -> frozenset[str]:
+def incident_probe_targets(
+    incidents: Iterable[IncidentLifecycleState], manifest: Manifest
+) -> frozenset[str]:
     """Return the services and user-facing probes to check more often because of ``incidents``.
 
     If only user impact is known, the cause may be anywhere below the entry service, so all those
@@ -77,7 +81,7 @@ def in_question(incidents: Iterable[Incident], manifest: Manifest) -> frozenset[
     symptoms and the suspects of proposed plans are included, so that many agents see them soon. A
     user-facing probe is always included unless it depends on none of these services.
     """
-    signals, sought = set[Signal](), set[Signal]()
+    signals, sought = set[SignalId](), set[SignalId]()
     planned = set[ServiceName]()
     for incident in incidents:
         if incident.status is IncidentStatus.PROPOSED:
@@ -85,17 +89,19 @@ def in_question(incidents: Iterable[Incident], manifest: Manifest) -> frozenset[
         seen = (incident.anomalies, *incident.witnesses.values())
         found = {anomaly.signal for anomalies in seen for anomaly in anomalies}
         signals |= found
-        if incident.status in _SOUGHT:
+        if incident.status in _CAUSE_SEARCH_STATUSES:
             sought |= found
     asked = {it.service for it in sought if it.caller == USERS}
     below = {
         it.name for it in manifest.service if not asked.isdisjoint(manifest.callers_of(it.name))
     }
     ill = below.union(planned, (it.service for it in signals))
-    return frozenset(map(str, ill)).union(map(unkept, _who_may_need(ill, manifest)))
+    return frozenset(map(str, ill)).union(
+        map(probe_source_name, _possible_dependents(ill, manifest))
+    )
 
 
-def _who_may_need(services: Collection[ServiceName], manifest: Manifest) -> set[ServiceName]:
+def _possible_dependents(services: Collection[ServiceName], manifest: Manifest) -> set[ServiceName]:
     """Return ``services``, their callers, and all services whose dependencies are unknown."""
     if not services:
         return set()
@@ -104,19 +110,19 @@ def _who_may_need(services: Collection[ServiceName], manifest: Manifest) -> set[
     return set(services).union(untold, *map(manifest.callers_of, services))
 
 
-def suspects_of(incident: Incident) -> set[ServiceName]:
+def suspects_of(incident: IncidentLifecycleState) -> set[ServiceName]:
     """Return the services that the pending plans name as the cause."""
     proposals = incident.attempt.proposals.values()
     return {it.plan.hypothesis.service for it in proposals if not it.refused}
 
 
-def said_ill(incident: Incident) -> set[ServiceName]:
+def reported_unhealthy(incident: IncidentLifecycleState) -> set[ServiceName]:
     """Return the services that the incident's witnesses report as failing health checks."""
     seen = (anomaly.signal for found in incident.witnesses.values() for anomaly in found)
     return {it.service for it in seen if it.kind is SignalKind.LIVENESS}
 
 
-def has_yet_to_look(
+def has_yet_to_probe(
     window: SlidingWindow, service: ServiceName, since_ms: int, now_ms: int
 ) -> bool:
     """Check whether this agent's latest check of ``service`` passed but predates ``since_ms``."""
@@ -134,10 +140,10 @@ def gets_no_answer(window: SlidingWindow, service: ServiceName, now_ms: int) -> 
     if window.awaits_all:
         return False
     newest = window.bad_answers(service, 0, now_ms)[:1]
-    return bool(newest) and newest[0] is not HealthAnswer.UNWELL
+    return bool(newest) and newest[0] is not HealthCheckResult.UNWELL
 
 
-def awaited(window: SlidingWindow, now_ms: int) -> frozenset[str]:
+def starting_services(window: SlidingWindow, now_ms: int) -> frozenset[str]:
     """Return the services that were just started and whose health is not known yet.
 
     Their callers are not probed early, because they are busy enough warming up.
@@ -150,11 +156,11 @@ def awaited(window: SlidingWindow, now_ms: int) -> frozenset[str]:
     )
 
 
-def broken_promises(
+def user_probe_anomalies(
     window: SlidingWindow,
     now_ms: int,
     over_ms: int,
-    calm: Mapping[str, int] = NOBODY,
+    calm: Mapping[str, int] = NO_SUPPRESSION,
 ) -> list[Anomaly]:
     """Return the anomalies from this agent's probes of user-facing URLs.
 
@@ -165,25 +171,25 @@ def broken_promises(
         if not window.is_own_page((caller, callee)):
             continue
         since_ms = max(over_ms, calm.get(callee, 0))
-        answers = lately(series, since_ms, now_ms)
+        answers = recent_streak(series, since_ms, now_ms)
         runs = (
-            (SignalKind.ERRORS, answers.errors, SAID_PERMILLE),
+            (SignalKind.ERRORS, answers.errors, FAILED_PROBE_PERMILLE),
             (SignalKind.LATENCY, answers.late, SLOW_PERMILLE),
         )
         for kind, run, permilles in runs:
             if run:
                 permille = permilles[min(run, len(permilles) - 1)]
-                found.append(Anomaly(Signal(callee, kind, USERS), 1_000, 0, run, permille))
+                found.append(Anomaly(SignalId(callee, kind, USERS), 1_000, 0, run, permille))
     return found
 
 
-def is_kept(series: LinkSeries, now_ms: int) -> bool:
+def probe_passes(series: LinkSeries, now_ms: int) -> bool:
     """Check whether this agent's latest user-facing probe was neither failed nor slow."""
-    answers = lately(series, 0, now_ms)
+    answers = recent_streak(series, 0, now_ms)
     return not answers.errors and not answers.late
 
 
-def is_kept_again(window: SlidingWindow, service: ServiceName, since_ms: int) -> bool:
+def probe_passed_since(window: SlidingWindow, service: ServiceName, since_ms: int) -> bool:
     """Check whether the latest user-facing probe of ``service`` passed and is after ``since_ms``.
 
     Suppression does not apply here: a manual restart can keep an incident from opening, but cannot
@@ -199,26 +205,34 @@ def is_kept_again(window: SlidingWindow, service: ServiceName, since_ms: int) ->
     return not newest.counts.errors and _intermittent(series, 0, newest.end_ms) is None
 
 
-def suffers_since_ms(window: SlidingWindow, now_ms: int) -> int | None:
+def user_impact_since_ms(window: SlidingWindow, now_ms: int) -> int | None:
     """Return since when the user-facing probes have been failing, or None if they pass."""
-    asked = [lately(it, 0, now_ms) for link, it in window.links.items() if window.is_own_page(link)]
+    asked = [
+        recent_streak(it, 0, now_ms)
+        for link, it in window.links.items()
+        if window.is_own_page(link)
+    ]
     return min((it.since_ms for it in asked if it.errors), default=None)
 
 
-def tried(agent: AgentId, window: SlidingWindow, now_ms: int) -> tuple[Tried, ...]:
+def latest_probe_results(
+    agent: AgentId, window: SlidingWindow, now_ms: int
+) -> tuple[AgentProbeReport, ...]:
     """Return the latest result of each user-facing probe of ``agent``, whatever the cause."""
     found = []
     for (caller, callee), series in window.links.items():
         newest = series.newest
         if newest is None or not window.is_own_page((caller, callee)):
             continue
-        answers = lately(series, 0, now_ms)
+        answers = recent_streak(series, 0, now_ms)
         failing_ms = answers.asked_ms if answers.errors else 0
-        found.append(Tried(agent, callee, newest.end_ms, failing_ms, newest.counts.busy_ms))
+        found.append(
+            AgentProbeReport(agent, callee, newest.end_ms, failing_ms, newest.counts.busy_ms)
+        )
     return tuple(found)
 
 
-def let_users_wait(window: SlidingWindow, now_ms: int) -> frozenset[ServiceName]:
+def services_blocking_users(window: SlidingWindow, now_ms: int) -> frozenset[ServiceName]:
     """Return the deepest services on the call path that make user-facing probes time out."""
     asked = {
         callee
@@ -230,13 +244,13 @@ def let_users_wait(window: SlidingWindow, now_ms: int) -> frozenset[ServiceName]
     calls |= {
         (it.name, callee) for it in window.manifest.service for callee in window.waits_for(it.name)
     }
-    below = _below(asked, calls) | asked
+    below = _transitive_callees(asked, calls) | asked
     late = {it for it in below if window.keeps_waiting(it, now_ms)}
-    passed_on = {it for it in late if not late.isdisjoint(_below({it}, calls) - {it})}
+    passed_on = {it for it in late if not late.isdisjoint(_transitive_callees({it}, calls) - {it})}
     return frozenset(late - passed_on or late)
 
 
-def _below(
+def _transitive_callees(
     callers: Collection[str], calls: Collection[tuple[str, ServiceName]]
 ) -> set[ServiceName]:
     """Return all services that ``callers`` call, directly or indirectly."""
@@ -250,12 +264,12 @@ def _below(
 
 def _is_waited_for(series: LinkSeries, now_ms: int) -> bool:
     newest = series.newest
-    if newest is None or not lately(series, 0, now_ms).errors:
+    if newest is None or not recent_streak(series, 0, now_ms).errors:
         return False
-    return newest.counts.busy_ms >= WAITED_MS
+    return newest.counts.busy_ms >= MIN_BLOCKED_MS
 
 
-def has_seen_it_end(
+def probes_show_recovery(
     window: SlidingWindow, anomalies: Collection[Anomaly], since_ms: int, *, doubts: bool = True
 ) -> bool:
     """Check whether this agent's checks of the signals in ``anomalies`` passed after ``since_ms``.
@@ -264,7 +278,7 @@ def has_seen_it_end(
     """
     for signal in {it.signal for it in anomalies}:
         if signal.caller == USERS:
-            if not is_kept_again(window, signal.service, since_ms):
+            if not probe_passed_since(window, signal.service, since_ms):
                 return False
         elif is_stopped(window, signal.service):
             continue  # It was stopped on purpose, so it need not respond.
@@ -275,7 +289,7 @@ def has_seen_it_end(
     return True
 
 
-def lately(series: LinkSeries, since_ms: int, now_ms: int) -> Answers:
+def recent_streak(series: LinkSeries, since_ms: int, now_ms: int) -> ProbeStreak:
     """Return the latest streak of failed or of slow probes after ``since_ms``.
 
     Intermittent failures count as one streak, so that a success between them does not hide them.
@@ -284,14 +298,14 @@ def lately(series: LinkSeries, since_ms: int, now_ms: int) -> Answers:
     if intermittent is not None:
         return intermittent
     errors = late = 0
-    usual_ms = series.habit.mean_of(LEAST_TIMED)
+    usual_ms = series.habit.mean_of(MIN_LATENCY_SAMPLES)
     begins_ms = asked_ms = now_ms
     for step in reversed(series.steps(now_ms - REMEMBERED_MS, now_ms)):
         counts = step.counts
         if not counts.requests:
             continue
         is_late = bool(
-            counts.late and usual_ms is not None and counts.busy_ms > SLOW_TIMES * usual_ms
+            counts.late and usual_ms is not None and counts.busy_ms > SLOW_FACTOR * usual_ms
         )
         is_alike = (counts.errors and not late) or (is_late and not errors)
         if step.end_ms <= since_ms or not is_alike:
@@ -299,10 +313,10 @@ def lately(series: LinkSeries, since_ms: int, now_ms: int) -> Answers:
         errors, late = errors + counts.errors, late + is_late
         begins_ms = step.begin_ms
         asked_ms = max(begins_ms, step.end_ms - counts.busy_ms)
-    return Answers(errors, late, begins_ms, asked_ms)
+    return ProbeStreak(errors, late, begins_ms, asked_ms)
 
 
-def _intermittent(series: LinkSeries, since_ms: int, now_ms: int) -> Answers | None:
+def _intermittent(series: LinkSeries, since_ms: int, now_ms: int) -> ProbeStreak | None:
     """Return the recent failures if successes separate them and the probe is not steady again."""
     failures = runs = good = begins_ms = asked_ms = 0
     for step in reversed(series.steps(now_ms - INTERMITTENT_MS, now_ms)):
@@ -313,9 +327,9 @@ def _intermittent(series: LinkSeries, since_ms: int, now_ms: int) -> Answers | N
             continue
         runs += bool(good) or not failures
         failures, good = failures + step.counts.errors, 0
-        if runs == 1 and failures > SHORT_RUN:
+        if runs == 1 and failures > MAX_FAILURES_FOR_FOLLOW_UP:
             return None  # A continuous outage ends with its first success, whatever came before it.
         begins_ms = step.begin_ms
         asked_ms = max(begins_ms, step.end_ms - step.counts.busy_ms)
     is_intermittent = runs > 1 and failures >= INTERMITTENT_FAILURES
-    return Answers(failures, 0, begins_ms, asked_ms) if is_intermittent else None
+    return ProbeStreak(failures, 0, begins_ms, asked_ms) if is_intermittent else None

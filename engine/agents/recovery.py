@@ -11,35 +11,35 @@ from collections.abc import Collection
 
 from engine.agents.backlogs import growing_queue
 from engine.agents.clean_exits import has_quit_unmissed, misses_stopped
-from engine.agents.exception_surges import outcry
-from engine.agents.logged_causes import TRUE_MS, still_says
-from engine.agents.orchestrator_findings import standing_complaint
-from engine.agents.probe_evidence import is_kept
+from engine.agents.exception_surges import own_error_spike
+from engine.agents.logged_causes import CAUSE_VALID_MS, still_logs_cause
+from engine.agents.orchestrator_findings import persistent_finding
+from engine.agents.probe_evidence import probe_passes
 from engine.agents.suppression import is_stopped
-from engine.agents.sustained_anomalies import lasting
+from engine.agents.sustained_anomalies import find_sustained_anomalies
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.core.lifecycle import State
+from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.stats.bayes import log_bayes_factor
-from engine.core.stats.ratios import surely_greater
+from engine.core.stats.ratios import is_significantly_greater
 from engine.core.types import ServiceName
-from engine.telemetry.samples import HealthAnswer
+from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.series import Counts, LinkSeries
 from engine.telemetry.sliding_window import Link, SlidingWindow
 
 SETTLED_SPAN_MS = 4_500
-LEAST_RECOVERY_MS = 3_000
-LEAST_REQUESTS = 10
+MIN_RECOVERY_MS = 3_000
+MIN_REQUESTS = 10
 ALARM_PERMILLE = 950
 """The anomaly likelihood that opens an incident. The same likelihood keeps an incident open, because it would otherwise reopen at once."""
-LEAST_LEARNT_MS = 20_000
+MIN_BASELINE_MS = 20_000
 """Observation time that is needed before the usual traffic is known."""
 BEFORE_SPAN_MS = 10_000
 AFTER_SPAN_MS = 8_000
-NEWEST_MS, LEAST_NEWEST = 3_000, 5
-NOBODY: frozenset[ServiceName] = frozenset()
+RECENT_SPAN_MS, MIN_RECENT_REQUESTS = 3_000, 5
+NO_SERVICES: frozenset[ServiceName] = frozenset()
 
 
-def recovered(
+def has_recovered(
     window: SlidingWindow,
     manifest: Manifest,
     since_ms: int,
@@ -55,19 +55,19 @@ def recovered(
     which this incident affected, are always checked, because their callers are still failing
     whichever incident is responsible.
     """
-    if window.is_stale(now_ms) or now_ms - since_ms < LEAST_RECOVERY_MS:
+    if window.is_stale(now_ms) or now_ms - since_ms < MIN_RECOVERY_MS:
         return False
-    judged = _on_the_way(manifest, about) - (set(apart) - set(about))
+    judged = _with_callers(manifest, about) - (set(apart) - set(about))
     if any(
         it.signal.service in judged and it.likelihood_permille >= ALARM_PERMILLE
-        for it in lasting(window, manifest, now_ms)
+        for it in find_sustained_anomalies(window, manifest, now_ms)
     ):
         return False
-    if not all(_is_well(window, name, since_ms, now_ms) for name in judged):
+    if not all(_is_healthy(window, name, since_ms, now_ms) for name in judged):
         return False
     elsewhere = set(apart) - set(about)
     return all(
-        _is_calm(window, link, series, manifest, elsewhere, since_ms, now_ms)
+        _is_link_normal(window, link, series, manifest, elsewhere, since_ms, now_ms)
         for link, series in window.links.items()
         if link[1] in judged or link in felt
     )
@@ -77,10 +77,10 @@ def are_healthy(
     window: SlidingWindow, services: Collection[ServiceName], since_ms: int, now_ms: int
 ) -> bool:
     """Check the status, health checks, logs and alerts of ``services``, but not the calls to them."""
-    return all(_is_well(window, name, since_ms, now_ms) for name in services)
+    return all(_is_healthy(window, name, since_ms, now_ms) for name in services)
 
 
-def worse(
+def has_worsened(
     window: SlidingWindow,
     manifest: Manifest,
     before_ms: int,
@@ -94,27 +94,27 @@ def worse(
     was up and is now down. If ``about`` names the services that were acted on, only their incoming
     calls are checked. For a datastore, the incoming calls of its callers are used.
     """
-    if window.is_stale(now_ms) or now_ms - since_ms < LEAST_RECOVERY_MS + 1_000:
+    if window.is_stale(now_ms) or now_ms - since_ms < MIN_RECOVERY_MS + 1_000:
         return False
     names = about or [spec.name for spec in manifest.service]
-    if any(_has_gone(window, name, before_ms, now_ms) for name in names):
+    if any(_went_down(window, name, before_ms, now_ms) for name in names):
         return True
-    judged = _witnesses(manifest, about)
+    judged = _indicator_services(manifest, about)
     for (_, callee), series in window.links.items():
         if callee not in judged:
             continue
         lag_ms = series.lag_ms
-        if now_ms - since_ms - lag_ms < LEAST_RECOVERY_MS + 1_000:
+        if now_ms - since_ms - lag_ms < MIN_RECOVERY_MS + 1_000:
             continue  # This delayed data still describes the time before the action.
         then = (before_ms + lag_ms - BEFORE_SPAN_MS, before_ms + lag_ms)
         lately = (max(since_ms + lag_ms, now_ms - AFTER_SPAN_MS), now_ms)
         before, after = series.counts(*then), series.counts(*lately)
-        if min(before.attempts, after.attempts) < LEAST_REQUESTS:
+        if min(before.attempts, after.attempts) < MIN_REQUESTS:
             continue
-        newest = series.counts(now_ms - NEWEST_MS, now_ms)
-        if newest.attempts >= LEAST_NEWEST and not (series.failures(newest) or newest.late):
+        newest = series.counts(now_ms - RECENT_SPAN_MS, now_ms)
+        if newest.attempts >= MIN_RECENT_REQUESTS and not (series.failures(newest) or newest.late):
             continue  # The errors and latency from the new process's startup have passed.
-        blameless = _below(window, callee, about) if about else []
+        blameless = _outgoing_links(window, callee, about) if about else []
         pairs = [
             (
                 _own_failures(series, after, blameless, lately),
@@ -123,7 +123,9 @@ def worse(
         ]
         if not series.excuses_lateness:
             pairs.append((_own_late(after, blameless, lately), _own_late(before, blameless, then)))
-        if any(surely_greater(b, after.attempts, a, before.attempts, 0.1) for b, a in pairs):
+        if any(
+            is_significantly_greater(b, after.attempts, a, before.attempts, 0.1) for b, a in pairs
+        ):
             return True
     return False
 
@@ -131,14 +133,14 @@ def worse(
 # --- Which services are checked -------------------------------------------------------------------
 
 
-def _on_the_way(manifest: Manifest, about: Collection[ServiceName]) -> set[ServiceName]:
+def _with_callers(manifest: Manifest, about: Collection[ServiceName]) -> set[ServiceName]:
     """Return ``about`` and all direct and indirect callers, or all services if it is empty."""
     if not about:
         return {spec.name for spec in manifest.service}
     return {*about, *(caller for name in about for caller in manifest.callers_of(name))}
 
 
-def _witnesses(manifest: Manifest, about: Collection[ServiceName]) -> set[ServiceName]:
+def _indicator_services(manifest: Manifest, about: Collection[ServiceName]) -> set[ServiceName]:
     """Return the services whose incoming calls show the health of ``about`` (all if empty)."""
     if not about:
         return {spec.name for spec in manifest.service}
@@ -150,7 +152,7 @@ def _witnesses(manifest: Manifest, about: Collection[ServiceName]) -> set[Servic
     return {*about, *hidden}
 
 
-def _below(
+def _outgoing_links(
     window: SlidingWindow, service: ServiceName, about: Collection[ServiceName]
 ) -> list[LinkSeries]:
     """Return the outgoing links of ``service``, except those to the services in ``about``."""
@@ -164,7 +166,7 @@ def _below(
 # --- Checks of one service or link ----------------------------------------------------------------
 
 
-def _is_well(window: SlidingWindow, service: ServiceName, since_ms: int, now_ms: int) -> bool:
+def _is_healthy(window: SlidingWindow, service: ServiceName, since_ms: int, now_ms: int) -> bool:
     """Check whether the status, health checks, logs and alerts show ``service`` as healthy."""
     from_ms = max(since_ms, now_ms - SETTLED_SPAN_MS)
     if is_stopped(window, service) and window.knows_status(service, now_ms):
@@ -175,20 +177,27 @@ def _is_well(window: SlidingWindow, service: ServiceName, since_ms: int, now_ms:
         alive = window.alive_since(service, from_ms, now_ms)
         if len(alive) < 2 or not all(alive):
             return False
-    if window.is_halted(service, now_ms) or standing_complaint(window, service, now_ms) is not None:
+    if window.is_halted(service, now_ms) or persistent_finding(window, service, now_ms) is not None:
         return False
     spec, view = window.manifest.spec(service), window.life(service)
-    if spec is not None and spec.job and view is not None and view.life.state is not State.ENDED:
+    if (
+        spec is not None
+        and spec.job
+        and view is not None
+        and view.life.state is not ProcessLifecycleState.ENDED
+    ):
         return False  # A job that is running again has not yet shown that it succeeds.
-    if still_says(window, service, now_ms - TRUE_MS, now_ms) or outcry(window, service, now_ms):
+    if still_logs_cause(window, service, now_ms - CAUSE_VALID_MS, now_ms) or own_error_spike(
+        window, service, now_ms
+    ):
         return False  # Its log still reports the problem.
     if growing_queue(window, service, now_ms) or misses_stopped(window, service, now_ms):
         return False
     answers = window.answers(service, from_ms, now_ms)
-    return all(it is HealthAnswer.WELL for it in answers) and not window.alerts(service)
+    return all(it is HealthCheckResult.WELL for it in answers) and not window.alerts(service)
 
 
-def _is_calm(
+def _is_link_normal(
     window: SlidingWindow,
     link: Link,
     series: LinkSeries,
@@ -199,10 +208,10 @@ def _is_calm(
 ) -> bool:
     """Check whether a link's traffic, failures and latency are at their usual levels."""
     if window.is_own_page(link):
-        return is_kept(series, now_ms)
+        return probe_passes(series, now_ms)
     if not window.awaits_all and not window.hears_link(link, now_ms):
         return True  # There is no traffic or no telemetry, so there is no evidence either way.
-    if now_ms - since_ms - series.lag_ms < LEAST_RECOVERY_MS:
+    if now_ms - since_ms - series.lag_ms < MIN_RECOVERY_MS:
         return False  # This delayed data still describes the time before the action.
     lately = (max(since_ms + series.lag_ms, now_ms - SETTLED_SPAN_MS), now_ms)
     counts, habit = series.counts(*lately), series.habit
@@ -213,9 +222,9 @@ def _is_calm(
         if caller == link[1] and callee in elsewhere
     ]
     failed = _own_failures(series, counts, blameless, lately)
-    if is_outside(link[0], manifest):
-        known = habit.learnt_ms >= LEAST_LEARNT_MS
-        needed = min(LEAST_REQUESTS, int(usual / 2)) if known else LEAST_REQUESTS
+    if is_external_caller(link[0], manifest):
+        known = habit.learnt_ms >= MIN_BASELINE_MS
+        needed = min(MIN_REQUESTS, int(usual / 2)) if known else MIN_REQUESTS
         # Failures caused by another incident are excused, but do not show that users are served.
         telling = counts.requests - (series.failures(counts) - failed)
         if telling < needed or counts.span_ms < 2_500:
@@ -245,12 +254,12 @@ def _own_late(counts: Counts, below: Collection[LinkSeries], span: tuple[int, in
     return max(0, counts.late - sum(series.counts(*span).late for series in below))
 
 
-def _has_gone(window: SlidingWindow, service: ServiceName, before_ms: int, now_ms: int) -> bool:
+def _went_down(window: SlidingWindow, service: ServiceName, before_ms: int, now_ms: int) -> bool:
     was = window.alive_since(service, before_ms - BEFORE_SPAN_MS, before_ms)
     gone, for_ms = window.dead_for(service, now_ms)
     return bool(was) and all(was) and gone >= 3 and for_ms >= 2_000
 
 
-def is_outside(caller: str, manifest: Manifest) -> bool:
+def is_external_caller(caller: str, manifest: Manifest) -> bool:
     """Check whether ``caller`` is a user or other client from outside the fleet."""
     return bool(caller) and manifest.spec(caller) is None

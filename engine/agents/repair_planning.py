@@ -15,52 +15,57 @@ from collections.abc import Sequence
 
 from engine.agents import detection
 from engine.agents.facts import changed_ms
-from engine.agents.judgement import Judgement, refusal
-from engine.agents.orchestrator_findings import has_failing_replica, told_to_people
-from engine.agents.persistent_slowness import works_on
-from engine.agents.routes import asked_again, ill_ways, other_ways, runs_to_spare
-from engine.agents.service_internals import inside_of
-from engine.agents.suppression import why_not_now
-from engine.agents.symptom_location import store_in_trouble
+from engine.agents.judgement import PlanJudgement, reject_plan
+from engine.agents.orchestrator_findings import has_failing_replica, reject_if_operator_needed
+from engine.agents.persistent_slowness import is_slow_but_working
+from engine.agents.routes import (
+    degraded_callers,
+    has_retrying_caller,
+    removable_replicas,
+    reroute_actions,
+)
+from engine.agents.service_internals import internal_state
+from engine.agents.suppression import action_block_reason
+from engine.agents.symptom_location import failing_datastore
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.catalogues import NEWEST, Catalogue
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceStatus
 from engine.core.types import (
-    Adjust,
-    Deploy,
+    AssessmentVerdict,
     EndSession,
-    Evidence,
     FaultKind,
     FlushCache,
     Hypothesis,
-    Knob,
-    Plan,
+    HypothesisEvidence,
+    RedeployRelease,
+    RemediationPlan,
     Repair,
     RestartService,
     RollBack,
+    RuntimeParameterKind,
     ServiceName,
-    Signal,
+    SetParameter,
+    SignalId,
     SignalKind,
-    Verdict,
 )
-from engine.telemetry.samples import HealthAnswer
+from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.sliding_window import SlidingWindow
 
 SHED_S = 10
 """Duration of load shedding, which is enough for a service to catch up."""
 SCALED_S = 20
 """Minimum lifetime of an added replica. After that it is removed once it is not needed."""
-COUNTED_MS, OWN_TIMES = 11_000, 10
+COUNTED_MS, REQUESTS_PER_OWN_FAILURE = 11_000, 10
 """The span of two scrapes of a service's own metrics, and the number of requests per failure below which the service itself counts as failing."""
-BEGINS_MS = 3_000
+STARTUP_CRASH_MS = 3_000
 """A release that crashes within this time has never worked."""
-LEAST_PERMILLE = 100
+MIN_PERMILLE = 100
 """A less probable hypothesis does not justify any action."""
 RESTART = "restart-service"
 ROLL_BACK = "roll-back"
-UNWELL = frozenset({FaultKind.CRASH, FaultKind.HANG, FaultKind.ERRORS, FaultKind.SLOW})
+UNHEALTHY_KINDS = frozenset({FaultKind.CRASH, FaultKind.HANG, FaultKind.ERRORS, FaultKind.SLOW})
 """Kinds of fault that lead to a restart and show in the service's responses."""
-OF_ITSELF = frozenset(
+DIRECT_SIGNAL_KINDS = frozenset(
     {
         SignalKind.ERRORS,
         SignalKind.LATENCY,
@@ -71,7 +76,7 @@ OF_ITSELF = frozenset(
     }
 )
 """Signals that show a service's own health. Its logs and resource use also change when other services fail."""
-TIMED = frozenset({FaultKind.HANG, FaultKind.SLOW, FaultKind.ERRORS})
+LATENCY_LIKE_KINDS = frozenset({FaultKind.HANG, FaultKind.SLOW, FaultKind.ERRORS})
 """Kinds of fault that mere slowness can mimic. The others have evidence that does not depend on timing."""
 
 
@@ -83,7 +88,7 @@ def plan(
     not_after_ms: int,
     tried: frozenset[tuple[ServiceName, str]],
     catalogue: Catalogue = NEWEST,
-) -> Plan | None:
+) -> RemediationPlan | None:
     """Return a plan for the most probable hypothesis that has an untried remedy, or None.
 
     ``tried`` holds the (service, action tag) pairs of earlier attempts, and ``catalogue`` the
@@ -93,14 +98,14 @@ def plan(
     if window.is_stale(now_ms):
         return None
     for hypothesis in sorted(hypotheses, key=lambda h: -h.probability_permille):
-        if hypothesis.probability_permille < LEAST_PERMILLE:
+        if hypothesis.probability_permille < MIN_PERMILLE:
             break
         status = window.status(hypothesis.service)
         if manifest.spec(hypothesis.service) is None or status is None:
             continue
         if not window.knows_status(hypothesis.service, now_ms):
             continue
-        if not is_seen_unwell(hypothesis, window):
+        if not has_own_symptoms(hypothesis, window):
             continue
         for action in _remedies(hypothesis, status, window, manifest, now_ms):
             if (hypothesis.service, action_catalogue.tag_of(action)) in tried:
@@ -108,76 +113,82 @@ def plan(
             proposed = action_catalogue.plan(
                 (action,), hypothesis, manifest, not_after_ms, catalogue
             )
-            if action_catalogue.objection_to(proposed, manifest, catalogue):
+            if action_catalogue.plan_rejection_reason(proposed, manifest, catalogue):
                 continue
-            if why_not_now(window, action, now_ms):
+            if action_block_reason(window, action, now_ms):
                 return None  # Do not restart another service instead.
-            if not _is_only_late(proposed, window, manifest, now_ms):
+            if not _is_only_host_overload(proposed, window, manifest, now_ms):
                 return proposed
     return None
 
 
-def is_seen_unwell(hypothesis: Hypothesis, window: SlidingWindow) -> bool:
+def has_own_symptoms(hypothesis: Hypothesis, window: SlidingWindow) -> bool:
     """Check whether the evidence shows that the suspected service itself is failing.
 
     On a user's fleet, user impact may be the only symptom. A service is not restarted merely
     because it logs more or uses less CPU at that time.
     """
-    if window.awaits_all or hypothesis.kind not in UNWELL:
+    if window.awaits_all or hypothesis.kind not in UNHEALTHY_KINDS:
         return True
     signals = [it.signal for it in hypothesis.evidence]
-    return any(it.kind in OF_ITSELF or it.caller for it in signals)
+    return any(it.kind in DIRECT_SIGNAL_KINDS or it.caller for it in signals)
 
 
-def assess(window: SlidingWindow, manifest: Manifest, plan: Plan, now_ms: int) -> Judgement:
+def assess(
+    window: SlidingWindow, manifest: Manifest, plan: RemediationPlan, now_ms: int
+) -> PlanJudgement:
     """Assess whether all preconditions of a plan hold in this agent's view of the fleet.
 
     A plan is rejected if the catalogue forbids it, if it targets an outdated process instance or a
     release that never ran, or if the status contradicts its claim that a service is up or down.
     """
-    if action_catalogue.objection_to(plan, manifest):
-        return refusal(plan)
+    if action_catalogue.plan_rejection_reason(plan, manifest):
+        return reject_plan(plan)
     if window.is_stale(now_ms):
-        return Judgement(Verdict.ABSTAIN, 0)
-    if not is_seen_unwell(plan.hypothesis, window):
-        return refusal(plan, 50)
-    told = told_to_people(window, plan, now_ms)
+        return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
+    if not has_own_symptoms(plan.hypothesis, window):
+        return reject_plan(plan, 50)
+    told = reject_if_operator_needed(window, plan, now_ms)
     if told is not None:
         return told
     for action in plan.actions:
         status = window.status(action.service)
         if status is None or status.generation is None:
-            return Judgement(Verdict.ABSTAIN, 0)
+            return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
         if not window.knows_status(action.service, now_ms):
-            return Judgement(Verdict.ABSTAIN, 0)
+            return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
         if not _is_current(action, status):
-            return refusal(plan, service=action.service)
-        if isinstance(action, RollBack) and action.to_release not in _earlier(status):
-            return refusal(plan, service=action.service)
-    if _contradicts_inside(plan, window, now_ms):
-        return refusal(plan, 50)
-    if _contradicts_life(plan.hypothesis, window, now_ms) or _is_only_late(
+            return reject_plan(plan, service=action.service)
+        if isinstance(action, RollBack) and action.to_release not in _earlier_releases(status):
+            return reject_plan(plan, service=action.service)
+    if _contradicts_internal_state(plan, window, now_ms):
+        return reject_plan(plan, 50)
+    if _contradicts_liveness(plan.hypothesis, window, now_ms) or _is_only_host_overload(
         plan, window, manifest, now_ms
     ):
-        signal = Signal(plan.hypothesis.service, SignalKind.LIVENESS)
-        return Judgement(Verdict.REJECT, 50, (Evidence(signal, -4_000),))
+        signal = SignalId(plan.hypothesis.service, SignalKind.LIVENESS)
+        return PlanJudgement(AssessmentVerdict.REJECT, 50, (HypothesisEvidence(signal, -4_000),))
     signals = [
         *(
-            Signal(it.service, SignalKind.RELEASE)
+            SignalId(it.service, SignalKind.RELEASE)
             for it in plan.actions
             if isinstance(it, RollBack)
         ),
-        Signal(plan.hypothesis.service, SignalKind.LIVENESS),
+        SignalId(plan.hypothesis.service, SignalKind.LIVENESS),
     ]
-    return Judgement(Verdict.ACCEPT, 900, tuple(Evidence(it, 2_000) for it in signals))
+    return PlanJudgement(
+        AssessmentVerdict.ACCEPT, 900, tuple(HypothesisEvidence(it, 2_000) for it in signals)
+    )
 
 
-def _is_only_late(plan: Plan, window: SlidingWindow, manifest: Manifest, now_ms: int) -> bool:
+def _is_only_host_overload(
+    plan: RemediationPlan, window: SlidingWindow, manifest: Manifest, now_ms: int
+) -> bool:
     """Check whether a plan's only evidence is latency while the machine is short of CPU."""
     return (
-        plan.hypothesis.kind in TIMED
+        plan.hypothesis.kind in LATENCY_LIKE_KINDS
         and window.own_time.is_short(now_ms)
-        and detection.assess(window, manifest, plan, now_ms).verdict is Verdict.REJECT
+        and detection.assess(window, manifest, plan, now_ms).verdict is AssessmentVerdict.REJECT
     )
 
 
@@ -197,8 +208,10 @@ def _remedies(
     changed = changed_ms(window, hypothesis.service, now_ms) is not None
     match hypothesis.kind:
         case FaultKind.CRASH | FaultKind.HANG:
-            ill = runs_to_spare(status)
-            spared = [Adjust(service, it.knob, it.now, it.may_be[0], it.about) for it in ill[:1]]
+            ill = removable_replicas(status)
+            spared = [
+                SetParameter(service, it.knob, it.now, it.may_be[0], it.about) for it in ill[:1]
+            ]
             return [*spared, restart]
         case FaultKind.BAD_DEPLOY:
             return back
@@ -207,11 +220,13 @@ def _remedies(
             # first.
             return [*back, restart]
         case FaultKind.ERRORS | FaultKind.SLOW:
-            if inside_of(window, service, now_ms).is_cut_off:
-                return other_ways(window, service, now_ms)  # Both ends of the link are healthy.
+            if internal_state(window, service, now_ms).is_cut_off:
+                return reroute_actions(
+                    window, service, now_ms
+                )  # Both ends of the link are healthy.
             return [*back, restart] if changed else [restart]
         case FaultKind.BAD_SETTINGS:
-            return _turned(status, Knob.SETTINGS)
+            return _adjustments_for(status, RuntimeParameterKind.SETTINGS)
         case FaultKind.LOCKED:
             waited_for = [it for it in status.blockers if it.waiting]
             longest = sorted(waited_for, key=lambda it: (-it.waiting, it.since_ms))
@@ -220,17 +235,19 @@ def _remedies(
             of_run: list[Repair] = [*back, restart] if changed else [restart]
             # Only the demo shop can flush a cache and report which sessions exhaust a database.
             is_told = window.awaits_all and _is_store(service, manifest)
-            return _of_full(status, [] if is_told else of_run, may_empty=window.awaits_all)
+            return _remedies_for_exhaustion(
+                status, [] if is_told else of_run, may_empty=window.awaits_all
+            )
         case FaultKind.OVERLOADED:
-            more = _turned(status, Knob.REPLICAS, lapses_s=SCALED_S)
+            more = _adjustments_for(status, RuntimeParameterKind.REPLICAS, lapses_s=SCALED_S)
             less = [
-                *_turned(status, Knob.ADMITTED, lapses_s=SHED_S),
-                *_turned(status, Knob.RETRIES),
+                *_adjustments_for(status, RuntimeParameterKind.ADMITTED, lapses_s=SHED_S),
+                *_adjustments_for(status, RuntimeParameterKind.RETRIES),
             ]
             # A retry storm calls for fewer requests rather than more replicas.
-            return [*less, *more] if asked_again(window, service) else [*more, *less]
+            return [*less, *more] if has_retrying_caller(window, service) else [*more, *less]
         case FaultKind.UNREACHABLE:
-            return other_ways(window, service, now_ms)
+            return reroute_actions(window, service, now_ms)
         case _:
             # No supported action helps, and a restart may make things worse.
             return []
@@ -241,22 +258,26 @@ def _is_store(service: ServiceName, manifest: Manifest) -> bool:
     return spec is not None and spec.stateful
 
 
-def _of_full(status: ServiceStatus, of_run: list[Repair], *, may_empty: bool) -> list[Repair]:
+def _remedies_for_exhaustion(
+    status: ServiceStatus, of_run: list[Repair], *, may_empty: bool
+) -> list[Repair]:
     """Return the fixes for an exhausted resource, or ``of_run`` if the process itself holds it."""
     holders = [it for it in status.blockers if not it.waiting]
     if holders:
         return [EndSession(status.name, it.session, it.started_ms) for it in holders[:1]]
     if status.generation is None or not any(it.is_full for it in status.dials):
         return of_run  # The log is checked earlier, and a resource that only an operator can free is escalated.
-    larger = _turned(status, Knob.CACHE_MB)
+    larger = _adjustments_for(status, RuntimeParameterKind.CACHE_MB)
     # Flush last: the cache would fill again, and all its entries would be requested at once.
     return [*larger, FlushCache(status.name, status.generation)] if may_empty else larger
 
 
-def _turned(status: ServiceStatus, knob: Knob, lapses_s: int = 0) -> list[Repair]:
+def _adjustments_for(
+    status: ServiceStatus, knob: RuntimeParameterKind, lapses_s: int = 0
+) -> list[Repair]:
     """Return actions that set a runtime parameter to its best allowed value, if it has one."""
     return [
-        Adjust(status.name, knob, dial.now, dial.may_be[0], dial.about, lapses_s)
+        SetParameter(status.name, knob, dial.now, dial.may_be[0], dial.about, lapses_s)
         for dial in status.dials
         if dial.knob is knob and dial.may_be
     ]
@@ -264,13 +285,13 @@ def _turned(status: ServiceStatus, knob: Knob, lapses_s: int = 0) -> list[Repair
 
 def _roll_back(status: ServiceStatus, manifest: Manifest) -> list[Repair]:
     """Return a rollback to the previous release, if there is one."""
-    spec, earlier = manifest.spec(status.name), _earlier(status)
+    spec, earlier = manifest.spec(status.name), _earlier_releases(status)
     if status.generation is None or spec is None or spec.kind != "http" or not earlier:
         return []
     return [RollBack(status.name, status.generation, earlier[-1])]
 
 
-def _earlier(status: ServiceStatus) -> list[str]:
+def _earlier_releases(status: ServiceStatus) -> list[str]:
     """Return the releases that ran before the live one first did, oldest first.
 
     After a rollback, the second-newest change is the bad release. Rolling "back" to it would deploy
@@ -280,7 +301,7 @@ def _earlier(status: ServiceStatus) -> list[str]:
     return ran[: ran.index(ran[-1])] if ran else []
 
 
-def is_outdated(plan: Plan, window: SlidingWindow, now_ms: int) -> bool:
+def is_outdated(plan: RemediationPlan, window: SlidingWindow, now_ms: int) -> bool:
     """Check whether the current status shows that the target of ``plan`` has changed or gone."""
     return any(
         status is not None
@@ -297,34 +318,36 @@ def _is_current(action: Repair, status: ServiceStatus) -> bool:
             return action.generation == status.generation
         case FlushCache():
             return action.generation == status.generation
-        case Adjust(knob=knob, old=old, new=new, about=about):
+        case SetParameter(knob=knob, old=old, new=new, about=about):
             dial = status.dial(knob, about)
             return dial is not None and dial.now == old and new in dial.may_be
         case EndSession(session=session, started_ms=started_ms):
             return (session, started_ms) in [(it.session, it.started_ms) for it in status.blockers]
-        case Deploy():
+        case RedeployRelease():
             return False
 
 
-def _contradicts_inside(plan: Plan, window: SlidingWindow, now_ms: int) -> bool:
+def _contradicts_internal_state(plan: RemediationPlan, window: SlidingWindow, now_ms: int) -> bool:
     """Check whether the service's internal state contradicts the plan."""
     service = plan.hypothesis.service
-    inside, status = inside_of(window, service, now_ms), window.status(service)
-    turned = [it for it in plan.actions if isinstance(it, Adjust)]
-    if any(it.knob is Knob.ROUTE for it in turned):
-        ill = ill_ways(window, service, now_ms)
+    inside, status = internal_state(window, service, now_ms), window.status(service)
+    turned = [it for it in plan.actions if isinstance(it, SetParameter)]
+    if any(it.knob is RuntimeParameterKind.ROUTE for it in turned):
+        ill = degraded_callers(window, service, now_ms)
         served = window.served(service, now_ms - COUNTED_MS)
-        fails = served is not None and OWN_TIMES * served[1] > served[0]
+        fails = served is not None and REQUESTS_PER_OWN_FAILURE * served[1] > served[0]
         if inside.waiting or inside.is_full or fails:
             return True  # The service is reachable and has a fault of its own.
-        return any(it.knob is Knob.ROUTE and it.about not in ill for it in turned)
+        return any(it.knob is RuntimeParameterKind.ROUTE and it.about not in ill for it in turned)
     match plan.hypothesis.kind:
         case FaultKind.CRASH:
             # A release that crashes at startup would crash again after a restart.
             lived_ms = _lived_ms(window, service, now_ms)
             only_starts = all(isinstance(it, RestartService) for it in plan.actions)
-            can_go_back = status is not None and bool(_earlier(status))
-            return only_starts and can_go_back and lived_ms is not None and lived_ms < BEGINS_MS
+            can_go_back = status is not None and bool(_earlier_releases(status))
+            return (
+                only_starts and can_go_back and lived_ms is not None and lived_ms < STARTUP_CRASH_MS
+            )
         case FaultKind.LOCKED:
             return not inside.waiting
         case FaultKind.USED_UP:
@@ -334,7 +357,7 @@ def _contradicts_inside(plan: Plan, window: SlidingWindow, now_ms: int) -> bool:
         case FaultKind.OVERLOADED:
             return not inside.asked_times
         case FaultKind.BAD_DEPLOY:
-            return store_in_trouble(window, service, now_ms) is not None
+            return failing_datastore(window, service, now_ms) is not None
         case FaultKind.BAD_SETTINGS:
             return inside.settings_ms is None
         case FaultKind.ERRORS | FaultKind.SLOW:
@@ -342,10 +365,12 @@ def _contradicts_inside(plan: Plan, window: SlidingWindow, now_ms: int) -> bool:
             is_new = (
                 changed_ms(window, service, now_ms) is not None or inside.settings_ms is not None
             )
-            goes_back = status is not None and (_earlier(status) or _turned(status, Knob.SETTINGS))
+            goes_back = status is not None and (
+                _earlier_releases(status) or _adjustments_for(status, RuntimeParameterKind.SETTINGS)
+            )
             told = inside.waiting or inside.is_full or inside.is_cut_off
-            told = told or store_in_trouble(window, service, now_ms) is not None
-            lacks_time = works_on(window, service, now_ms)
+            told = told or failing_datastore(window, service, now_ms) is not None
+            lacks_time = is_slow_but_working(window, service, now_ms)
             only_starts = all(isinstance(it, RestartService) for it in plan.actions)
             return only_starts and bool(told or lacks_time or (is_new and goes_back))
         case _:
@@ -362,11 +387,11 @@ def _lived_ms(window: SlidingWindow, service: ServiceName, now_ms: int) -> int |
     return now_ms - for_ms - released_ms if gone and released_ms is not None else None
 
 
-def _contradicts_life(hypothesis: Hypothesis, window: SlidingWindow, now_ms: int) -> bool:
+def _contradicts_liveness(hypothesis: Hypothesis, window: SlidingWindow, now_ms: int) -> bool:
     """Check whether the status and health checks contradict the hypothesis."""
     gone = window.dead_for(hypothesis.service, now_ms)[0] >= 1
     answers = window.answers(hypothesis.service, now_ms - 3_500, now_ms)
-    well = len(answers) >= 2 and all(answer is HealthAnswer.WELL for answer in answers)
+    well = len(answers) >= 2 and all(answer is HealthCheckResult.WELL for answer in answers)
     if not window.awaits_all:
         # A user's fleet is probed rarely, so a single success is enough.
         well = bool(answers) and window.is_answered_well(hypothesis.service, now_ms - 3_500)
@@ -374,7 +399,7 @@ def _contradicts_life(hypothesis: Hypothesis, window: SlidingWindow, now_ms: int
         return gone  # The kernel still accepts connections for a suspended process.
     status = window.status(hypothesis.service)
     is_partial = has_failing_replica(window, hypothesis.service, now_ms) or (
-        status is not None and bool(runs_to_spare(status))
+        status is not None and bool(removable_replicas(status))
     )
     if hypothesis.kind is FaultKind.HANG and is_partial:
         return gone  # The replica that responds to this agent is not the one that hangs.
@@ -383,7 +408,7 @@ def _contradicts_life(hypothesis: Hypothesis, window: SlidingWindow, now_ms: int
             # A process that is up but refuses connections is half started, which counts as a crash.
             return not gone and (well or not answers)
         case FaultKind.HANG:
-            return gone or well or works_on(window, hypothesis.service, now_ms)
+            return gone or well or is_slow_but_working(window, hypothesis.service, now_ms)
         case FaultKind.ERRORS | FaultKind.SLOW | FaultKind.LEAK:
             return gone
         case _:

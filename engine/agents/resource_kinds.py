@@ -5,8 +5,8 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from engine.consensus.state_machine.operation_sizes import is_later
-from engine.core.types import Evidence, Hypothesis, SignalKind
+from engine.consensus.state_machine.operation_sizes import needs_newer_format
+from engine.core.types import Hypothesis, HypothesisEvidence, SignalKind
 from engine.telemetry.observations_to_records import USED_SHARE
 
 _SPLIT = re.compile(r"[^A-Za-z0-9]+|(?<=[a-z0-9])(?=[A-Z])")
@@ -30,9 +30,11 @@ def resource_kind(metric: str) -> SignalKind:
     return next((kind for kind, known in _WORDS.items() if words & known), SignalKind.TRAFFIC)
 
 
-def known_evidence(evidence: Sequence[Evidence], fold: int) -> tuple[Evidence, ...]:
+def known_evidence(
+    evidence: Sequence[HypothesisEvidence], fold: int
+) -> tuple[HypothesisEvidence, ...]:
     """Return the evidence that ledger format ``fold`` supports. Format 1 has fewer signal kinds."""
-    return tuple(it for it in evidence if fold > 1 or not is_later(it))
+    return tuple(it for it in evidence if fold > 1 or not needs_newer_format(it))
 
 
 def known_hypotheses(hypotheses: Sequence[Hypothesis], fold: int) -> tuple[Hypothesis, ...]:

@@ -5,70 +5,76 @@ affected on the current route.
 """
 
 from engine.consensus.cluster.fleet_manifest import ServiceStatus
-from engine.consensus.cluster.runtime_parameters import Dial
-from engine.core.types import Adjust, Knob, Repair, ServiceName
+from engine.consensus.cluster.runtime_parameters import RuntimeParameter
+from engine.core.types import Repair, RuntimeParameterKind, ServiceName, SetParameter
 from engine.telemetry.series import Counts, LinkSeries
 from engine.telemetry.sliding_window import SlidingWindow
 
-LATELY_MS = 5_000
+RECENT_MS = 5_000
 REMEMBERED_MS = 110_000
-LEAST_ATTEMPTS = 3
-ILL_SHARE = 0.3
+MIN_ATTEMPTS = 3
+DEGRADED_SHARE = 0.3
 """The share of bad calls from which a link or a service counts as degraded."""
 SILENT_SHARE = 0.1
 """A link without request counts is silent below this share of its usual response bytes."""
 
 
-def ill_ways(window: SlidingWindow, service: ServiceName, now_ms: int) -> tuple[str, ...]:
+def degraded_callers(window: SlidingWindow, service: ServiceName, now_ms: int) -> tuple[str, ...]:
     """Return the callers whose calls to ``service`` fail, are slow or get no response, worst first."""
     found = {
-        caller: _suffering(series, now_ms)
+        caller: _degraded_share(series, now_ms)
         for (caller, callee), series in window.links.items()
         if callee == service and window.hears_link((caller, callee), now_ms)
     }
     worst = sorted(found, key=lambda caller: -found[caller])
-    return tuple(caller for caller in worst if found[caller] >= ILL_SHARE)
+    return tuple(caller for caller in worst if found[caller] >= DEGRADED_SHARE)
 
 
-def other_ways(window: SlidingWindow, service: ServiceName, now_ms: int) -> list[Repair]:
+def reroute_actions(window: SlidingWindow, service: ServiceName, now_ms: int) -> list[Repair]:
     """Return an action that switches routes for each affected caller that has an alternate one."""
     status = window.status(service)
-    ill = ill_ways(window, service, now_ms)
+    ill = degraded_callers(window, service, now_ms)
     if status is None:
         return []
-    dials = {it.about: it for it in status.dials if it.knob is Knob.ROUTE and it.may_be}
+    dials = {
+        it.about: it for it in status.dials if it.knob is RuntimeParameterKind.ROUTE and it.may_be
+    }
     return [
-        Adjust(service, Knob.ROUTE, dial.now, dial.may_be[0], caller)
+        SetParameter(service, RuntimeParameterKind.ROUTE, dial.now, dial.may_be[0], caller)
         for caller in ill
         if (dial := dials.get(caller)) is not None
     ]
 
 
-def runs_to_spare(status: ServiceStatus) -> tuple[Dial, ...]:
+def removable_replicas(status: ServiceStatus) -> tuple[RuntimeParameter, ...]:
     """Return the unresponsive replicas that may be taken out of rotation."""
     return tuple(
-        it for it in status.dials if it.knob is Knob.INSTANCE and it.now == "in" and it.may_be
+        it
+        for it in status.dials
+        if it.knob is RuntimeParameterKind.INSTANCE and it.now == "in" and it.may_be
     )
 
 
-def asked_again(window: SlidingWindow, service: ServiceName) -> bool:
+def has_retrying_caller(window: SlidingWindow, service: ServiceName) -> bool:
     """Check whether a caller of ``service`` retries, so an overload may be a retry storm."""
     callers = [it.caller for it in window.manifest.call if it.callee == service]
     statuses = [window.status(caller) for caller in callers]
-    return any(it is not None and it.dial(Knob.RETRIES) is not None for it in statuses)
+    return any(
+        it is not None and it.dial(RuntimeParameterKind.RETRIES) is not None for it in statuses
+    )
 
 
-def _suffering(series: LinkSeries, now_ms: int) -> float:
+def _degraded_share(series: LinkSeries, now_ms: int) -> float:
     """Return the share of a link's recent calls that are degraded."""
-    lately = series.counts(now_ms - LATELY_MS, now_ms)
+    lately = series.counts(now_ms - RECENT_MS, now_ms)
     if series.carries_requests:
         bad = max(lately.failures, lately.late)
-        return bad / lately.attempts if lately.attempts >= LEAST_ATTEMPTS else 0.0
-    usual = _answered(series.counts(now_ms - REMEMBERED_MS, now_ms - 2 * LATELY_MS))
+        return bad / lately.attempts if lately.attempts >= MIN_ATTEMPTS else 0.0
+    usual = _response_ratio(series.counts(now_ms - REMEMBERED_MS, now_ms - 2 * RECENT_MS))
     # Failed queries are not counted, but a datastore that sends almost no data can be detected.
-    return float(lately.asked_bytes > 0 and _answered(lately) <= SILENT_SHARE * usual)
+    return float(lately.asked_bytes > 0 and _response_ratio(lately) <= SILENT_SHARE * usual)
 
 
-def _answered(counts: Counts) -> float:
+def _response_ratio(counts: Counts) -> float:
     """Return the bytes received per byte sent."""
     return counts.answered_bytes / counts.asked_bytes if counts.asked_bytes else 0.0

@@ -10,17 +10,21 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from engine.agents.diagnosis import graph_of
-from engine.agents.recovery import ALARM_PERMILLE, is_outside
+from engine.agents.recovery import ALARM_PERMILLE, is_external_caller
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.consensus.state_machine import Council, Incident, IncidentStatus
-from engine.consensus.state_machine.state import WITH_PEOPLE
+from engine.consensus.state_machine import (
+    IncidentLifecycleState,
+    IncidentStateMachine,
+    IncidentStatus,
+)
+from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES
 from engine.core.types import Anomaly, ServiceName, SignalKind
 
-_STARVED = frozenset({SignalKind.TRAFFIC, SignalKind.LATENCY})
+_STARVATION_KINDS = frozenset({SignalKind.TRAFFIC, SignalKind.LATENCY})
 """The effects of a degraded service on its dependencies: it calls them late or not at all."""
 
 
-class Scope(NamedTuple):
+class IncidentScope(NamedTuple):
     """The part of the fleet that belongs to one incident."""
 
     causes: frozenset[ServiceName]
@@ -33,51 +37,61 @@ class Scope(NamedTuple):
     def explains(self, anomaly: Anomaly) -> bool:
         """Check whether an anomaly is a symptom of this incident."""
         signal = anomaly.signal
-        starved = signal.caller in self.shows_at and signal.kind in _STARVED
+        starved = signal.caller in self.shows_at and signal.kind in _STARVATION_KINDS
         return signal.service in self.shows_at or starved
 
 
-def scope_of(incident: Incident, manifest: Manifest, joined: Iterable[ServiceName] = ()) -> Scope:
+def scope_of(
+    incident: IncidentLifecycleState, manifest: Manifest, joined: Iterable[ServiceName] = ()
+) -> IncidentScope:
     """Return the scope of ``incident``, including the services that have ``joined`` it."""
     own = _own_scope(incident, manifest)
-    return own._replace(shows_at=own.shows_at | _reached_from(joined, manifest))
+    return own._replace(shows_at=own.shows_at | _with_callers(joined, manifest))
 
 
-def _own_scope(incident: Incident, manifest: Manifest) -> Scope:
+def _own_scope(incident: IncidentLifecycleState, manifest: Manifest) -> IncidentScope:
     causes, suspects = causes_of(incident), _connected(incident, manifest)
     if causes:
-        return Scope(causes, suspects | causes, _reached_from(causes, manifest))
-    if incident.status in WITH_PEOPLE:
+        return IncidentScope(causes, suspects | causes, _with_callers(causes, manifest))
+    if incident.status in OPERATOR_OWNED_STATUSES:
         # Operators know only the reported symptoms, so a new failure needs its own incident.
-        return Scope(causes, suspects, _reached_from(seen_first(incident, manifest), manifest))
-    return Scope(causes, suspects, suspects)
+        return IncidentScope(
+            causes, suspects, _with_callers(initial_services(incident, manifest), manifest)
+        )
+    return IncidentScope(causes, suspects, suspects)
 
 
-def others(incident: Incident, waiting: Iterable[Incident], manifest: Manifest) -> list[Scope]:
+def other_scopes(
+    incident: IncidentLifecycleState, waiting: Iterable[IncidentLifecycleState], manifest: Manifest
+) -> list[IncidentScope]:
     """Return the scopes of the other incidents in ``waiting`` that have a named cause."""
     apart = (other for other in waiting if other.key != incident.key)
     return [scope_of(other, manifest) for other in apart if causes_of(other)]
 
 
-def shown_elsewhere(incident: Incident, council: Council) -> frozenset[ServiceName]:
+def affected_by_others(
+    incident: IncidentLifecycleState, council: IncidentStateMachine
+) -> frozenset[ServiceName]:
     """Return the services affected by other open incidents, which ``incident`` should ignore.
 
     For an incident without a named cause, these are the services where it began, unless
     ``incident`` also began there.
     """
     manifest, waiting = council.manifest, council.open_incidents
-    named = (scope.shows_at for scope in others(incident, waiting, manifest))
+    named = (scope.shows_at for scope in other_scopes(incident, waiting, manifest))
     unknown = (
-        seen_first(other, manifest)
+        initial_services(other, manifest)
         for other in waiting
         if other.key != incident.key and not causes_of(other)
     )
     own = joined_services(incident, council)
-    begun = frozenset[ServiceName]().union(*unknown) - seen_first(incident, manifest)
+    begun = frozenset[ServiceName]().union(*unknown) - initial_services(incident, manifest)
     return begun.union(*named) - own
 
 
-def split_off(incident: Incident, council: Council) -> frozenset[ServiceName]:
+def split_off_services(
+    incident: IncidentLifecycleState, council: IncidentStateMachine
+) -> frozenset[ServiceName]:
     """Return the services that have an incident of their own and are unrelated to this one's cause.
 
     Services that fail together are first claimed as one incident. Once its cause is known, the
@@ -98,14 +112,14 @@ def split_off(incident: Incident, council: Council) -> frozenset[ServiceName]:
 
 
 def suspects(
-    incident: Incident, waiting: Iterable[Incident], manifest: Manifest
+    incident: IncidentLifecycleState, waiting: Iterable[IncidentLifecycleState], manifest: Manifest
 ) -> frozenset[ServiceName]:
     """Return the services that may be the cause of ``incident``, except other incidents' causes.
 
     If the subject is down, only it and its dependencies are suspects, because a caller cannot bring it down.
     """
     elsewhere = frozenset[ServiceName]().union(
-        *(scope.causes for scope in others(incident, waiting, manifest))
+        *(scope.causes for scope in other_scopes(incident, waiting, manifest))
     )
     subject = ServiceName(incident.subject)
     if not _is_down(subject, incident, manifest):
@@ -115,7 +129,7 @@ def suspects(
     return frozenset(below) - (elsewhere - {subject})
 
 
-def _is_down(service: ServiceName, incident: Incident, manifest: Manifest) -> bool:
+def _is_down(service: ServiceName, incident: IncidentLifecycleState, manifest: Manifest) -> bool:
     """Check whether ``incident`` began with ``service`` being down or unresponsive."""
     signals = (it.signal for it in incident.anomalies)
     return manifest.spec(service) is not None and any(
@@ -123,14 +137,18 @@ def _is_down(service: ServiceName, incident: Incident, manifest: Manifest) -> bo
     )
 
 
-def joined_subjects(incident: Incident, council: Council) -> tuple[str, ...]:
+def joined_subjects(
+    incident: IncidentLifecycleState, council: IncidentStateMachine
+) -> tuple[str, ...]:
     """Return the subjects that f+1 agents merged into ``incident`` because too many were open."""
     case = council.cases.get(incident.key)
     joined = case.joined.items() if case is not None else ()
     return tuple(subject for subject, voices in joined if council.says_enough(voices))
 
 
-def joined_services(incident: Incident, council: Council) -> frozenset[ServiceName]:
+def joined_services(
+    incident: IncidentLifecycleState, council: IncidentStateMachine
+) -> frozenset[ServiceName]:
     """Return the services of the subjects merged into ``incident``; for an SLO, the entry services."""
     manifest = council.manifest
     found = set[ServiceName]()
@@ -138,12 +156,12 @@ def joined_services(incident: Incident, council: Council) -> frozenset[ServiceNa
         if manifest.spec(subject) is not None:
             found.add(ServiceName(subject))
         else:
-            found |= {it.callee for it in manifest.call if is_outside(it.caller, manifest)}
+            found |= {it.callee for it in manifest.call if is_external_caller(it.caller, manifest)}
             found |= {ServiceName(it.service) for it in manifest.promises if it.service}
     return frozenset(found)
 
 
-def causes_of(incident: Incident) -> frozenset[ServiceName]:
+def causes_of(incident: IncidentLifecycleState) -> frozenset[ServiceName]:
     """Return the targets of the latest plan, or else the top suspect of the latest diagnosis."""
     for attempt in reversed(incident.attempts):
         if attempt.live is not None:
@@ -154,7 +172,9 @@ def causes_of(incident: Incident) -> frozenset[ServiceName]:
     return frozenset()
 
 
-def seen_first(incident: Incident, manifest: Manifest) -> frozenset[ServiceName]:
+def initial_services(
+    incident: IncidentLifecycleState, manifest: Manifest
+) -> frozenset[ServiceName]:
     """Return the services in which the incident was first detected."""
     loud = {
         anomaly.signal.service
@@ -166,7 +186,7 @@ def seen_first(incident: Incident, manifest: Manifest) -> frozenset[ServiceName]
     return frozenset(loud or {anomaly.signal.service for anomaly in incident.anomalies})
 
 
-def _connected(incident: Incident, manifest: Manifest) -> frozenset[ServiceName]:
+def _connected(incident: IncidentLifecycleState, manifest: Manifest) -> frozenset[ServiceName]:
     """Return the initial services, their callers, and everything that those call.
 
     Return all services if no calls are known.
@@ -174,12 +194,12 @@ def _connected(incident: Incident, manifest: Manifest) -> frozenset[ServiceName]
     everybody = frozenset(spec.name for spec in manifest.service)
     if not manifest.call:
         return everybody
-    above = _reached_from(seen_first(incident, manifest), manifest)
+    above = _with_callers(initial_services(incident, manifest), manifest)
     reached_by = graph_of(manifest).reached_by
     return frozenset(name for name in everybody if not above.isdisjoint(reached_by[name]))
 
 
-def _reached_from(services: Iterable[ServiceName], manifest: Manifest) -> frozenset[ServiceName]:
+def _with_callers(services: Iterable[ServiceName], manifest: Manifest) -> frozenset[ServiceName]:
     """Return ``services`` and all their direct and indirect callers."""
     reached_by = graph_of(manifest).reached_by
     return frozenset(

@@ -15,38 +15,40 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.consensus.state_machine import Council, Incident
+from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
 from engine.consensus.state_machine.incident_history import evidence_of, signals_of
-from engine.consensus.state_machine.state import Remembered
-from engine.core.types import Evidence, Hypothesis, ServiceName, SignalKind
+from engine.consensus.state_machine.state import IncidentSignature
+from engine.core.types import Hypothesis, HypothesisEvidence, ServiceName, SignalKind
 
-MOST_WEIGHT = 0.7
+MAX_WEIGHT = 0.7
 """In natural-log odds. Any number of similar incidents can at most double the odds."""
-LEAST_LIKENESS = 0.5
+MIN_SIMILARITY = 0.5
 """Signatures with less overlap count as unrelated."""
-ELSEWHERE = 0.5
+OTHER_SERVICE_FACTOR = 0.5
 """Weight of an incident in another service, relative to one in the same service."""
-MAX_NAMED = 3
+MAX_CITED = 3
 Signals = tuple[tuple[ServiceName, SignalKind], ...]
 
 
-class Like(NamedTuple):
+class SimilarIncident(NamedTuple):
     """A past incident and its similarity, from 0 to 1."""
 
-    past: Remembered
+    past: IncidentSignature
     likeness: float
 
 
-def with_memory(
-    hypotheses: Sequence[Hypothesis], incident: Incident, council: Council
+def weigh_by_history(
+    hypotheses: Sequence[Hypothesis],
+    incident: IncidentLifecycleState,
+    council: IncidentStateMachine,
 ) -> tuple[Hypothesis, ...]:
     """Return ``hypotheses`` reweighted by similar closed incidents, most probable first."""
     # Ledger format 1 cannot cite an incident as evidence.
     if council.law.fold == 1 or not council.memory or not hypotheses:
         return tuple(hypotheses)
-    memory = _Memory(council.memory, council.manifest)
+    memory = _IncidentHistory(council.memory, council.manifest)
     likes = [memory.like(it, signals_of(incident)) for it in hypotheses]
-    weights = [weight_of(found) for found in likes]
+    weights = [combined_weight(found) for found in likes]
     before = [it.probability_permille for it in hypotheses]
     raised = [permille * exp(weight) for permille, weight in zip(before, weights, strict=True)]
     whole = max(0, 1_000 - sum(before)) + sum(raised)
@@ -54,23 +56,23 @@ def with_memory(
         replace(
             it,
             probability_permille=int(1_000 * share / whole),
-            evidence=(*it.evidence, *_named(it.service, like, weight)),
+            evidence=(*it.evidence, *_history_evidence(it.service, like, weight)),
         )
         for it, share, like, weight in zip(hypotheses, raised, likes, weights, strict=True)
     ]
     return tuple(sorted(found, key=lambda it: -it.probability_permille))
 
 
-def weight_of(likes: Iterable[Like]) -> float:
-    """Return the total weight of similar incidents in natural-log odds, below ``MOST_WEIGHT``."""
+def combined_weight(likes: Iterable[SimilarIncident]) -> float:
+    """Return the total weight of similar incidents in natural-log odds, below ``MAX_WEIGHT``."""
     total = sum(it.likeness for it in likes)
-    return MOST_WEIGHT * total / (total + 1)
+    return MAX_WEIGHT * total / (total + 1)
 
 
-class _Memory:
+class _IncidentHistory:
     """A fleet's past incidents that were resolved by fixing the suspected service."""
 
-    def __init__(self, memory: Iterable[Remembered], manifest: Manifest) -> None:
+    def __init__(self, memory: Iterable[IncidentSignature], manifest: Manifest) -> None:
         self._proven = [
             it
             for it in memory
@@ -82,7 +84,7 @@ class _Memory:
         self._seen = cache(self._seen_from)
         self._kin = cache(self._kinship)
 
-    def like(self, hypothesis: Hypothesis, signals: Signals) -> list[Like]:
+    def like(self, hypothesis: Hypothesis, signals: Signals) -> list[SimilarIncident]:
         """Return the past incidents that match ``hypothesis`` and ``signals``, most similar first."""
         now = self._seen(hypothesis.service, signals)
         found = []
@@ -92,15 +94,15 @@ class _Memory:
             kinship = self._kin(past.service, hypothesis.service)
             then = self._seen(past.service, past.signals)
             shared = len(now & then) / max(1, len(now | then))
-            if kinship and shared >= LEAST_LIKENESS:
-                found.append(Like(past, kinship * shared))
+            if kinship and shared >= MIN_SIMILARITY:
+                found.append(SimilarIncident(past, kinship * shared))
         return sorted(found, key=lambda it: (-it.likeness, -it.past.closed_at))
 
     def _kinship(self, one: ServiceName, other: ServiceName) -> float:
         if one == other:
             return 1.0
         first, second = self._manifest.spec(one), self._manifest.spec(other)
-        return ELSEWHERE if first and second and first.kind == second.kind else 0.0
+        return OTHER_SERVICE_FACTOR if first and second and first.kind == second.kind else 0.0
 
     def _seen_from(
         self, suspect: ServiceName, signals: Signals
@@ -116,9 +118,11 @@ class _Memory:
         return frozenset((place(service), kind) for service, kind in signals)
 
 
-def _named(suspect: ServiceName, likes: Sequence[Like], weight: float) -> list[Evidence]:
+def _history_evidence(
+    suspect: ServiceName, likes: Sequence[SimilarIncident], weight: float
+) -> list[HypothesisEvidence]:
     """Return the most similar incidents as evidence, with ``weight`` divided among them."""
-    named = likes[:MAX_NAMED]
+    named = likes[:MAX_CITED]
     total = sum(it.likeness for it in named)
     return [
         evidence_of(it.past.incident, suspect, round(1_000 * weight * it.likeness / total))

@@ -9,39 +9,54 @@ the demo, missing data never counts as healthy, so no sources are cited.
 from collections.abc import Iterable, Iterator
 
 from engine.agents.clean_exits import has_quit_unmissed
-from engine.agents.probe_evidence import is_kept_again
-from engine.agents.scope import split_off
+from engine.agents.probe_evidence import probe_passed_since
+from engine.agents.scope import split_off_services
 from engine.agents.suppression import is_stopped
-from engine.consensus.state_machine import Council, Incident
+from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
 from engine.core.codec import digest_of
-from engine.core.lifecycle import State
-from engine.core.types import MAX_ITEMS, AgentId, Anomaly, Signal, SignalKind, Source, SourceKind
-from engine.telemetry.sliding_window import USERS, SlidingWindow, unanswered, unkept
+from engine.core.lifecycle import ProcessLifecycleState
+from engine.core.types import (
+    MAX_ITEMS,
+    AgentId,
+    Anomaly,
+    SignalId,
+    SignalKind,
+    SourceKind,
+    SymptomSource,
+)
+from engine.telemetry.sliding_window import (
+    USERS,
+    SlidingWindow,
+    health_source_name,
+    probe_source_name,
+)
 
 DIGEST_BYTES = 8
 """Enough to distinguish the alerts of one service."""
 
 
-def sources_of(window: SlidingWindow, anomalies: Iterable[Anomaly]) -> tuple[Source, ...]:
+def sources_of(window: SlidingWindow, anomalies: Iterable[Anomaly]) -> tuple[SymptomSource, ...]:
     """Return the sources in which this agent saw ``anomalies``."""
     if window.awaits_all:
         return ()
-    found = dict.fromkeys(source for anomaly in anomalies for source in _of(window, anomaly.signal))
+    found = dict.fromkeys(
+        source for anomaly in anomalies for source in _signal_sources(window, anomaly.signal)
+    )
     return tuple(found)[:MAX_ITEMS]
 
 
-def _of(window: SlidingWindow, signal: Signal) -> Iterator[Source]:
+def _signal_sources(window: SlidingWindow, signal: SignalId) -> Iterator[SymptomSource]:
     service = signal.service
     if signal.kind is SignalKind.ALERT:
         for alert in window.alerts(service):
-            yield Source(SourceKind.ALERT, service, alert_digest(alert.fingerprint))
+            yield SymptomSource(SourceKind.ALERT, service, alert_digest(alert.fingerprint))
     elif signal.kind is SignalKind.LIVENESS:
         if window.is_asked(service) and not window.is_answered_well(service, 0):
-            yield Source(SourceKind.HEALTH, service)
+            yield SymptomSource(SourceKind.HEALTH, service)
         elif window.status(service) is not None:
-            yield Source(SourceKind.ORCHESTRATOR, service)
+            yield SymptomSource(SourceKind.ORCHESTRATOR, service)
     elif signal.caller == USERS:
-        yield Source(SourceKind.PROMISE, service)
+        yield SymptomSource(SourceKind.PROMISE, service)
 
 
 def alert_digest(fingerprint: str) -> bytes:
@@ -49,7 +64,9 @@ def alert_digest(fingerprint: str) -> bytes:
     return digest_of("alert", fingerprint.encode())[:DIGEST_BYTES]
 
 
-def is_well_again(window: SlidingWindow, source: Source, since_ms: int, now_ms: int) -> bool:
+def is_source_healthy(
+    window: SlidingWindow, source: SymptomSource, since_ms: int, now_ms: int
+) -> bool:
     """Check whether ``source`` has given this agent a healthy result after ``since_ms``."""
     service = source.service
     is_owners = source.kind in (SourceKind.HEALTH, SourceKind.ORCHESTRATOR)
@@ -64,41 +81,47 @@ def is_well_again(window: SlidingWindow, source: Source, since_ms: int, now_ms: 
             return source.digest not in firing and is_over
         case SourceKind.HEALTH:
             if not window.is_asked(service):
-                return window.is_unasked(unanswered(service), now_ms)
+                return window.is_unasked(health_source_name(service), now_ms)
             return window.is_answered_well(service, since_ms)
         case SourceKind.ORCHESTRATOR:
             status, view = window.status(service), window.life(service)
             is_there = status is not None and status.alive and not status.halted
-            is_done = view is not None and view.life.state is State.ENDED
+            is_done = view is not None and view.life.state is ProcessLifecycleState.ENDED
             is_missed = not (is_done or has_quit_unmissed(window, service, now_ms))
             return (is_there or not is_missed) and window.is_told_after(service, since_ms)
         case SourceKind.PROMISE:
             link = (USERS, service)
             if link not in window.links or not window.hears_link(link, now_ms):
-                return window.is_unasked(unkept(service), now_ms)
-            return is_kept_again(window, service, since_ms)
+                return window.is_unasked(probe_source_name(service), now_ms)
+            return probe_passed_since(window, service, since_ms)
         case _:
             return True  # Other kinds are checked on current data in ``aftermath``.
 
 
-def unsettled(
-    incident: Incident, council: Council, window: SlidingWindow, since_ms: int, now_ms: int
-) -> tuple[Source, ...]:
+def unrecovered_sources(
+    incident: IncidentLifecycleState,
+    council: IncidentStateMachine,
+    window: SlidingWindow,
+    since_ms: int,
+    now_ms: int,
+) -> tuple[SymptomSource, ...]:
     """Return the sources that f+1 agents cited for ``incident`` and this one has not seen recover."""
     case = council.cases.get(incident.key)
     known = case.sources.items() if case is not None else ()
-    unrelated = split_off(incident, council)
+    unrelated = split_off_services(incident, council)
     return tuple(
         source
         for source, voices in known
         if council.says_enough(voices)
         and council.manifest.spec(source.service) is not None
         and (source.kind is SourceKind.PROMISE or source.service not in unrelated)
-        and not is_well_again(window, source, since_ms, now_ms)
+        and not is_source_healthy(window, source, since_ms, now_ms)
     )
 
 
-def named_by(agent: AgentId, incident: Incident, council: Council) -> tuple[Source, ...]:
+def cited_by(
+    agent: AgentId, incident: IncidentLifecycleState, council: IncidentStateMachine
+) -> tuple[SymptomSource, ...]:
     """Return the sources that ``agent`` has cited and not yet cleared."""
     case = council.cases.get(incident.key)
     return tuple(it for it, who in case.sources.items() if agent in who) if case is not None else ()

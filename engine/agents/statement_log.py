@@ -23,7 +23,7 @@ later records unreadable.
 log = structlog.get_logger()
 
 
-class _Line(msgspec.Struct, frozen=True, array_like=True):
+class _StatementRecord(msgspec.Struct, frozen=True, array_like=True):
     identity: str
     operation: Operation
 
@@ -66,7 +66,7 @@ class StatementFile:
             if head != _head(body):
                 raise self._damaged(position, "the record is damaged")
             try:
-                line = decode(body, _Line)
+                line = decode(body, _StatementRecord)
             except Malformed as error:
                 raise self._damaged(position, str(error)) from None
             self._keep(line.identity, line.operation)
@@ -119,7 +119,7 @@ class StatementFile:
 
 
 def _record(identity: str, operation: Operation) -> bytes:
-    body = encode(_Line(identity, operation))
+    body = encode(_StatementRecord(identity, operation))
     return _head(body) + body
 
 

@@ -4,12 +4,12 @@ from collections.abc import Collection
 
 import msgspec
 
-from engine.consensus.state_machine import Incident, IncidentStatus
+from engine.consensus.state_machine import IncidentLifecycleState, IncidentStatus
 from engine.core.types import IncidentKey
 
-_LET_IN = "let in"
+_SHEDDING_ENDED = "let in"
 """Key for the time at which an attempt stopped shedding load. It is stored like a status."""
-_COMES_BACK = "comes back"
+_AWAITING_STARTUP = "comes back"
 """Key for the time at which an incident began to wait for its suspect to come back up."""
 _HELD_UP = "held up"
 """Key for the time from which an attempt's plans were held up, for example by a freeze."""
@@ -28,25 +28,25 @@ class Stopwatch:
     def __init__(self) -> None:
         self._since: dict[tuple[IncidentKey, int, str], Now] = {}
 
-    def entered(self, incident: Incident, now: Now) -> Now:
+    def entered(self, incident: IncidentLifecycleState, now: Now) -> Now:
         """Return when the incident entered its current status, recording ``now`` on the first call."""
         return self._since.setdefault(_stage(incident), now)
 
-    def certified_ms(self, incident: Incident, now: Now) -> int:
+    def certified_ms(self, incident: IncidentLifecycleState, now: Now) -> int:
         """Return the Unix time at which this agent saw the attempt certified, before any action ran."""
         stage = (incident.key, incident.attempt.number, str(IncidentStatus.CERTIFIED))
         return self._since.get(stage, self.entered(incident, now)).unix_ms
 
-    def waited_ms(self, incident: Incident, now: Now) -> int:
+    def waited_ms(self, incident: IncidentLifecycleState, now: Now) -> int:
         """Return how long the incident has been in its current status."""
         return now.monotonic_ms - self.entered(incident, now).monotonic_ms
 
-    def opened_ms(self, incident: Incident, now: Now) -> int:
+    def opened_ms(self, incident: IncidentLifecycleState, now: Now) -> int:
         """Return the Unix time at which this agent first saw the incident."""
         seen = (since.unix_ms for key, since in self._since.items() if key[0] == incident.key)
         return min(seen, default=now.unix_ms)
 
-    def watched_since(self, incident: Incident, now: Now) -> Now:
+    def watched_since(self, incident: IncidentLifecycleState, now: Now) -> Now:
         """Return when this agent began to observe the situation that is being diagnosed.
 
         Earlier attempts without a plan are included, because they changed nothing.
@@ -63,28 +63,28 @@ class Stopwatch:
         ]
         return min([*seen, self.entered(incident, now)], key=lambda it: it.monotonic_ms)
 
-    def open_for_ms(self, incident: Incident, now: Now) -> int:
+    def open_for_ms(self, incident: IncidentLifecycleState, now: Now) -> int:
         """Return how long ago this agent first saw the incident."""
         seen = (it.monotonic_ms for key, it in self._since.items() if key[0] == incident.key)
         return now.monotonic_ms - min(seen, default=now.monotonic_ms)
 
-    def let_in(self, incident: Incident, now: Now) -> Now:
+    def let_in(self, incident: IncidentLifecycleState, now: Now) -> Now:
         """Return when the attempt stopped shedding load, recording ``now`` on the first call."""
-        return self._since.setdefault((incident.key, incident.attempt.number, _LET_IN), now)
+        return self._since.setdefault((incident.key, incident.attempt.number, _SHEDDING_ENDED), now)
 
-    def awaited(self, incident: Incident, now: Now) -> Now:
+    def awaited(self, incident: IncidentLifecycleState, now: Now) -> Now:
         """Return when the suspect was first seen starting up, recording ``now`` on the first call."""
-        return self._since.setdefault((incident.key, 0, _COMES_BACK), now)
+        return self._since.setdefault((incident.key, 0, _AWAITING_STARTUP), now)
 
-    def hold_up(self, incident: Incident, now: Now) -> None:
+    def hold_up(self, incident: IncidentLifecycleState, now: Now) -> None:
         """Record that the current attempt's plans are losing time while no decision is possible."""
         self._since.setdefault((incident.key, incident.attempt.number, _HELD_UP), now)
 
-    def was_held_up(self, incident: Incident) -> bool:
+    def was_held_up(self, incident: IncidentLifecycleState) -> bool:
         """Check whether ``hold_up`` was called for the current attempt."""
         return (incident.key, incident.attempt.number, _HELD_UP) in self._since
 
-    def begin_anew(self, incident: Incident, now: Now) -> None:
+    def begin_anew(self, incident: IncidentLifecycleState, now: Now) -> None:
         """Restart the timer of the incident's current status at ``now``."""
         self._since[_stage(incident)] = now
 
@@ -93,5 +93,5 @@ class Stopwatch:
         self._since = {key: since for key, since in self._since.items() if key[0] in live}
 
 
-def _stage(incident: Incident) -> tuple[IncidentKey, int, str]:
+def _stage(incident: IncidentLifecycleState) -> tuple[IncidentKey, int, str]:
     return incident.key, incident.attempt.number, str(incident.status)

@@ -3,7 +3,7 @@
 A service that is being restarted or deployed is expected to be down briefly, so neither it nor its
 callers open an incident. The swarm also does not restart a process that is still starting or that
 its orchestrator is about to replace, because that would prolong the outage. This grace period holds
-back actions only: requests that fail for longer than a usual start (``View.outage_from_ms``) open
+back actions only: requests that fail for longer than a usual start (``ObservedLifecycle.outage_from_ms``) open
 an incident.
 """
 
@@ -11,33 +11,40 @@ from collections.abc import Collection, Mapping, Sequence
 
 from engine.agents.check_causes import restart_cannot_fix
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.core.lifecycle import ON_DEMAND, START_OUTAGE_MS, STARTS, State, View, Who
+from engine.core.lifecycle import (
+    ON_DEMAND,
+    START_OUTAGE_MS,
+    STARTING_STATES,
+    ObservedLifecycle,
+    ProcessLifecycleState,
+    Who,
+)
 from engine.core.types import (
-    Adjust,
     EndSession,
-    Plan,
+    RemediationPlan,
     Repair,
     RestartService,
     RollBack,
     ServiceName,
+    SetParameter,
 )
 from engine.telemetry.sliding_window import SlidingWindow
 
-AFTER_MS = 3_000
+RECONNECT_MS = 3_000
 """Time that callers' pools and the agents' probes may need to notice that a service is back."""
 REMEMBERED_MS = 60_000
 """Longer than the lookback period of any detector."""
-RECOVERS_MS = 20_000
+RECOVERY_WAIT_MS = 20_000
 """After a start that took long enough to open an incident, the agents need this long to see the recovery."""
 STATUS_LATE_MS = 2_500
 """Agents request the status once a second."""
-TRIES_MS = 30_000
+RETRY_WAIT_MS = 30_000
 """How long an incident waits while the orchestrator keeps restarting a service. Docker and Kubernetes never give up, so the incident must be escalated eventually."""
-MOST_MS = 150_000
+MAX_START_WAIT_MS = 150_000
 """How long an incident waits for a start. A service that fails in every start no longer counts as starting."""
 
 
-def calm_from_ms(
+def suppressed_until_ms(
     window: SlidingWindow,
     manifest: Manifest,
     now_ms: int,
@@ -59,17 +66,19 @@ def calm_from_ms(
         if view is None or not view.worked_ms or now_ms - view.worked_ms > REMEMBERED_MS:
             continue
         is_ours = is_mending and view.life.by is Who.SWARM
-        from_ms = view.life.since_ms if is_ours else view.worked_ms + AFTER_MS
+        from_ms = view.life.since_ms if is_ours else view.worked_ms + RECONNECT_MS
         # Once it is back, what failed during a long start does not open an incident after the fact.
-        short_ms = min(from_ms, view.outage_from_ms) if _is_still_away(view) else from_ms
+        short_ms = min(from_ms, view.outage_from_ms) if _is_still_down(view) else from_ms
         for name in (spec.name, *dependents_of(manifest, spec.name)):
             is_own = name == spec.name and not of_requests and not view.erring_ms
             found[name] = max(found.get(name, 0), from_ms if is_own else short_ms)
     return found
 
 
-def _is_still_away(view: View) -> bool:
-    return view.life.state is State.STOPPED or (view.life.state in STARTS and not view.serving_ms)
+def _is_still_down(view: ObservedLifecycle) -> bool:
+    return view.life.state is ProcessLifecycleState.STOPPED or (
+        view.life.state in STARTING_STATES and not view.serving_ms
+    )
 
 
 def dependents_of(manifest: Manifest, service: ServiceName) -> Sequence[ServiceName]:
@@ -126,10 +135,10 @@ def awaits_status(window: SlidingWindow, services: Collection[ServiceName], now_
 def is_stopped(window: SlidingWindow, service: ServiceName) -> bool:
     """Check whether ``service`` was stopped on purpose and is not expected to respond."""
     view = window.life(service)
-    return view is not None and view.life.state is State.STOPPED
+    return view is not None and view.life.state is ProcessLifecycleState.STOPPED
 
 
-def is_one_of_many(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+def is_widespread_failure(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
     """Check whether most services that do not depend on ``service`` also fail health checks.
 
     Restarting one service does not fix a shared cause, such as an overloaded machine or a locked table.
@@ -144,70 +153,78 @@ def is_one_of_many(window: SlidingWindow, service: ServiceName, now_ms: int) -> 
     return 2 * len(ill) > len(others)
 
 
-def why_not_now(window: SlidingWindow, action: Repair, now_ms: int) -> str:
+def action_block_reason(window: SlidingWindow, action: Repair, now_ms: int) -> str:
     """Return why ``action`` must not run now, or an empty string if it may."""
     view = window.life(action.service)
     if view is not None and view.life.hold:
         return str(view.life.hold)
-    if isinstance(action, (Adjust, EndSession)):
+    if isinstance(action, (SetParameter, EndSession)):
         return ""
-    if isinstance(action, RestartService) and is_one_of_many(window, action.service, now_ms):
-        return _SHARED
+    if isinstance(action, RestartService) and is_widespread_failure(window, action.service, now_ms):
+        return _WIDESPREAD_REASON
     if isinstance(action, RestartService) and restart_cannot_fix(window, action.service, now_ms):
         return "a restart cannot fix the reason why its check fails"
     if view is None:
         return ""
-    if view.life.state is State.DEAD and view.life.again:
+    if view.life.state is ProcessLifecycleState.DEAD and view.life.again:
         # Allow a rollback, because the orchestrator only retries the same release.
-        return _RETRIED if isinstance(action, RestartService) else ""
+        return _AUTO_RESTART_REASON if isinstance(action, RestartService) else ""
     status = window.status(action.service)
     if status is not None and status.exit == ON_DEMAND:
         return f"it is {ON_DEMAND}"
     if isinstance(action, RollBack) and view.erring_ms and view.is_overdue(now_ms):
         return ""  # It has finished starting and is failing.
     was_slow = view.worked_ms - (view.down_ms or view.life.since_ms) >= START_OUTAGE_MS
-    if was_slow and view.life.state in STARTS and now_ms - view.serving_ms < RECOVERS_MS:
+    if (
+        was_slow
+        and view.life.state in STARTING_STATES
+        and now_ms - view.serving_ms < RECOVERY_WAIT_MS
+    ):
         return _FAILS_AFTER_START if view.erring_ms else "it has only just finished a slow start"
     if view.erring_ms and view.is_in_grace(now_ms):
         return _FAILS_AFTER_START
     state = view.life.state if view.is_in_grace(now_ms) else view.state(now_ms)
-    is_nobodys = state is State.RESTARTED and view.life.by is Who.UNKNOWN
-    return _WHY_LEFT.get(State.STARTING if is_nobodys else state, "")
+    is_nobodys = state is ProcessLifecycleState.RESTARTED and view.life.by is Who.UNKNOWN
+    return _BLOCK_REASONS.get(ProcessLifecycleState.STARTING if is_nobodys else state, "")
 
 
-def why_it_waits(window: SlidingWindow, service: ServiceName, now_ms: int) -> str:
+def restart_block_reason(window: SlidingWindow, service: ServiceName, now_ms: int) -> str:
     """Return why the swarm must not restart ``service`` now, or an empty string if it may."""
     status = window.status(service)
     if status is None or status.generation is None or not window.knows_status(service, now_ms):
         return ""
-    return why_not_now(window, RestartService(service, status.generation), now_ms)
+    return action_block_reason(window, RestartService(service, status.generation), now_ms)
 
 
-def refuses(window: SlidingWindow, plan: Plan, now_ms: int) -> bool:
+def is_plan_blocked(window: SlidingWindow, plan: RemediationPlan, now_ms: int) -> bool:
     """Check whether, in this agent's view, any action of ``plan`` must not run now."""
-    return any(why_not_now(window, action, now_ms) for action in plan.actions)
+    return any(action_block_reason(window, action, now_ms) for action in plan.actions)
 
 
-def is_worth_waiting(
+def should_keep_waiting(
     window: SlidingWindow, service: ServiceName, since_ms: int, now_ms: int
 ) -> bool:
     """Check whether to keep waiting, having begun at ``since_ms``, for ``service`` to recover."""
     view = window.life(service)
-    if view is not None and view.life.state is State.STOPPED and view.is_overdue(now_ms):
+    if (
+        view is not None
+        and view.life.state is ProcessLifecycleState.STOPPED
+        and view.is_overdue(now_ms)
+    ):
         return False  # Only a person may start it again.
-    if view is not None and view.life.state in STARTS and view.serving_ms:
+    if view is not None and view.life.state in STARTING_STATES and view.serving_ms:
         return False  # It is back, and waiting would postpone the check for recovery.
-    is_dead = view is not None and view.life.state is State.DEAD
-    return now_ms - since_ms < (TRIES_MS if is_dead else MOST_MS)
+    is_dead = view is not None and view.life.state is ProcessLifecycleState.DEAD
+    return now_ms - since_ms < (RETRY_WAIT_MS if is_dead else MAX_START_WAIT_MS)
 
 
-_SHARED = "most others do not answer either, and may share what is wrong"
+_WIDESPREAD_REASON = "most others do not answer either, and may share what is wrong"
 _FAILS_AFTER_START = "it has only just started, and has answered with errors since then"
-_RETRIED = "its orchestrator is starting it again by itself"
-_WHY_LEFT = {
-    State.ENDED: "it has done its work",
-    State.STOPPED: "somebody has stopped it",
-    State.RESTARTED: "somebody has restarted it, and it is still starting",
-    State.STARTING: "it is still starting",
-    State.MENDED: "it is still starting",
+_AUTO_RESTART_REASON = "its orchestrator is starting it again by itself"
+_BLOCK_REASONS = {
+    ProcessLifecycleState.ENDED: "it has done its work",
+    ProcessLifecycleState.STOPPED: "somebody has stopped it",
+    ProcessLifecycleState.RESTARTED: "somebody has restarted it, and it is still starting",
+    ProcessLifecycleState.STARTING: "it is still starting",
+    ProcessLifecycleState.MENDED: "it is still starting",
 }

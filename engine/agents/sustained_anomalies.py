@@ -12,24 +12,24 @@ from itertools import chain
 import numpy as np
 
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.core.types import Anomaly, ServiceName, Signal, SignalKind
-from engine.telemetry.active_anomalies import StandingSign
+from engine.core.types import Anomaly, ServiceName, SignalId, SignalKind
+from engine.telemetry.active_anomalies import ActiveAnomaly
 from engine.telemetry.bins import BIN_S, Binned
-from engine.telemetry.history import Series
-from engine.telemetry.rates import rated
+from engine.telemetry.history import MetricSeries
+from engine.telemetry.rates import as_rate_series
 from engine.telemetry.sliding_window import SlidingWindow
 
-REPORTED = 0.5
-BELIEVED = 0.95
-UNHURT_PERMILLE = 700
+MIN_LIKELIHOOD = 0.5
+CONFIDENT_LIKELIHOOD = 0.95
+NO_IMPACT_PERMILLE = 700
 """Likelihood of an anomaly without visible impact. It is too low to open an incident or justify a fix."""
-LOST_SHARE = 0.1
+MIN_SLOWDOWN_SHARE = 0.1
 """Added latency below this share of the SLO's latency target is ignored."""
-MUCH_SLOWER = 3.0
+SLOWDOWN_FACTOR = 3.0
 """The slowdown that counts if a metric's name has no unit."""
 BEFORE_S = 900.0
-LEAST_VALUES = 5
-_MS = {
+MIN_VALUES = 5
+_MS_PER_UNIT = {
     "ms": 1.0,
     "milliseconds": 1.0,
     "millis": 1.0,
@@ -40,45 +40,55 @@ _MS = {
 }
 
 
-def lasting(window: SlidingWindow, manifest: Manifest, now_ms: int) -> list[Anomaly]:
+def find_sustained_anomalies(
+    window: SlidingWindow, manifest: Manifest, now_ms: int
+) -> list[Anomaly]:
     """Return the active sustained anomalies, or none if the window has no detector."""
     found = []
-    for sign in _standing(window, now_ms):
+    for sign in _active_anomalies(window, now_ms):
         permille = int(1_000 * sign.likelihood)
-        if sign.likelihood >= BELIEVED and not _hurts(window, manifest, sign, now_ms):
-            permille = UNHURT_PERMILLE
+        if sign.likelihood >= CONFIDENT_LIKELIHOOD and not _has_impact(
+            window, manifest, sign, now_ms
+        ):
+            permille = NO_IMPACT_PERMILLE
         samples = max(1, round((now_ms / 1_000 - sign.since_s) / BIN_S))
-        signal = Signal(ServiceName(sign.service), sign.kind)
+        signal = SignalId(ServiceName(sign.service), sign.kind)
         found.append(Anomaly(signal, 0, 0, samples, permille))
     return found
 
 
 def began_ms(window: SlidingWindow, now_ms: int) -> int | None:
     """Return the onset of the earliest high-likelihood anomaly, or None if there is none."""
-    since = [it.since_s for it in _standing(window, now_ms) if it.likelihood >= BELIEVED]
+    since = [
+        it.since_s
+        for it in _active_anomalies(window, now_ms)
+        if it.likelihood >= CONFIDENT_LIKELIHOOD
+    ]
     return round(1_000 * min(since)) if since else None
 
 
-def onsets_ms(window: SlidingWindow, now_ms: int) -> dict[Signal, int]:
+def onsets_ms(window: SlidingWindow, now_ms: int) -> dict[SignalId, int]:
     """Return the onset of each active anomaly, which is about a minute before it is reported."""
     return {
-        Signal(ServiceName(it.service), it.kind): round(1_000 * it.since_s)
-        for it in _standing(window, now_ms)
+        SignalId(ServiceName(it.service), it.kind): round(1_000 * it.since_s)
+        for it in _active_anomalies(window, now_ms)
     }
 
 
-def _standing(window: SlidingWindow, now_ms: int) -> Sequence[StandingSign]:
+def _active_anomalies(window: SlidingWindow, now_ms: int) -> Sequence[ActiveAnomaly]:
     if window.watch is None:
         return ()
-    return [it for it in window.watch.standing(now_ms / 1_000) if it.likelihood >= REPORTED]
+    return [it for it in window.watch.standing(now_ms / 1_000) if it.likelihood >= MIN_LIKELIHOOD]
 
 
-def _hurts(window: SlidingWindow, manifest: Manifest, sign: StandingSign, now_ms: int) -> bool:
+def _has_impact(
+    window: SlidingWindow, manifest: Manifest, sign: ActiveAnomaly, now_ms: int
+) -> bool:
     """Check whether an anomaly alone justifies opening an incident."""
     match sign.kind:
         case SignalKind.LATENCY:
             return _is_slow(
-                window, sign, now_ms / 1_000, LOST_SHARE * manifest.objective.latency_ms
+                window, sign, now_ms / 1_000, MIN_SLOWDOWN_SHARE * manifest.objective.latency_ms
             )
         case SignalKind.LOGS:
             # If the service has request metrics, those decide whether there is an impact.
@@ -95,7 +105,7 @@ def _hurts(window: SlidingWindow, manifest: Manifest, sign: StandingSign, now_ms
 # --- Added latency --------------------------------------------------------------------------------
 
 
-def _is_slow(window: SlidingWindow, sign: StandingSign, now_s: float, most_ms: float) -> bool:
+def _is_slow(window: SlidingWindow, sign: ActiveAnomaly, now_s: float, most_ms: float) -> bool:
     """Check whether calls take more than ``most_ms`` longer than they did before the anomaly."""
     if sign.metric:
         series = window.history.series.get((sign.service, sign.metric))
@@ -105,14 +115,14 @@ def _is_slow(window: SlidingWindow, sign: StandingSign, now_s: float, most_ms: f
         (binned for edge, binned in book.gaps.items() if sign.service in edge),
         (binned for operation, binned in book.work.items() if operation.service == sign.service),
     )
-    return any(_lost_ms(binned, sign.since_s, now_s) > most_ms for binned in told)
+    return any(_added_latency_ms(binned, sign.since_s, now_s) > most_ms for binned in told)
 
 
-def _lost_ms(binned: Binned, since_s: float, now_s: float) -> float:
+def _added_latency_ms(binned: Binned, since_s: float, now_s: float) -> float:
     """Return the increase in the median duration since ``since_s``."""
     before = _values(binned, since_s - BEFORE_S, since_s - BIN_S)
     since = _values(binned, since_s, now_s)
-    if min(len(before), len(since)) < LEAST_VALUES:
+    if min(len(before), len(since)) < MIN_VALUES:
         return 0.0
     return float(np.median(since) - np.median(before))
 
@@ -121,15 +131,15 @@ def _values(binned: Binned, from_s: float, to_s: float) -> list[float]:
     return [value for each in binned.between(from_s, to_s) for value in each.values]
 
 
-def has_slowed(series: Series | None, metric: str, since_s: float, most_ms: float) -> bool:
+def has_slowed(series: MetricSeries | None, metric: str, since_s: float, most_ms: float) -> bool:
     """Check whether a latency metric has risen by more than ``most_ms`` since ``since_s``.
 
     The unit is taken from the metric's name. Without a unit, the metric must have risen by the
-    factor ``MUCH_SLOWER``.
+    factor ``SLOWDOWN_FACTOR``.
     """
     if series is None:
         return False
-    series = rated(metric, series)
+    series = as_rate_series(metric, series)
     times, values = np.array(series.times_s), np.array(series.values)
     before = values[(times >= since_s - BEFORE_S) & (times < since_s)]
     since = values[times >= since_s]
@@ -138,9 +148,9 @@ def has_slowed(series: Series | None, metric: str, since_s: float, most_ms: floa
     usual, now = float(np.median(before)), float(np.median(since))
     unit = _unit_ms(metric.partition("{")[0].lower().replace(".", "_").split("_"))
     if unit is None:
-        return now > MUCH_SLOWER * usual
+        return now > SLOWDOWN_FACTOR * usual
     return (now - usual) * unit > most_ms
 
 
 def _unit_ms(words: Iterable[str]) -> float | None:
-    return next((_MS[word] for word in words if word in _MS), None)
+    return next((_MS_PER_UNIT[word] for word in words if word in _MS_PER_UNIT), None)

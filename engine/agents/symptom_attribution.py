@@ -11,46 +11,46 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 import msgspec
 
-from engine.agents.recovery import is_outside
-from engine.agents.scope import Scope, joined_services, joined_subjects, scope_of
+from engine.agents.recovery import is_external_caller
+from engine.agents.scope import IncidentScope, joined_services, joined_subjects, scope_of
 from engine.agents.stopwatch import Now
 from engine.agents.sustained_anomalies import onsets_ms
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.consensus.state_machine import Council, Incident
-from engine.core.types import Anomaly, IncidentKey, Signal, SignalKind
+from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
+from engine.core.types import Anomaly, IncidentKey, SignalId, SignalKind
 from engine.telemetry.sliding_window import SlidingWindow
 
-SHOWS_WITHIN_MS = 15_000
+SYMPTOM_DELAY_MS = 15_000
 """Time within which a symptom appears to an agent that receives all telemetry every second."""
-SHOWS_IN_TURN_MS = 30_000
+PROBED_SYMPTOM_DELAY_MS = 30_000
 """Time within which a symptom appears to an agent that probes in rotation. It is one round of ``engine.telemetry.probe_schedule``."""
-_PASSED_ON = frozenset({SignalKind.ERRORS, SignalKind.LATENCY})
+_PROPAGATED_KINDS = frozenset({SignalKind.ERRORS, SignalKind.LATENCY})
 """The kinds of symptom that a service passes on from its dependencies to its callers."""
 
-Place = tuple[str, str]
+SymptomLocation = tuple[str, str]
 """Caller and callee. The caller is empty for a symptom of the service itself."""
 
 
-class _Known(msgspec.Struct):
+class _IncidentSymptoms(msgspec.Struct):
     """The symptom locations seen so far for one incident."""
 
     stirred: int
     """Number of actions taken for the incident plus subjects that have joined it."""
     since: Now
     """When that number last changed."""
-    places: set[Place]
+    places: set[SymptomLocation]
 
 
-class Belongings:
+class SymptomAttributor:
     """Tracks which of one agent's anomalies each open incident explains."""
 
-    def __init__(self, council: Council, window: SlidingWindow) -> None:
+    def __init__(self, council: IncidentStateMachine, window: SlidingWindow) -> None:
         """Start without history. The first anomalies seen are attributed to the open incidents."""
         self._council = council
         self._window = window
-        self._known: dict[IncidentKey, _Known] = {}
-        self._explained: dict[IncidentKey, frozenset[Signal]] = {}
-        self.scopes: list[Scope] = []
+        self._known: dict[IncidentKey, _IncidentSymptoms] = {}
+        self._explained: dict[IncidentKey, frozenset[SignalId]] = {}
+        self.scopes: list[IncidentScope] = []
         """The scope of each open incident at the last update."""
 
     def look(self, anomalies: Sequence[Anomaly], now: Now) -> None:
@@ -67,16 +67,18 @@ class Belongings:
             within = [it for it in anomalies if scope.explains(it)]
             known = self._known_of(incident, now)
             known.places.update(self._in_time(within, known, began, now))
-            self._explained[incident.key] = _explained(within, scope, known.places, manifest)
+            self._explained[incident.key] = _explained_signals(
+                within, scope, known.places, manifest
+            )
 
-    def explains(self, incident: Incident, anomaly: Anomaly) -> bool:
+    def explains(self, incident: IncidentLifecycleState, anomaly: Anomaly) -> bool:
         """Check whether ``anomaly``, from the last update, is a symptom of ``incident``."""
         return anomaly.signal in self._explained.get(incident.key, ())
 
-    def _known_of(self, incident: Incident, now: Now) -> _Known:
+    def _known_of(self, incident: IncidentLifecycleState, now: Now) -> _IncidentSymptoms:
         done = sum(len(it.outcomes) + len(it.undo_outcomes) for it in incident.attempts)
         stirred = done + len(joined_subjects(incident, self._council))
-        known = self._known.setdefault(incident.key, _Known(stirred, now, set()))
+        known = self._known.setdefault(incident.key, _IncidentSymptoms(stirred, now, set()))
         if stirred != known.stirred:
             known.stirred, known.since = stirred, now
         return known
@@ -84,12 +86,12 @@ class Belongings:
     def _in_time(
         self,
         anomalies: Sequence[Anomaly],
-        known: _Known,
-        began: Mapping[Signal, int],
+        known: _IncidentSymptoms,
+        began: Mapping[SignalId, int],
         now: Now,
-    ) -> Iterator[Place]:
+    ) -> Iterator[SymptomLocation]:
         """Yield the locations of anomalies that began with the incident, even if reported later."""
-        soon_ms = SHOWS_WITHIN_MS if self._window.awaits_all else SHOWS_IN_TURN_MS
+        soon_ms = SYMPTOM_DELAY_MS if self._window.awaits_all else PROBED_SYMPTOM_DELAY_MS
         for it in anomalies:
             signal = it.signal
             within_ms = soon_ms + self._window.lag_ms((signal.service,))
@@ -98,28 +100,33 @@ class Belongings:
                 yield signal.caller, signal.service
 
 
-def _explained(
-    anomalies: Sequence[Anomaly], scope: Scope, places: Collection[Place], manifest: Manifest
-) -> frozenset[Signal]:
+def _explained_signals(
+    anomalies: Sequence[Anomaly],
+    scope: IncidentScope,
+    places: Collection[SymptomLocation],
+    manifest: Manifest,
+) -> frozenset[SignalId]:
     """Return the signals at ``places`` or at the root cause, and those that follow from them."""
     found = {
         it.signal
         for it in anomalies
         if (it.signal.caller, it.signal.service) in places
-        or (it.signal.service in scope.causes and not is_outside(it.signal.caller, manifest))
+        or (
+            it.signal.service in scope.causes and not is_external_caller(it.signal.caller, manifest)
+        )
     }
     further = {it.signal for it in anomalies} - found
-    while more := {it for it in further if _follows(it, found, manifest)}:
+    while more := {it for it in further if _is_consequence(it, found, manifest)}:
         found |= more
         further -= more
     return frozenset(found)
 
 
-def _follows(signal: Signal, found: Collection[Signal], manifest: Manifest) -> bool:
+def _is_consequence(signal: SignalId, found: Collection[SignalId], manifest: Manifest) -> bool:
     """Check whether ``signal`` is a consequence of the signals in ``found``."""
-    if any(it.caller == signal.service and it.kind in _PASSED_ON for it in found):
+    if any(it.caller == signal.service and it.kind in _PROPAGATED_KINDS for it in found):
         return True  # The service's own outgoing calls fail or are slow.
-    if not signal.caller or is_outside(signal.caller, manifest):
+    if not signal.caller or is_external_caller(signal.caller, manifest):
         return False
     ill = {it.service for it in found}
     return signal.service in ill or (signal.kind is SignalKind.TRAFFIC and signal.caller in ill)

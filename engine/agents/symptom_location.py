@@ -4,19 +4,19 @@ Any failure in the call graph affects users, so user impact supports no particul
 assess a plan by the service that it would change.
 """
 
-from engine.agents.routes import ill_ways
+from engine.agents.routes import degraded_callers
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import ServiceName
 from engine.telemetry.sliding_window import SlidingWindow
 
-TRIED_MS = 5_000
+TRIAL_MS = 5_000
 """Time after a change by which real traffic has exercised it."""
-LEAST_CALLS = 5
-WELL_SHARE, ILL_SHARE = 0.1, 0.25
+MIN_CALLS = 5
+HEALTHY_SHARE, BROKEN_SHARE = 0.1, 0.25
 """Shares of bad calls: at most the first for a healthy service, at least the second for one that is broken from the start."""
 
 
-def shows_at(
+def indicator_services(
     window: SlidingWindow, manifest: Manifest, service: ServiceName, now_ms: int
 ) -> frozenset[ServiceName]:
     """Return the services whose calls and health checks show the health of ``service``.
@@ -33,7 +33,7 @@ def shows_at(
     return frozenset({service, *(ServiceName(caller) for caller, _ in into)})
 
 
-def store_in_trouble(
+def failing_datastore(
     window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> ServiceName | None:
     """Return a datastore of ``service`` that is full, locked or unresponsive, or None.
@@ -47,16 +47,16 @@ def store_in_trouble(
         if not window.knows_status(call.callee, now_ms):
             continue
         is_told = any(it.is_full for it in status.dials) or bool(status.blockers)
-        if is_told or not status.alive or service in ill_ways(window, call.callee, now_ms):
+        if is_told or not status.alive or service in degraded_callers(window, call.callee, now_ms):
             return call.callee
     return None
 
 
-def did_well_since(
+def worked_after_change(
     window: SlidingWindow, service: ServiceName, change_ms: int, now_ms: int
 ) -> bool | None:
     """Return whether ``service`` worked right after a change, or None if that is unknown."""
-    until_ms = min(now_ms, change_ms + TRIED_MS)
+    until_ms = min(now_ms, change_ms + TRIAL_MS)
     alive = window.alive_since(service, change_ms, until_ms)
     if alive and not alive[-1]:
         return False  # The change stopped the previous process, so only the latest poll counts.
@@ -65,9 +65,9 @@ def did_well_since(
         it.counts(change_ms + it.lag_ms, until_ms + it.lag_ms) for it in into if it.carries_requests
     ]
     attempts = sum(it.attempts for it in counts)
-    if attempts < LEAST_CALLS:
+    if attempts < MIN_CALLS:
         return None
     bad = sum(max(it.failures, it.late) for it in counts) / attempts
-    if bad >= ILL_SHARE:
+    if bad >= BROKEN_SHARE:
         return False
-    return True if bad <= WELL_SHARE and now_ms >= change_ms + TRIED_MS else None
+    return True if bad <= HEALTHY_SHARE and now_ms >= change_ms + TRIAL_MS else None

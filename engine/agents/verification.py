@@ -4,20 +4,28 @@
 open incidents.
 """
 
-from engine.agents import prediction
-from engine.agents import recovery as aftermath
-from engine.agents.past_attempts import did_not_hold, lapses_ms, still_turns_away, turned_away_ms
-from engine.agents.probe_evidence import has_seen_it_end
-from engine.agents.scope import causes_of, joined_services, shown_elsewhere, split_off
+from engine.agents import prediction, recovery
+from engine.agents.past_attempts import (
+    did_not_hold,
+    is_shedding_load,
+    load_shedding_ms,
+    revert_after_ms,
+)
+from engine.agents.probe_evidence import probes_show_recovery
+from engine.agents.scope import affected_by_others, causes_of, joined_services, split_off_services
 from engine.agents.stopwatch import Now, Stopwatch
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.consensus.state_machine import Council, Incident
-from engine.core.types import Cited, ServiceName
+from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
+from engine.core.types import ServiceName, SymptomSourcesCited
 from engine.telemetry.sliding_window import Link, SlidingWindow
 
 
 def is_over(
-    incident: Incident, council: Council, window: SlidingWindow, since_ms: int, now_ms: int
+    incident: IncidentLifecycleState,
+    council: IncidentStateMachine,
+    window: SlidingWindow,
+    since_ms: int,
+    now_ms: int,
 ) -> bool:
     """Check whether the services of ``incident``, including merged ones, are back at baseline.
 
@@ -30,57 +38,65 @@ def is_over(
     if any(forecast.signal.service == incident.subject for forecast in ahead):
         return False  # The limit is still forecast. A lack of impact so far is not a recovery.
     # From format 3 on, the ledger records which checks failed (``engine.agents.sources``).
-    doubts = council.law.fold < Cited.SINCE
-    unrelated = split_off(incident, council)
+    doubts = council.law.fold < SymptomSourcesCited.SINCE
+    unrelated = split_off_services(incident, council)
     own = [
         it for it in incident.anomalies if it.signal.caller or it.signal.service not in unrelated
     ]
-    if not window.awaits_all and not has_seen_it_end(window, own, since_ms, doubts=doubts):
+    if not window.awaits_all and not probes_show_recovery(window, own, since_ms, doubts=doubts):
         return False  # This agent has not probed since then, or has never had a good result.
     causes = causes_of(incident)
     about = causes | joined if causes else causes
-    apart = shown_elsewhere(incident, council)
+    apart = affected_by_others(incident, council)
     # Another incident excuses failed calls to a service, but not the fault that opened this one.
     excused = apart & _opened_by(incident)
-    if not causes and not aftermath.are_healthy(window, excused, since_ms, now_ms):
+    if not causes and not recovery.are_healthy(window, excused, since_ms, now_ms):
         return False
-    felt = _felt_on(incident, council.manifest)
-    return aftermath.recovered(window, council.manifest, since_ms, now_ms, about, apart, felt)
+    felt = _affected_user_links(incident, council.manifest)
+    return recovery.has_recovered(window, council.manifest, since_ms, now_ms, about, apart, felt)
 
 
-def _opened_by(incident: Incident) -> set[ServiceName]:
+def _opened_by(incident: IncidentLifecycleState) -> set[ServiceName]:
     """Return the services whose own state, as opposed to the calls to them, opened ``incident``."""
     return {
         it.signal.service
         for it in incident.anomalies
-        if not it.signal.caller and it.likelihood_permille >= aftermath.ALARM_PERMILLE
+        if not it.signal.caller and it.likelihood_permille >= recovery.ALARM_PERMILLE
     }
 
 
-def _felt_on(incident: Incident, manifest: Manifest) -> set[Link]:
+def _affected_user_links(incident: IncidentLifecycleState, manifest: Manifest) -> set[Link]:
     """Return the links from users on which any agent saw this incident."""
     seen = (incident.anomalies, *incident.witnesses.values())
     signals = (it.signal for anomalies in seen for it in anomalies)
-    return {(it.caller, it.service) for it in signals if aftermath.is_outside(it.caller, manifest)}
+    return {
+        (it.caller, it.service)
+        for it in signals
+        if recovery.is_external_caller(it.caller, manifest)
+    }
 
 
 def has_failed(
-    incident: Incident, council: Council, window: SlidingWindow, stopwatch: Stopwatch, now: Now
+    incident: IncidentLifecycleState,
+    council: IncidentStateMachine,
+    window: SlidingWindow,
+    stopwatch: Stopwatch,
+    now: Now,
 ) -> bool:
     """Check whether the latest attempt made things worse, or the process that it started died."""
     attempt = incident.attempt
     acted_ms = stopwatch.entered(incident, now).unix_ms
-    if now.unix_ms < acted_ms + lapses_ms(attempt):
+    if now.unix_ms < acted_ms + revert_after_ms(attempt):
         return False
     judged_ms = acted_ms
-    if turned_away_ms(attempt):
-        if still_turns_away(attempt, window):
+    if load_shedding_ms(attempt):
+        if is_shedding_load(attempt, window):
             return False
         # Requests that were shed on purpose do not show that the fix failed.
         judged_ms = stopwatch.let_in(incident, now).unix_ms
     # A forecast problem may have had an impact before the action, which is not the action's fault.
     looks_worse = all(
-        aftermath.worse(
+        recovery.has_worsened(
             window, council.manifest, before_ms, judged_ms, now.unix_ms, causes_of(incident)
         )
         for before_ms in (stopwatch.opened_ms(incident, now), acted_ms)

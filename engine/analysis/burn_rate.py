@@ -12,7 +12,7 @@ from typing import NamedTuple
 MINUTE_S = 60
 
 
-class Rule(NamedTuple):
+class BurnRateRule(NamedTuple):
     """One alert rule: a burn rate threshold with its long and short windows."""
 
     page: bool
@@ -25,16 +25,16 @@ class Rule(NamedTuple):
 
 RULES = tuple(
     # The short window is a twelfth of the long one.
-    Rule(page=page, factor=factor, long_min=60 * hours, short_min=5 * hours)
+    BurnRateRule(page=page, factor=factor, long_min=60 * hours, short_min=5 * hours)
     for page, factor, hours in ((True, 14.4, 1), (True, 6.0, 6), (False, 3.0, 24), (False, 1.0, 72))
 )
-LONGEST_MIN = max(rule.long_min for rule in RULES)
+MAX_WINDOW_MIN = max(rule.long_min for rule in RULES)
 
 
-class Burning(NamedTuple):
+class FiringBurnRateRule(NamedTuple):
     """A rule that is firing now."""
 
-    rule: Rule
+    rule: BurnRateRule
     burn: float
     """The burn rate over the long window."""
 
@@ -47,8 +47,8 @@ class BurnRate:
 
     def __init__(self, availability_permille: int) -> None:
         self._budget = (1_000 - availability_permille) / 1_000
-        self._good = array("q", [0] * (LONGEST_MIN + 1))
-        self._bad = array("q", [0] * (LONGEST_MIN + 1))
+        self._good = array("q", [0] * (MAX_WINDOW_MIN + 1))
+        self._bad = array("q", [0] * (MAX_WINDOW_MIN + 1))
         """Ring buffers of the cumulative counts at the end of each minute."""
         self._first_min: int | None = None
         self._now_min = 0
@@ -91,10 +91,10 @@ class BurnRate:
         earlier = totals[before % size] if before >= self._first_min else 0
         return totals[self._now_min % size] - earlier
 
-    def burning(self) -> tuple[Burning, ...]:
+    def burning(self) -> tuple[FiringBurnRateRule, ...]:
         """Return the rules that are firing, most urgent first."""
         return tuple(
-            Burning(rule, self.burn(rule.long_min))
+            FiringBurnRateRule(rule, self.burn(rule.long_min))
             for rule in RULES
             if self.burn(rule.long_min) >= rule.factor and self.burn(rule.short_min) >= rule.factor
         )

@@ -7,25 +7,25 @@ import time
 from contextlib import suppress
 
 from engine.cli import CommandError
-from engine.cli.operator_client import Asking
-from engine.cli.submit import standing_of
-from engine.consensus.cluster.epoch_config import claimed_from_afar
-from engine.consensus.cluster.next_epoch import AGAIN, USED
+from engine.cli.operator_client import OperatorClient
+from engine.cli.submit import fetch_config_status
+from engine.consensus.cluster.epoch_config import sign_key_claim
+from engine.consensus.cluster.next_epoch import INVITATION_UNUSABLE, RETRY_HINT
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.net.certificates import fingerprint_of
 from engine.core.signing import Ed25519Signer
-from engine.core.types import Accepted, CommandId, Operation
-from engine.stream.invitation import Invitation, read_invitation
-from engine.stream.link import ANOTHER_ENGINE, NotFound, said_plainly
-from engine.stream.remote import Afar, NotAdmitted, afar_named
-from engine.stream.saved_engines import Engines, Known, is_name
+from engine.core.types import CommandId, InvitationAccepted, Operation
+from engine.stream.invitation import OperatorInvitation, read_invitation
+from engine.stream.link import ANOTHER_ENGINE, EngineUnavailable, describe_connection_error
+from engine.stream.remote import NotAdmitted, RemoteEngine, find_remote_engine
+from engine.stream.saved_engines import SavedEngine, SavedEngines, is_name
 
 __all__ = ["accept", "forget"]
 
-WITHIN_S = 90.0
+TIMEOUT_S = 90.0
 """Time to wait for a new key to take effect. An epoch ends about 130 to 190 batches after the command."""
-LOOK_EVERY_S = 1.0
+POLL_INTERVAL_S = 1.0
 CONNECT_S = 5.0
 
 
@@ -33,7 +33,7 @@ class EngineUnreachable(CommandError):
     """No engine responds at the invitation's address."""
 
 
-class _Over(CommandError):
+class _InvitationExpired(CommandError):
     """The invitation has expired or can no longer be used."""
 
 
@@ -44,10 +44,10 @@ async def accept(word: str, called: str | None) -> None:
         CommandError: The invitation is expired or used, or the engine is the wrong one or unreachable.
         Malformed: ``word`` is not an invitation, or the connection name is already in use.
     """
-    invitation, engines = read_invitation(word), Engines()
+    invitation, engines = read_invitation(word), SavedEngines()
     try:
         name, already = await _accept(invitation, engines, called), ""
-    except _Over:
+    except _InvitationExpired:
         name, already = await _accepted_before(invitation, engines), " already"
         if not name:
             raise
@@ -58,45 +58,45 @@ async def accept(word: str, called: str | None) -> None:
     )
 
 
-async def _accepted_before(invitation: Invitation, engines: Engines) -> str:
+async def _accepted_before(invitation: OperatorInvitation, engines: SavedEngines) -> str:
     """Return the name of a saved connection that already works for this invitee, or ""."""
     for name in engines.names():
-        with suppress(NotFound, CommandError):
-            afar = afar_named(name, engines=engines)
+        with suppress(EngineUnavailable, CommandError):
+            afar = find_remote_engine(name, engines=engines)
             assert afar is not None
             same = (afar.known.person, afar.known.cluster) == (
                 invitation.person,
                 invitation.cluster,
             )
-            if same and await _counts(afar):
+            if same and await _is_key_active(afar):
                 return name
     return ""
 
 
-async def _accept(invitation: Invitation, engines: Engines, called: str | None) -> str:
+async def _accept(invitation: OperatorInvitation, engines: SavedEngines, called: str | None) -> str:
     """Accept the invitation and return the name under which the connection is saved."""
     if SystemClock().unix_ms() >= invitation.until_ms:
-        raise _Over(f"this invitation is over: {_another(invitation)}")
+        raise _InvitationExpired(f"this invitation is over: {_reinvite_hint(invitation)}")
     name = called or (invitation.engine if is_name(invitation.engine) else "engine")
     certificate = await asyncio.to_thread(certificate_of, invitation)
-    known = Known(invitation.url, invitation.person, invitation.cluster, certificate)
+    known = SavedEngine(invitation.url, invitation.person, invitation.cluster, certificate)
     own = engines.begin(name, known, invitation.word)
     try:
-        await _put_in_place(invitation, known, own)
+        await _replace_one_time_key(invitation, known, own)
     except CommandError:  # After other errors the key may be registered, so keep it for a retry.
         engines.give_up(name)
         raise
     engines.remember(name, known)
     print(f"your key is ordered in at {invitation.address}, and counts in a moment", flush=True)
-    await _until_it_counts(Afar(known, own), name)
+    await _wait_until_key_active(RemoteEngine(known, own), name)
     return name
 
 
-def _another(invitation: Invitation) -> str:
+def _reinvite_hint(invitation: OperatorInvitation) -> str:
     return f"ask for another one: main.py operator invite {invitation.person}"
 
 
-def certificate_of(invitation: Invitation, advice: str = "") -> str:
+def certificate_of(invitation: OperatorInvitation, advice: str = "") -> str:
     """Fetch the engine's TLS certificate and check it against the invitation's fingerprint.
 
     ``advice`` explains how to get a new invitation, if ``operator invite`` is not the way.
@@ -108,70 +108,72 @@ def certificate_of(invitation: Invitation, advice: str = "") -> str:
         pem = ssl.get_server_certificate((host.strip("[]"), int(port)), timeout=CONNECT_S)
     except (OSError, ValueError) as error:
         raise EngineUnreachable(
-            f"{invitation.address}: {said_plainly(error)}; is the engine up at that address, and does a "
+            f"{invitation.address}: {describe_connection_error(error)}; is the engine up at that address, and does a "
             "firewall let you pass?"
         ) from None
     if fingerprint_of(pem) != invitation.fingerprint:
         raise CommandError(
             f"{invitation.address}: whoever answers there has another certificate than the engine that "
-            f"invited you, so nothing was told to him. Paste the line anew, or {advice or _another(invitation)}"
+            f"invited you, so nothing was told to him. Paste the line anew, or {advice or _reinvite_hint(invitation)}"
         )
     return pem
 
 
-async def _put_in_place(invitation: Invitation, known: Known, own: Ed25519Signer) -> None:
+async def _replace_one_time_key(
+    invitation: OperatorInvitation, known: SavedEngine, own: Ed25519Signer
+) -> None:
     """Register the key ``own`` with a command signed by the invitation's one-time key."""
-    guest = Afar(known, Ed25519Signer.from_seed(invitation.seed))
+    guest = RemoteEngine(known, Ed25519Signer.from_seed(invitation.seed))
     operator, clock = guest.operator(), SystemClock()
 
     def accepted(_: CommandId) -> Operation:
-        claim = claimed_from_afar(known.person, known.cluster, operator.epoch, own)
-        return Accepted(known.person, own.public_key, claim)
+        claim = sign_key_claim(known.person, known.cluster, operator.epoch, own)
+        return InvitationAccepted(known.person, own.public_key, claim)
 
-    deadline = time.monotonic() + WITHIN_S
+    deadline = time.monotonic() + TIMEOUT_S
     while True:
         try:
             reply = await guest.say(lambda: operator.order(accepted, clock.unix_ms()))
         except NotAdmitted:
-            if await _counts(Afar(known, own)):
+            if await _is_key_active(RemoteEngine(known, own)):
                 return
-            raise _Over(
-                f"this invitation was used, withdrawn or damaged, or is over: {_another(invitation)}"
+            raise _InvitationExpired(
+                f"this invitation was used, withdrawn or damaged, or is over: {_reinvite_hint(invitation)}"
             ) from None
-        except NotFound as error:
+        except EngineUnavailable as error:
             if ANOTHER_ENGINE not in str(error):
                 raise
             raise CommandError(
                 f"this invitation is damaged, or for another engine than that at {invitation.address}: "
-                f"paste the line anew, or {_another(invitation)}"
+                f"paste the line anew, or {_reinvite_hint(invitation)}"
             ) from None
         if reply.accepted:
             return
         # The key was used in this epoch, perhaps by our own last attempt. Retry in the next epoch.
-        waits = AGAIN in reply.reason or USED in reply.reason
+        waits = RETRY_HINT in reply.reason or INVITATION_UNUSABLE in reply.reason
         if not waits or time.monotonic() > deadline:
-            if await _counts(Afar(known, own)):
+            if await _is_key_active(RemoteEngine(known, own)):
                 return  # The key took effect while this request was in flight.
             raise CommandError(f"the engine does not take your key: {reply.reason}")
-        await asyncio.sleep(LOOK_EVERY_S)
+        await asyncio.sleep(POLL_INTERVAL_S)
 
 
-async def _counts(afar: Afar) -> bool:
+async def _is_key_active(afar: RemoteEngine) -> bool:
     try:
-        await standing_of(Asking(afar))
+        await fetch_config_status(OperatorClient(afar))
     except NotAdmitted:
         return False
     return True
 
 
-async def _until_it_counts(afar: Afar, name: str) -> None:
-    deadline = time.monotonic() + WITHIN_S
-    while not await _counts(afar):
+async def _wait_until_key_active(afar: RemoteEngine, name: str) -> None:
+    deadline = time.monotonic() + TIMEOUT_S
+    while not await _is_key_active(afar):
         if time.monotonic() > deadline:
             raise CommandError(
                 f"it does not count yet; try in a minute: main.py operator list --connect {shlex.quote(name)}"
             )
-        await asyncio.sleep(LOOK_EVERY_S)
+        await asyncio.sleep(POLL_INTERVAL_S)
 
 
 def forget(name: str) -> None:
@@ -180,7 +182,7 @@ def forget(name: str) -> None:
     Raises:
         CommandError: No saved connection has this name.
     """
-    engines = Engines()
+    engines = SavedEngines()
     try:
         known = engines.read(name)
     except Malformed as error:

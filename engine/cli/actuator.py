@@ -4,16 +4,22 @@ import argparse
 import os
 
 from engine.cli import CommandError
-from engine.cli.component import add_place, add_run_dir, address, paths_of, run_part
-from engine.server.actuator_process import Abroad, run_actuator
-from engine.stream import local_instances as runs
+from engine.cli.component import (
+    add_distributed_arguments,
+    add_required_data_dir,
+    address,
+    paths_of,
+    run_component,
+)
+from engine.server.actuator_process import RemoteActuatorAddresses, run_actuator
+from engine.stream import local_instances
 
 __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    add_run_dir(parser)
-    add_place(parser)
+    add_required_data_dir(parser)
+    add_distributed_arguments(parser)
     parser.add_argument(
         "--freeze-at",
         "--door",
@@ -34,9 +40,11 @@ def run(args: argparse.Namespace) -> int:
     paths = paths_of(args)
     if bool(args.bus) != (args.door is not None):
         raise CommandError("--bus and --door belong together: name both, or none", exit_code=2)
-    registration = runs.register(paths, os.getpid()) if args.register else None
+    registration = local_instances.register(paths, os.getpid()) if args.register else None
     try:
-        return run_part(run_actuator(paths, Abroad(args.bus, args.door) if args.bus else None))
+        return run_component(
+            run_actuator(paths, RemoteActuatorAddresses(args.bus, args.door) if args.bus else None)
+        )
     finally:
         if registration is not None:
             registration.unlink(missing_ok=True)

@@ -4,11 +4,11 @@ import argparse
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.component import add_place, paths_of, run_named, run_part
-from engine.cli.replace import WITHIN_S, replace_agent
-from engine.consensus.cluster.agent_generations import MOST_GENERATIONS
-from engine.core.paths import RunPaths
-from engine.core.types import AgentId, AuthorId, Role
+from engine.cli.component import add_distributed_arguments, find_instance, paths_of, run_component
+from engine.cli.replace import TIMEOUT_S, replace_agent
+from engine.consensus.cluster.agent_generations import MAX_GENERATIONS
+from engine.core.paths import DataPaths
+from engine.core.types import AgentId, AgentRole, AuthorId
 
 __all__ = ["add_arguments", "agent_id", "run"]
 
@@ -21,7 +21,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--run-dir", type=Path, metavar="DIR", help="which run (replace: the newest live one)"
     )
-    add_place(parser)
+    add_distributed_arguments(parser)
     parser.add_argument("--id", type=agent_id, help="which agent to be, for instance diagnosis-1")
     parser.add_argument(
         "--generation", type=int, default=0, metavar="N", help="be its N-th successor"
@@ -29,9 +29,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--within",
         type=float,
-        default=WITHIN_S,
+        default=TIMEOUT_S,
         metavar="S",
-        help=f"with replace: seconds to wait for the new epoch (default {WITHIN_S:.0f})",
+        help=f"with replace: seconds to wait for the new epoch (default {TIMEOUT_S:.0f})",
     )
 
 
@@ -42,23 +42,23 @@ def agent_id(text: str) -> AgentId:
         ArgumentTypeError: ``text`` is not a valid agent ID.
     """
     role, _, number = text.rpartition("-")
-    if role not in set(Role) or not number.isascii() or not number.isdecimal():
-        roles = ", ".join(Role)
+    if role not in set(AgentRole) or not number.isascii() or not number.isdecimal():
+        roles = ", ".join(AgentRole)
         raise argparse.ArgumentTypeError(f"{text!r} is no agent: a role ({roles}), '-', a number")
     return AgentId(AuthorId(text))
 
 
-def _replace(paths: RunPaths, agent: AgentId, within_s: float) -> int:
+def _replace(paths: DataPaths, agent: AgentId, within_s: float) -> int:
     """Replace ``agent`` with a new one on the engine's host, and return the exit code."""
     from engine.cli.move_agents import move_agents  # Not needed to run an agent.
-    from engine.cli.operator_client import run_errand
-    from engine.server.nodes.agent_placement import HERE
+    from engine.cli.operator_client import run_engine_request
+    from engine.server.nodes.agent_placement import ENGINE_HOST
     from engine.server.nodes.enrolment import hosted_anywhere
 
     if agent not in {it for it, _ in hosted_anywhere(paths)}:
         return replace_agent(paths, agent, within_s)
     # The node that hosted the agent stops its process and no longer hosts it.
-    run_errand(lambda: move_agents(paths, {agent: HERE}))
+    run_engine_request(lambda: move_agents(paths, {agent: ENGINE_HOST}))
     print("it is on the engine's machine now; for another one: main.py place spread")
     return 0
 
@@ -68,12 +68,12 @@ def run(args: argparse.Namespace) -> int:
     if args.word == "replace":
         if args.agent is None:
             raise CommandError("replace whom? name an agent, as in: diagnosis-1", exit_code=2)
-        return _replace(run_named(args.run_dir), args.agent, args.within)
+        return _replace(find_instance(args.run_dir), args.agent, args.within)
     if args.id is None or args.run_dir is None:
         raise CommandError("name --run-dir and --id, or: agent replace ID", exit_code=2)
-    if not 0 <= args.generation <= MOST_GENERATIONS:
-        raise CommandError(f"--generation takes 0 to {MOST_GENERATIONS}", exit_code=2)
+    if not 0 <= args.generation <= MAX_GENERATIONS:
+        raise CommandError(f"--generation takes 0 to {MAX_GENERATIONS}", exit_code=2)
     from engine.server.agent_process import run_agent  # Slow; most importers do not need it.
 
     part = run_agent(paths_of(args), args.id, generation=args.generation, servers=args.bus)
-    return run_part(part)
+    return run_component(part)

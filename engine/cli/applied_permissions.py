@@ -7,10 +7,10 @@ from engine.core.codec import Malformed
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.remediation.orchestrators.kubernetes.rights import without_rights
 
-__all__ = ["tell_of_rights"]
+__all__ = ["print_permission_cleanup"]
 
 
-def tell_of_rights(config: Path) -> None:
+def print_permission_cleanup(config: Path) -> None:
     """Print the commands that remove the permissions of ``connect --rights`` from a cluster."""
     try:
         resources = read_settings(config)[0].resources.values() if config.exists() else ()

@@ -4,22 +4,22 @@ import subprocess
 import sys
 from pathlib import Path
 
-from engine.cli.instance_config import waiting
-from engine.cli.settings_reload import is_awaited
+from engine.cli.instance_config import pending_settings
+from engine.cli.settings_reload import has_live_changes
 from engine.config.loader import read_settings
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.server.agent_replacement import MAIN
 
-__all__ = ["order", "order_fleet"]
+__all__ = ["apply_fleet_if_changed", "run_set_command"]
 
 
-def order_fleet(config: Path, paths: RunPaths) -> None:
+def apply_fleet_if_changed(config: Path, paths: DataPaths) -> None:
     """Apply ``config`` to the instance at ``paths`` if its fleet or telemetry sources differ."""
-    if waiting(paths, config).fleet or is_awaited(paths, read_settings(config)[0]):
-        order("fleet", config, paths)
+    if pending_settings(paths, config).fleet or has_live_changes(paths, read_settings(config)[0]):
+        run_set_command("fleet", config, paths)
 
 
-def order(what: str, config: Path, paths: RunPaths) -> None:
+def run_set_command(what: str, config: Path, paths: DataPaths) -> None:
     """Run ``main.py WHAT set CONFIG`` for the instance at ``paths``."""
     argv = [sys.executable, str(MAIN), what, "set", str(config), "--run-dir", str(paths.root)]
     # The command prints its own errors, and the instance keeps its current settings.

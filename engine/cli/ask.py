@@ -11,25 +11,31 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from engine.cli import CommandError
-from engine.cli.engine_selection import read_there
-from engine.cli.incident import LEAST_WIDTH, WIDEST, add_place, newest_run, terminal_width
+from engine.cli.engine_selection import run_remotely
+from engine.cli.incident import (
+    LEAST_WIDTH,
+    WIDEST,
+    add_ledger_arguments,
+    default_data_dir,
+    terminal_width,
+)
 from engine.core.codec import Malformed
-from engine.stream.local_instances import live_runs
+from engine.stream.local_instances import live_instances
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from engine.incidents.ask.answer import Answer
-    from engine.incidents.ask.builtin_answer import Known
-    from engine.incidents.ask.lookup import Library
-    from engine.llm.request import Order, Written
+    from engine.incidents.ask.answer import CitedAnswer
+    from engine.incidents.ask.builtin_answer import AnswerFacts
+    from engine.incidents.ask.lookup import EvidenceLookup
+    from engine.llm.request import LlmAnswer, LlmRequest
 
-    More = Callable[[Order], Order]
+    More = Callable[[LlmRequest], LlmRequest]
 
 __all__ = ["add_arguments", "run"]
 
 PIPED_WIDTH = 100
-MOST_BYTES = 1 << 20
+MAX_DIFF_BYTES = 1 << 20
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -53,7 +59,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     how.add_argument("--strong", action="store_true", help="ask the strong model at once")
     how.add_argument("--no-model", action="store_true", help="at once, and in our own words")
     parser.add_argument("--json", action="store_true", help="the answer as values, for programs")
-    add_place(parser, elsewhere=True)
+    add_ledger_arguments(parser, elsewhere=True)
 
 
 def run(args: argparse.Namespace) -> int:
@@ -62,10 +68,10 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: There is no ledger, or the incident does not exist.
     """
-    if (code := read_there(args)) is not None:
+    if (code := run_remotely(args)) is not None:
         return code
-    from engine.incidents.ask.evidence_ids import parse
-    from engine.incidents.ask.lookup import Library
+    from engine.incidents.ask.evidence_ids import parse_evidence_id
+    from engine.incidents.ask.lookup import EvidenceLookup
     from engine.incidents.postmortem.history import ledger_at
 
     if args.json and args.postmortem:
@@ -74,10 +80,10 @@ def run(args: argparse.Namespace) -> int:
         _explain_line(args)
         return 0
     text = " ".join(args.question)
-    named, given = parse(text), _given(args)
-    folder: Path | None = None if args.ledger else args.run_dir or newest_run()
+    named, given = parse_evidence_id(text), _read_diff(args)
+    folder: Path | None = None if args.ledger else args.run_dir or default_data_dir()
     try:
-        library = Library(args.ledger if folder is None else ledger_at(folder))
+        library = EvidenceLookup(args.ledger if folder is None else ledger_at(folder))
         try:
             if named is not None and not named.is_incident:
                 _show_evidence(library.open(named), as_json=args.json)
@@ -92,143 +98,147 @@ def run(args: argparse.Namespace) -> int:
     return 0
 
 
-def _given(args: argparse.Namespace) -> str:
+def _read_diff(args: argparse.Namespace) -> str:
     """Return the diff given with ``--change``, or "" if there is none."""
     if args.change is None:
         return ""
     if args.change == "-":
-        return sys.stdin.read(MOST_BYTES)
+        return sys.stdin.read(MAX_DIFF_BYTES)
     with Path(args.change).open(encoding="utf-8", errors="replace") as file:
-        return file.read(MOST_BYTES)
+        return file.read(MAX_DIFF_BYTES)
 
 
 def _answer(
-    args: argparse.Namespace, known: "Known", library: "Library", given: str, folder: Path | None
+    args: argparse.Namespace,
+    known: "AnswerFacts",
+    library: "EvidenceLookup",
+    given: str,
+    folder: Path | None,
 ) -> None:
     """Print the built-in answer at once, and replace it with the LLM's answer if there is one."""
-    from engine.incidents.ask.briefing import order_of
-    from engine.incidents.ask.builtin_answer import answer
-    from engine.incidents.ask.external_context import with_others
-    from engine.incidents.ask.flow import scribe_of
-    from engine.incidents.ask.pasted_input import about_change
-    from engine.incidents.ask.rewriting import first_line, with_story
+    from engine.incidents.ask.briefing import build_llm_request
+    from engine.incidents.ask.builtin_answer import build_answer
+    from engine.incidents.ask.external_context import add_external_context
+    from engine.incidents.ask.flow import llm_worker_socket
+    from engine.incidents.ask.pasted_input import explain_diff
+    from engine.incidents.ask.rewriting import first_line, template_with_llm_story
     from engine.incidents.postmortem.history import zone_at
     from engine.incidents.postmortem.log_examples import with_log_examples
-    from engine.incidents.postmortem.template import Format, write
-    from engine.llm.request import Task
+    from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
+    from engine.llm.request import LlmTask
 
     services = tuple(it.name for it in library.fleet.service)
-    more = partial(with_others, library.ledger, known, _progress)
+    more = partial(add_external_context, library.ledger, known, _progress)
     if args.postmortem:
         if known.told is None:
             raise CommandError("no incident yet: nothing to tell")
-        order = order_of(known, Task.POSTMORTEM, services, strong=args.strong)
-        written = _written(order, scribe_of(folder), more)
-        template = None if written is None else with_story(written)
+        order = build_llm_request(known, LlmTask.POSTMORTEM, services, strong=args.strong)
+        written = _ask_llm(order, llm_worker_socket(folder), more)
+        template = None if written is None else template_with_llm_story(written)
         zone = zone_at(known.told.began_ms)
         # The model has written its part, so the real log lines can be added.
         told = with_log_examples(known.told, library.ledger)
-        print(write(told, Format.MARKDOWN, zone, template), end="")
+        print(render_postmortem(told, DocumentFormat.MARKDOWN, zone, template), end="")
         return
     if args.change is not None:
-        ours, task = about_change(given, known.told), Task.CHANGE
+        ours, task = explain_diff(given, known.told), LlmTask.CHANGE
     else:
-        ours, task = answer(known), Task.ANSWER if known.question.text else Task.EXPLAIN
-    first = first_line(ours) if task is not Task.CHANGE else ""
-    order = order_of(known, task, services, given=given, ours=first, strong=args.strong)
+        ours, task = build_answer(known), LlmTask.ANSWER if known.question.text else LlmTask.EXPLAIN
+    first = first_line(ours) if task is not LlmTask.CHANGE else ""
+    order = build_llm_request(known, task, services, given=given, ours=first, strong=args.strong)
     # Without evidence, the LLM could only invent an answer.
-    scribe = scribe_of(folder) if order.pieces else None
-    _say(ours, order, scribe, more, as_json=args.json)
+    scribe = llm_worker_socket(folder) if order.pieces else None
+    _print_answer(ours, order, scribe, more, as_json=args.json)
 
 
 def _explain_line(args: argparse.Namespace) -> None:
     """Explain a log line. This needs no ledger."""
-    from engine.incidents.ask.flow import scribe_of
-    from engine.incidents.ask.pasted_input import about_line
-    from engine.llm.request import Order, Task
-    from engine.telemetry.templates import typed
+    from engine.incidents.ask.flow import llm_worker_socket
+    from engine.incidents.ask.pasted_input import explain_log_line
+    from engine.llm.request import LlmRequest, LlmTask
+    from engine.telemetry.templates import mask_variables
 
-    live = live_runs()
+    live = live_instances()
     folder = args.run_dir or (live[0].paths.private if live else None)
-    order = Order(Task.LINE, given=typed(args.line), strong=args.strong)
-    scribe = None if args.no_model else scribe_of(folder)
-    _say(about_line(args.line), order, scribe, as_json=args.json)
+    order = LlmRequest(LlmTask.LINE, given=mask_variables(args.line), strong=args.strong)
+    scribe = None if args.no_model else llm_worker_socket(folder)
+    _print_answer(explain_log_line(args.line), order, scribe, as_json=args.json)
 
 
-def _say(
-    ours: "Answer",
-    order: "Order",
+def _print_answer(
+    ours: "CitedAnswer",
+    order: "LlmRequest",
     scribe: Path | None,
     more: "More" = lambda it: it,
     *,
     as_json: bool,
 ) -> None:
     """Print the answer. On a terminal, show the built-in answer until the LLM's arrives."""
-    from engine.incidents.ask.rewriting import rewritten
+    from engine.incidents.ask.rewriting import merge_llm_text
 
     if as_json:
-        written = _written(order, scribe, more)
-        _write_json(ours if written is None else rewritten(ours, written))
+        written = _ask_llm(order, scribe, more)
+        _write_json(ours if written is None else merge_llm_text(ours, written))
         return
     shown = _show(ours) if scribe is None or sys.stdout.isatty() else 0
-    written = _written(order, scribe, more)
+    written = _ask_llm(order, scribe, more)
     if written is not None:
-        _take_back(shown)
-        _show(rewritten(ours, written))
+        _erase_lines(shown)
+        _show(merge_llm_text(ours, written))
         if sys.stderr.isatty():
             print("did it help? main.py models --helped, or --did-not-help", file=sys.stderr)
     elif not shown:
         _show(ours)
 
 
-def _written(order: "Order", scribe: Path | None, more: "More") -> "Written | None":
+def _ask_llm(order: "LlmRequest", scribe: Path | None, more: "More") -> "LlmAnswer | None":
     """Return the LLM's response to ``order``, or None if there is no LLM or it fails.
 
     The reason for a failure goes to standard error. ``more`` adds context that is slow to collect,
     so it is called only after the built-in answer has been printed.
     """
-    from engine.incidents.ask.flow import written_by_model
-    from engine.llm.request import Written
+    from engine.incidents.ask.flow import request_llm_answer
+    from engine.llm.request import LlmAnswer
 
     if scribe is None:
         return None
-    word = written_by_model(more(order), scribe, _progress)
+    word = request_llm_answer(more(order), scribe, _progress)
     _progress("")
-    if isinstance(word, Written):
+    if isinstance(word, LlmAnswer):
         return word
     print(f"our own words stay: {word.why}", file=sys.stderr)
     return None
 
 
 def _show_evidence(lines: "Iterable[str]", *, as_json: bool) -> None:
-    from engine.incidents.ask.answer import Answer, Part, Statement
+    from engine.incidents.ask.answer import CitedAnswer, Part, Statement
     from engine.incidents.postmortem.escaping import plain
 
     if not as_json:
         print("\n".join(map(plain, lines)))
         return
     first, *rest = (Statement(line) for line in lines)
-    _write_json(Answer((first,), (Part("", tuple(rest)),)))
+    _write_json(CitedAnswer((first,), (Part("", tuple(rest)),)))
 
 
-def _write_json(answer: "Answer") -> None:
+def _write_json(answer: "CitedAnswer") -> None:
     print(msgspec.json.format(msgspec.json.encode(answer)).decode())
 
 
 # --- Terminal output ------------------------------------------------------------------------------
 
 
-def _show(answer: "Answer") -> int:
+def _show(answer: "CitedAnswer") -> int:
     """Print ``answer`` and return the number of lines printed."""
-    from engine.incidents.ask.answer import in_words
+    from engine.incidents.ask.answer import format_answer
 
     width = terminal_width(PIPED_WIDTH)
-    text = in_words(answer, min(max(width, LEAST_WIDTH), WIDEST))
+    text = format_answer(answer, min(max(width, LEAST_WIDTH), WIDEST))
     print(text, end="", flush=True)
     return text.count("\n")
 
 
-def _take_back(lines: int) -> None:
+def _erase_lines(lines: int) -> None:
     """Erase the last ``lines`` lines from the terminal, unless they have scrolled off the screen."""
     if 0 < lines < shutil.get_terminal_size().lines:
         sys.stdout.write(f"\x1b[{lines}F\x1b[J")

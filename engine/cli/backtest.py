@@ -17,28 +17,28 @@ from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
 
 if TYPE_CHECKING:
-    from engine.incidents.backtest.analysis import Counted, Noticed
-    from engine.incidents.backtest.comparison import Compared
-    from engine.incidents.backtest.past_alerts import Firing, Telling
-    from engine.incidents.backtest.prometheus_client import Past
-    from engine.incidents.backtest.query_plan import Stretch
-    from engine.incidents.backtest.report import Basis, Report
-    from engine.incidents.backtest.response_cache import Kept
-    from engine.incidents.backtest.responses import Grid, Series
-    from engine.incidents.backtest.source_coverage import Reached
-    from engine.telemetry.adapters.prometheus_settings import Server
-    from engine.telemetry.context import Change
+    from engine.incidents.backtest.analysis import BacktestIncident, CountedLogLine
+    from engine.incidents.backtest.comparison import ComparedIncident
+    from engine.incidents.backtest.past_alerts import Firing, PastAlert
+    from engine.incidents.backtest.prometheus_client import DownloadedHistory
+    from engine.incidents.backtest.query_plan import TimeChunk
+    from engine.incidents.backtest.report import BacktestDataBasis, BacktestReport
+    from engine.incidents.backtest.response_cache import PrometheusResponseCache
+    from engine.incidents.backtest.responses import PrometheusSeries, SampleGrid
+    from engine.incidents.backtest.source_coverage import SourceCoverage
+    from engine.telemetry.adapters.prometheus_settings import PrometheusConfig
+    from engine.telemetry.context import ChangeEvent
     from engine.telemetry.service_names import ServiceNames
 
 __all__ = ["add_arguments", "run"]
 
 REPORT, SETTINGS = "hindsight.html", "hindsight.toml"
 FORMATS = {".html": "HTML", ".md": "Markdown", ".json": "JSON"}
-HABIT_STEPS = 720
+BASELINE_STEPS = 720
 """Samples taken from the previous chunk so that each chunk can be analysed alone: 12 hours at one a minute."""
-ROUNDED_S = 7_200
+RETENTION_TOLERANCE_S = 7_200
 """Tolerance for the start of the server's data, which is known only to the hour."""
-LEAST_SPAN_S = 1_800
+MIN_SPAN_S = 1_800
 """Minimum period. A shorter one is not enough to learn a baseline."""
 
 
@@ -195,55 +195,57 @@ def _settings_path(args: argparse.Namespace) -> Path:
 def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
     import platformdirs
 
-    from engine.cli.backtest_inputs import Brought, look_nearby
-    from engine.incidents.backtest.comparison import alone, compared
-    from engine.incidents.backtest.prometheus_client import gather
-    from engine.incidents.backtest.query_plan import Stretch
-    from engine.incidents.backtest.report import Report, headline
-    from engine.incidents.backtest.response_cache import Kept
+    from engine.cli.backtest_inputs import BacktestInputs, read_local_history
+    from engine.incidents.backtest.comparison import match_with_alerts, unmatched_alerts
+    from engine.incidents.backtest.prometheus_client import download_history
+    from engine.incidents.backtest.query_plan import TimeChunk
+    from engine.incidents.backtest.report import BacktestReport, headline
+    from engine.incidents.backtest.response_cache import PrometheusResponseCache
     from engine.incidents.postmortem.escaping import plain
-    from engine.telemetry.adapters.prometheus_settings import Server
+    from engine.telemetry.adapters.prometheus_settings import PrometheusConfig
     from engine.telemetry.service_names import ServiceNames
 
     until_s = args.until // 1_000 if args.until else int(time.time())
     since_s = args.since // 1_000
-    if since_s > until_s - LEAST_SPAN_S:
+    if since_s > until_s - MIN_SPAN_S:
         raise CommandError(
             "--since: at least half an hour has to lie behind it, as in --since 30d", exit_code=2
         )
     # Read these first, so that an invalid file is reported before minutes of querying.
-    brought = Brought(args.releases, args.pages)
+    brought = BacktestInputs(args.releases, args.pages)
     # Absolute, because the path goes into settings that may be used from another directory.
     token_file = str(Path(args.token_file).absolute()) if args.token_file else ""
-    server = Server(args.prometheus, (), token_file=token_file, tenant=args.tenant)
+    server = PrometheusConfig(args.prometheus, (), token_file=token_file, tenant=args.tenant)
     cache = platformdirs.user_cache_path("incident-commander") / "hindsight"
     # One address may have many tenants, each with its own data.
-    kept = Kept(cache, server.url + server.token_file + server.tenant)
+    kept = PrometheusResponseCache(cache, server.url + server.token_file + server.tenant)
     try:
-        span = kept.begin(args.label, Stretch(since_s, until_s))
+        span = kept.begin(args.label, TimeChunk(since_s, until_s))
     except OSError as error:
         raise CommandError(
             f"{cache}: answers cannot be kept there: {error.strerror}; XDG_CACHE_HOME=/tmp/… names another folder"
         ) from None
-    past = asyncio.run(gather(server, span, args.label, kept, _Progress("answers")))
+    past = asyncio.run(
+        download_history(server, span, args.label, kept, _BacktestProgress("answers"))
+    )
     names = ServiceNames(past.services)
     changes, pages = brought.read(names)
-    nearby = look_nearby(args.log, args.also, names, *past.span)
-    alerts, older, starts = _beside(past, kept, names)
+    nearby = read_local_history(args.log, args.also, names, *past.span)
+    alerts, older, starts = _alerts_and_starts(past, kept, names)
     notes = [*brought.notes, *([f"{older} alerts, the oldest, were left out."] if older else [])]
     reached = [
-        *_reached("alerts (ALERTS)", (it.from_s for it in alerts)),
-        *(_reached("releases", (it.at_s for it in changes)) if args.releases else ()),
-        *(_reached("pages", (it.from_s for it in pages)) if args.pages else ()),
+        *_source_coverage("alerts (ALERTS)", (it.from_s for it in alerts)),
+        *(_source_coverage("releases", (it.at_s for it in changes)) if args.releases else ()),
+        *(_source_coverage("pages", (it.from_s for it in pages)) if args.pages else ()),
         *nearby.reached,
     ]
     pages = [it for it in pages if past.span.from_s <= it.from_s <= past.span.to_s]
-    noticed = _judged(past, kept, changes, nearby.lines)
-    found = compared(noticed, [*alerts, *pages], [*changes, *starts, *nearby.starts])
-    report = Report(
+    noticed = _analyze_all(past, kept, changes, nearby.lines)
+    found = match_with_alerts(noticed, [*alerts, *pages], [*changes, *starts, *nearby.starts])
+    report = BacktestReport(
         _basis(server.url, past, span, notes, reached),
         tuple(found),
-        tuple(alone(found, [*alerts, *pages])),
+        tuple(unmatched_alerts(found, [*alerts, *pages])),
         tuple(changes),
         _settings(server, past, kept, found, [*starts, *nearby.starts], [*alerts, *pages]),
     )
@@ -262,61 +264,68 @@ def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
 # --- Analysis -------------------------------------------------------------------------------------
 
 
-class _Job(NamedTuple):
+class _BacktestJob(NamedTuple):
     """One chunk of the period, to be analysed in a worker process."""
 
-    kept: "Kept"
-    past: "Past"
+    kept: "PrometheusResponseCache"
+    past: "DownloadedHistory"
     place: int
-    changes: tuple["Change", ...]
-    lines: tuple["Counted", ...] = ()
+    changes: tuple["ChangeEvent", ...]
+    lines: tuple["CountedLogLine", ...] = ()
     """Log line counts, from the start of the previous chunk onwards."""
 
 
-def _reached(source: str, times: Iterable[float]) -> list["Reached"]:
+def _source_coverage(source: str, times: Iterable[float]) -> list["SourceCoverage"]:
     """Return how far back the data of ``source`` goes."""
-    from engine.incidents.backtest.source_coverage import Reached
+    from engine.incidents.backtest.source_coverage import SourceCoverage
 
-    return [Reached(source, min(times, default=None))]
+    return [SourceCoverage(source, min(times, default=None))]
 
 
-def _judged(
-    past: "Past", kept: "Kept", changes: Sequence["Change"], lines: Sequence["Counted"]
-) -> list["Noticed"]:
+def _analyze_all(
+    past: "DownloadedHistory",
+    kept: "PrometheusResponseCache",
+    changes: Sequence["ChangeEvent"],
+    lines: Sequence["CountedLogLine"],
+) -> list["BacktestIncident"]:
     """Analyse all chunks in parallel and merge the results."""
-    from engine.cli.parallel import spread
-    from engine.incidents.backtest.analysis import merged
-    from engine.incidents.backtest.log_counts import between
+    from engine.cli.parallel import parallel_map
+    from engine.incidents.backtest.analysis import merge_recurrences
+    from engine.incidents.backtest.log_counts import lines_between
 
-    stretches, progress = past.plan.stretches, _Progress("stretches judged")
-    total, found = len(stretches), list["Noticed"]()
+    stretches, progress = past.plan.stretches, _BacktestProgress("stretches judged")
+    total, found = len(stretches), list["BacktestIncident"]()
     jobs = (
-        _Job(kept, past, place, tuple(changes), between(lines, begin.from_s, stretch.to_s))
+        _BacktestJob(
+            kept, past, place, tuple(changes), lines_between(lines, begin.from_s, stretch.to_s)
+        )
         for place, (begin, stretch) in enumerate(
             zip((stretches[0], *stretches), stretches, strict=False)
         )
     )
     began_s = time.monotonic()
-    for done, noticed in enumerate(spread(_judge, jobs), 1):
+    for done, noticed in enumerate(parallel_map(_analyze_chunk, jobs), 1):
         found += noticed
         progress(done, total, (time.monotonic() - began_s) / done * (total - done))
-    return merged(found, past.plan.step_s)
+    return merge_recurrences(found, past.plan.step_s)
 
 
-def _judge(job: _Job) -> list["Noticed"]:
-    from engine.incidents.backtest.analysis import Fleet, judge
+def _analyze_chunk(job: _BacktestJob) -> list["BacktestIncident"]:
+    from engine.incidents.backtest.analysis import BacktestFleet, detect_incidents
 
     past = job.past
     stretch = past.plan.stretches[job.place]
     changes = [it for it in job.changes if it.at_s <= stretch.to_s]
     rates = frozenset(it.metric for it in past.plan.queries if it.is_rate)
-    fleet = Fleet(past.services, past.calls, rates)
-    return judge(_grids(job), job.lines, fleet, changes, past.plan.step_s, stretch.from_s)
+    fleet = BacktestFleet(past.services, past.calls, rates)
+    return detect_incidents(
+        _grids(job), job.lines, fleet, changes, past.plan.step_s, stretch.from_s
+    )
 
 
-def _grids(job: _Job) -> Iterator["Grid"]:
+def _grids(job: _BacktestJob) -> Iterator["SampleGrid"]:
     """Yield the end of the previous chunk's samples, then this chunk's samples."""
-    from engine.incidents.backtest.responses import on_grid
+    from engine.incidents.backtest.responses import build_sample_grid
 
     plan = job.past.plan
     for place in range(max(0, job.place - 1), job.place + 1):
@@ -326,23 +335,23 @@ def _grids(job: _Job) -> Iterator["Grid"]:
             for asked in plan.queries
             for series in job.kept.series(asked, stretch, plan.step_s)
         )
-        grid = on_grid(answers, plan.label, stretch, plan.step_s)
-        yield grid if place == job.place else grid.end(HABIT_STEPS)
+        grid = build_sample_grid(answers, plan.label, stretch, plan.step_s)
+        yield grid if place == job.place else grid.end(BASELINE_STEPS)
 
 
-def _beside(
-    past: "Past", kept: "Kept", names: "ServiceNames"
-) -> tuple[list["Telling"], int, list["Change"]]:
+def _alerts_and_starts(
+    past: "DownloadedHistory", kept: "PrometheusResponseCache", names: "ServiceNames"
+) -> tuple[list["PastAlert"], int, list["ChangeEvent"]]:
     """Return the alerts that fired, the number of alerts left out, and the service starts."""
-    from engine.incidents.backtest.past_alerts import alerts_of, firings, starts_of
+    from engine.incidents.backtest.past_alerts import alerts_of, parse_firings, starts_of
     from engine.incidents.backtest.query_plan import ALERTS
 
-    plan, fired, started = past.plan, list["Firing"](), list["Series"]()
+    plan, fired, started = past.plan, list["Firing"](), list["PrometheusSeries"]()
     for asked in plan.beside:
         for stretch in plan.stretches:
             for found in kept.series(asked, stretch, plan.step_s):
                 if asked.metric == ALERTS:
-                    fired += firings(found, names, plan.label)
+                    fired += parse_firings(found, names, plan.label)
                 else:
                     started += found
     return *alerts_of(fired, plan.step_s), starts_of(started, plan.label)
@@ -352,9 +361,13 @@ def _beside(
 
 
 def _basis(
-    url: str, past: "Past", asked: "Stretch", notes: Sequence[str], reached: Sequence["Reached"]
-) -> "Basis":
-    from engine.incidents.backtest.report import Basis
+    url: str,
+    past: "DownloadedHistory",
+    asked: "TimeChunk",
+    notes: Sequence[str],
+    reached: Sequence["SourceCoverage"],
+) -> "BacktestDataBasis":
+    from engine.incidents.backtest.report import BacktestDataBasis
 
     plan, left_out = past.plan, list[str]()
     if plan.left_out:
@@ -363,7 +376,7 @@ def _basis(
         )
     if past.unanswered:
         left_out.append(f"The server could not tell all of {', '.join(past.unanswered)}.")
-    return Basis(
+    return BacktestDataBasis(
         url,
         past.span.from_s,
         past.span.to_s,
@@ -374,41 +387,43 @@ def _basis(
         tuple((it.metric, it.promql) for it in plan.queries),
         (*left_out, *notes),
         tuple(reached),
-        past.span.to_s - asked.from_s if past.span.from_s - asked.from_s > ROUNDED_S else 0.0,
+        past.span.to_s - asked.from_s
+        if past.span.from_s - asked.from_s > RETENTION_TOLERANCE_S
+        else 0.0,
     )
 
 
-def _write(report: "Report", outs: Sequence[Path]) -> None:
-    from engine.incidents.backtest.report import as_json, in_html, in_markdown
+def _write(report: "BacktestReport", outs: Sequence[Path]) -> None:
+    from engine.incidents.backtest.report import as_json, render_html, render_markdown
 
     for path in outs:
         kind = FORMATS[path.suffix.lower()]
         text = (
             as_json(report)
             if kind == "JSON"
-            else (in_html if kind == "HTML" else in_markdown)(report, None)
+            else (render_html if kind == "HTML" else render_markdown)(report, None)
         )
         replace_file(path, text)
         print(f"wrote {path}", file=sys.stderr)
 
 
 def _settings(
-    server: "Server",
-    past: "Past",
-    kept: "Kept",
-    found: Sequence["Compared"],
-    starts: Sequence["Change"],
-    told: Sequence["Telling"],
+    server: "PrometheusConfig",
+    past: "DownloadedHistory",
+    kept: "PrometheusResponseCache",
+    found: Sequence["ComparedIncident"],
+    starts: Sequence["ChangeEvent"],
+    told: Sequence["PastAlert"],
 ) -> str:
     """Return the recommended settings for this fleet as TOML."""
-    from engine.incidents.backtest.responses import on_grid
+    from engine.incidents.backtest.responses import build_sample_grid
     from engine.incidents.backtest.settings_text import (
-        Limit,
-        Watched,
-        kept_permille,
+        SuggestedFleet,
+        SuggestedLimit,
+        achieved_slo_permille,
+        harmless_restarts,
         limit_of,
-        noisy,
-        restarted,
+        noisy_metrics,
         settings_text,
     )
 
@@ -422,26 +437,28 @@ def _settings(
             continue
         for stretch in plan.stretches:
             answers = [(asked, it) for it in kept.series(asked, stretch, plan.step_s)]
-            grid = on_grid(answers, plan.label, stretch, plan.step_s)
+            grid = build_sample_grid(answers, plan.label, stretch, plan.step_s)
             if asked.metric in counted:
                 counted[asked.metric] += float(grid.values[grid.values > 0].sum())
                 continue
             for signal, row in zip(grid.signals, grid.values, strict=True):
                 most[signal] = max(most.get(signal, 0.0), float(row[row >= 0].max(initial=0.0)))
     has_both = {"requests", "errors"} <= {it.metric for it in plan.queries}
-    permille = kept_permille(counted["requests"], counted["errors"]) if has_both else 0
+    permille = achieved_slo_permille(counted["requests"], counted["errors"]) if has_both else 0
     limits = [
-        Limit(*signal, *bound)
+        SuggestedLimit(*signal, *bound)
         for signal, top in most.items()
         if (bound := limit_of(signal[1], top))
     ]
     known = (server.url, server.token_file, past.services, past.calls, permille)
-    fleet = Watched(*known, noisy(found), restarted(starts, found, told), limits, server.tenant)
+    fleet = SuggestedFleet(
+        *known, noisy_metrics(found), harmless_restarts(starts, found, told), limits, server.tenant
+    )
     return settings_text(fleet, plan)
 
 
 def _write_settings(path: Path, text: str, services: Sequence[str]) -> None:
-    from engine.cli.edited_settings import check
+    from engine.cli.edited_settings import validate_settings_text
 
     if not services:
         print(
@@ -452,7 +469,7 @@ def _write_settings(path: Path, text: str, services: Sequence[str]) -> None:
     if path.exists():
         print(f"{path} stays as it is; --settings names another file", file=sys.stderr)
         return
-    check(text, path)
+    validate_settings_text(text, path)
     replace_file(path, text)
     print(
         f"wrote {path}; this watches these services from now on: main.py connect {path}",
@@ -460,7 +477,7 @@ def _write_settings(path: Path, text: str, services: Sequence[str]) -> None:
     )
 
 
-class _Progress:
+class _BacktestProgress:
     """A progress line. It is rewritten in place on a terminal, and otherwise printed every 10 %."""
 
     def __init__(self, what: str) -> None:

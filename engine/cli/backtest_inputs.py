@@ -10,18 +10,18 @@ from engine.cli import CommandError
 from engine.core.codec import Malformed
 
 if TYPE_CHECKING:
-    from engine.incidents.backtest.analysis import Counted
-    from engine.incidents.backtest.past_alerts import Telling
-    from engine.incidents.backtest.source_coverage import Reached
-    from engine.telemetry.context import Change
+    from engine.incidents.backtest.analysis import CountedLogLine
+    from engine.incidents.backtest.past_alerts import PastAlert
+    from engine.incidents.backtest.source_coverage import SourceCoverage
+    from engine.telemetry.context import ChangeEvent
     from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["Brought", "Nearby", "look_nearby"]
+__all__ = ["BacktestInputs", "LocalHistory", "read_local_history"]
 
-MOST_TABLE_BYTES = 64 << 20
+MAX_TABLE_BYTES = 64 << 20
 
 
-class Brought:
+class BacktestInputs:
     """The tables and git repositories given for a backtest. Each git tag counts as a release."""
 
     def __init__(self, releases: Sequence[Path], pages: Sequence[Path]) -> None:
@@ -34,12 +34,12 @@ class Brought:
         """Notes on input that was skipped or had to be guessed."""
         self.read(ServiceNames(()))
 
-    def read(self, names: "ServiceNames") -> tuple[list["Change"], list["Telling"]]:
+    def read(self, names: "ServiceNames") -> tuple[list["ChangeEvent"], list["PastAlert"]]:
         """Return the releases and pages, with service names resolved through ``names``."""
         from engine.incidents.backtest.tables import changes_in, pages_in
         from engine.incidents.backtest.tags import releases_in
 
-        changes, told, path = list["Change"](), list["Telling"](), Path()
+        changes, told, path = list["ChangeEvent"](), list["PastAlert"](), Path()
         self.notes = []
         for path, tags in self._tags.items():
             changes += releases_in(tags, path.resolve().name, names)
@@ -70,56 +70,66 @@ def _tags(repository: Path) -> list[tuple[float, str, str]]:
 
 
 def _text(path: Path) -> str:
-    from engine.core.io.bounded_files import bytes_in
+    from engine.core.io.bounded_files import read_bounded_bytes
     from engine.incidents.backtest.tables import text_of
 
     try:
-        return text_of(bytes_in(path, MOST_TABLE_BYTES, "leave out what is older than you ask for"))
+        return text_of(
+            read_bounded_bytes(path, MAX_TABLE_BYTES, "leave out what is older than you ask for")
+        )
     except OSError as error:
         raise CommandError(f"{path}: cannot be read: {error.strerror}", exit_code=2) from None
 
 
-class Nearby(NamedTuple):
+class LocalHistory(NamedTuple):
     """Log lines and service starts that this machine recorded during the backtest period."""
 
-    lines: Sequence["Counted"]
-    starts: Sequence["Change"]
-    reached: Sequence["Reached"]
+    lines: Sequence["CountedLogLine"]
+    starts: Sequence["ChangeEvent"]
+    reached: Sequence["SourceCoverage"]
 
 
-def look_nearby(
+def read_local_history(
     logs: Sequence[str], kinds: Sequence[str], names: "ServiceNames", from_s: int, to_s: int
-) -> Nearby:
+) -> LocalHistory:
     """Read the log files in ``logs`` (``PATH`` or ``SERVICE=PATH``) and the sources in ``kinds``.
 
     Raises:
         CommandError: A log cannot be matched to a service.
     """
-    from engine.incidents.backtest.local_history import events_of, read_journal, read_log
-    from engine.incidents.backtest.log_counts import Tally
-    from engine.incidents.backtest.source_coverage import Reached
+    from engine.incidents.backtest.local_history import (
+        read_container_events,
+        read_journal,
+        read_log,
+    )
+    from engine.incidents.backtest.log_counts import LogLineCounter
+    from engine.incidents.backtest.source_coverage import SourceCoverage
 
-    tally, starts, reached = Tally(from_s, to_s), list["Change"](), list["Reached"]()
-    for path, service in [(_path(it), _writer(it, names)) for it in logs]:
+    tally, starts, reached = (
+        LogLineCounter(from_s, to_s),
+        list["ChangeEvent"](),
+        list["SourceCoverage"](),
+    )
+    for path, service in [(_path(it), _service_of_log(it, names)) for it in logs]:
         print(f"reading {path} and its predecessors", file=sys.stderr, flush=True)
         reached.append(read_log(path, service, from_s, tally))
     for kind in dict.fromkeys(kinds):
         if kind == "journald":
             reached.append(read_journal(names, from_s, to_s, tally))
             continue
-        events, note = asyncio.run(events_of(kind, names, from_s, to_s))
+        events, note = asyncio.run(read_container_events(kind, names, from_s, to_s))
         starts += events.starts
         for record in events.troubles:
             tally.add(record)
-        reached.append(Reached(f"events of {kind.capitalize()}", events.first_s, note))
-    return Nearby(tally.lines(), starts, reached)
+        reached.append(SourceCoverage(f"events of {kind.capitalize()}", events.first_s, note))
+    return LocalHistory(tally.lines(), starts, reached)
 
 
 def _path(said: str) -> Path:
     return Path(said.partition("=")[2] or said)
 
 
-def _writer(said: str, names: "ServiceNames") -> str:
+def _service_of_log(said: str, names: "ServiceNames") -> str:
     """Return the service that writes a log, from ``SERVICE=`` or else the file or directory names."""
     named, _, path = said.rpartition("=")
     parts = (

@@ -6,17 +6,17 @@ import time
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.component import add_which_run, run_named
-from engine.cli.transfer import Progress
+from engine.cli.component import add_optional_data_dir, find_instance
+from engine.cli.transfer import TransferProgress
 from engine.core.codec import Malformed
 from engine.server.data_dir.backup import back_up
-from engine.server.data_dir.disk_space import in_words
+from engine.server.data_dir.disk_space import format_bytes
 
 __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    add_which_run(parser)
+    add_optional_data_dir(parser)
     parser.add_argument(
         "file",
         type=Path,
@@ -27,15 +27,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(args: argparse.Namespace) -> int:
     """Write the backup and print a summary of its contents."""
-    paths = run_named(args.run_dir)
+    paths = find_instance(args.run_dir)
     if not paths.genesis.is_file():
         raise CommandError(f"{paths.root}: there is no run here; name its folder with --run-dir")
     try:
-        with Progress("saved") as told:
+        with TransferProgress("saved") as told:
             heading = back_up(paths, args.file, time.time_ns() // 1_000_000, told)
     except Malformed as error:
         raise CommandError(str(error)) from None
-    packed = in_words(args.file.stat().st_size)
+    packed = format_bytes(args.file.stat().st_size)
     print(f"{args.file}: {heading.name}, {heading.agents} agents, {heading.files} files, {packed}")
     print("it holds private keys: whoever reads it can speak for your agents and for you")
     print(f"bring it back: main.py restore {shlex.quote(str(args.file))} NEW_FOLDER")

@@ -4,17 +4,17 @@ import argparse
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.component import add_run_dir, address, run_part
-from engine.consensus.bus.cluster import Place, become_server, prepare_server
+from engine.cli.component import add_required_data_dir, address, run_component
+from engine.consensus.bus.cluster import BusServerAddresses, exec_server, prepare_server
 from engine.consensus.bus.server import ServerMissing
 from engine.consensus.bus.subjects import name_in_subject
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 
 __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    add_run_dir(parser)
+    add_required_data_dir(parser)
     parser.add_argument(
         "--private-dir",
         type=Path,
@@ -56,17 +56,17 @@ def run(args: argparse.Namespace) -> int:
     for folder in (args.run_dir, args.private_dir):
         if not folder.is_dir():
             raise CommandError(f"{folder}: no such folder", exit_code=2)
-    paths = RunPaths(args.run_dir, args.private_dir)
-    place = Place(args.name, args.listen, args.routes, tuple(args.peer), args.cluster)
+    paths = DataPaths(args.run_dir, args.private_dir)
+    place = BusServerAddresses(args.name, args.listen, args.routes, tuple(args.peer), args.cluster)
     ready: list[tuple[str, ...]] = []
 
     async def prepare() -> None:
         ready.append(await prepare_server(paths, place))
 
     try:
-        run_part(prepare())
+        run_component(prepare())
     except ServerMissing as error:
         raise CommandError(str(error)) from None
     if ready:
-        become_server(ready[0])
+        exec_server(ready[0])
     return 0

@@ -3,13 +3,13 @@
 import argparse
 
 from engine.cli import CommandError
-from engine.cli.engine_selection import add_which_engine
-from engine.cli.operator_client import Asking, run_errand
-from engine.cli.submit import require_duty, standing_of
-from engine.core.paths import RunPaths
-from engine.core.types import AuthorId, Duty
+from engine.cli.engine_selection import add_engine_arguments
+from engine.cli.operator_client import OperatorClient, run_engine_request
+from engine.cli.submit import fetch_config_status, require_role
+from engine.core.paths import DataPaths
+from engine.core.types import AuthorId, OperatorRole
 from engine.server.nodes.bus_servers import BusServers
-from engine.stream.remote import Afar
+from engine.stream.remote import RemoteEngine
 
 __all__ = ["add_bus_arguments", "allow_bus_server", "describe_bus_server", "run_bus"]
 
@@ -18,27 +18,27 @@ def add_bus_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare the arguments of ``place bus``."""
     parser.add_argument("name", nargs="?", help="allow this node to run a server (default: list)")
     parser.add_argument("--deny", action="store_true", help="take the permission back")
-    add_which_engine(parser)
+    add_engine_arguments(parser)
 
 
-def run_bus(where: RunPaths | Afar, args: argparse.Namespace) -> None:
+def run_bus(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> None:
     """List the bus servers, or allow or deny one, depending on the arguments.
 
     Raises:
         CommandError: There is no such node, or the engine is on another host.
     """
-    if not isinstance(where, RunPaths):
+    if not isinstance(where, DataPaths):
         raise CommandError("place bus works on the engine's own host", exit_code=2)
     if args.name is None and args.deny:
         raise CommandError("--deny needs a node: main.py place bus NAME --deny", exit_code=2)
     if args.name is None:
-        run_errand(lambda: _list(where))
+        run_engine_request(lambda: _list(where))
     else:
         change = deny_bus_server if args.deny else allow_bus_server
-        run_errand(lambda: change(where, AuthorId(args.name)))
+        run_engine_request(lambda: change(where, AuthorId(args.name)))
 
 
-def describe_bus_server(paths: RunPaths, node: str) -> str:
+def describe_bus_server(paths: DataPaths, node: str) -> str:
     """Return whether ``node`` runs, may run or asks to run a bus server; empty for none of these."""
     servers = BusServers(paths)
     active, requested = servers.active(node), servers.requested(node)
@@ -52,23 +52,23 @@ def describe_bus_server(paths: RunPaths, node: str) -> str:
     return "; ".join(parts)
 
 
-async def allow_bus_server(paths: RunPaths, node: AuthorId) -> None:
+async def allow_bus_server(paths: DataPaths, node: AuthorId) -> None:
     """Allow ``node`` to run a server of the bus."""
     BusServers(paths).allow(node, await _key_of(paths, node))
     print(f"{node}: {describe_bus_server(paths, node)}", flush=True)
 
 
-async def deny_bus_server(paths: RunPaths, node: AuthorId) -> None:
+async def deny_bus_server(paths: DataPaths, node: AuthorId) -> None:
     """Stop using the bus server on ``node`` and revoke its permission."""
     await _key_of(paths, node)
     BusServers(paths).forget(node)
     print(f"{node} is not a bus server; check the redundancy with main.py doctor", flush=True)
 
 
-async def _key_of(paths: RunPaths, node: AuthorId) -> bytes:
-    asking = Asking(paths)
-    standing = await standing_of(asking)
-    require_duty(standing, asking.operator.name, Duty.GOVERN)
+async def _key_of(paths: DataPaths, node: AuthorId) -> bytes:
+    asking = OperatorClient(paths)
+    standing = await fetch_config_status(asking)
+    require_role(standing, asking.operator.name, OperatorRole.GOVERN)
     if node not in standing.node_keys:
         known = ", ".join(sorted(standing.node_keys)) or "none"
         raise CommandError(
@@ -77,7 +77,7 @@ async def _key_of(paths: RunPaths, node: AuthorId) -> bytes:
     return standing.node_keys[node]
 
 
-async def _list(paths: RunPaths) -> None:
+async def _list(paths: DataPaths) -> None:
     print(f"{'engine':<16} bus server")
-    for node in sorted((await standing_of(Asking(paths))).node_keys):
+    for node in sorted((await fetch_config_status(OperatorClient(paths))).node_keys):
         print(f"{node:<16} {describe_bus_server(paths, node) or 'no bus server'}")

@@ -11,24 +11,24 @@ from collections.abc import Awaitable, Callable, Coroutine
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.consensus.cluster.bootstrap import swarm_of
+from engine.consensus.cluster.bootstrap import agent_roster
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import KeyFileError
-from engine.stream import local_instances as runs
+from engine.stream import local_instances
 
 __all__ = [
     "BUS",
-    "add_place",
+    "add_distributed_arguments",
+    "add_optional_data_dir",
     "add_private_dir",
-    "add_run_dir",
-    "add_which_run",
+    "add_required_data_dir",
     "address",
     "bus_servers",
+    "find_instance",
     "paths_of",
-    "private_of",
-    "run_named",
-    "run_part",
+    "private_dir_of",
+    "run_component",
     "swarm_size",
 ]
 
@@ -39,15 +39,15 @@ _SERVER = re.compile(r"nats://[A-Za-z0-9.-]{1,253}:[0-9]{1,5}")
 Runner = Callable[[Coroutine[None, None, None]], None]
 
 
-def add_run_dir(parser: argparse.ArgumentParser) -> None:
+def add_required_data_dir(parser: argparse.ArgumentParser) -> None:
     """Add a required ``--run-dir`` option."""
     parser.add_argument(
         "--run-dir", type=Path, required=True, metavar="DIR", help="folder of the run it belongs to"
     )
 
 
-def add_which_run(parser: argparse.ArgumentParser) -> None:
-    """Add an optional ``--run-dir`` option, for a command that uses ``run_named``."""
+def add_optional_data_dir(parser: argparse.ArgumentParser) -> None:
+    """Add an optional ``--run-dir`` option, for a command that uses ``find_instance``."""
     parser.add_argument(
         "--run-dir", type=Path, metavar="DIR", help="which run (default: the newest live one)"
     )
@@ -63,7 +63,7 @@ def add_private_dir(parser: argparse.ArgumentParser, whose: str) -> None:
     )
 
 
-def add_place(parser: argparse.ArgumentParser) -> None:
+def add_distributed_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the options for a process whose data directory is shared with other machines."""
     add_private_dir(parser, "this process")
     parser.add_argument(
@@ -109,12 +109,12 @@ def swarm_size(text: str) -> int:
         ArgumentTypeError: The number is not a supported swarm size.
     """
     try:
-        return len(swarm_of(int(text)))
+        return len(agent_roster(int(text)))
     except ValueError as error:
         raise argparse.ArgumentTypeError(str(error)) from None
 
 
-def paths_of(args: argparse.Namespace) -> RunPaths:
+def paths_of(args: argparse.Namespace) -> DataPaths:
     """Return the data directory paths for the parsed arguments.
 
     Raises:
@@ -123,10 +123,10 @@ def paths_of(args: argparse.Namespace) -> RunPaths:
     root: Path = args.run_dir
     if not root.is_dir():
         raise CommandError(f"{root}: no such folder; `main.py up` makes one", exit_code=2)
-    return RunPaths(root, private_of(args))
+    return DataPaths(root, private_dir_of(args))
 
 
-def private_of(args: argparse.Namespace) -> Path | None:
+def private_dir_of(args: argparse.Namespace) -> Path | None:
     """Return the private directory of a process that uses an external bus, or None otherwise.
 
     Raises:
@@ -142,21 +142,23 @@ def private_of(args: argparse.Namespace) -> Path | None:
     return private
 
 
-def run_named(run_dir: Path | None) -> RunPaths:
+def find_instance(run_dir: Path | None) -> DataPaths:
     """Return the paths for ``run_dir``, or for the newest running instance if it is None.
 
     Raises:
         CommandError: No instance is running.
     """
     if run_dir is not None:
-        return RunPaths(run_dir.resolve())
-    live = runs.live_runs()
+        return DataPaths(run_dir.resolve())
+    live = local_instances.live_instances()
     if not live:
-        raise CommandError(f"no live run found; name one with --run-dir, or start {runs.HOW}")
+        raise CommandError(
+            f"no live run found; name one with --run-dir, or start {local_instances.START_HINT}"
+        )
     return live[0].paths
 
 
-def run_part(
+def run_component(
     part: Coroutine[None, None, None],
     run: Runner = asyncio.run,
     outlast: Callable[[], Awaitable[None]] | None = None,
@@ -184,7 +186,7 @@ def run_part(
         known, unknown = group.split(plain)
         if known is None or unknown is not None:
             raise
-        raise CommandError(str(_first(known))) from None
+        raise CommandError(str(_first_leaf_error(known))) from None
     return 0
 
 
@@ -192,10 +194,10 @@ async def _until_asked_to_stop(
     part: Coroutine[None, None, None], outlast: Callable[[], Awaitable[None]] | None
 ) -> None:
     """Run ``part`` and cancel it when the process is asked to stop. Return after it has cleaned up."""
-    from engine.core.process.parent_watch import lifeline_stdin
+    from engine.core.process.parent_watch import shutdown_event
 
     orphaned = asyncio.Event() if outlast is not None else None
-    stop = lifeline_stdin(orphaned)
+    stop = shutdown_event(orphaned)
 
     async def go_on_alone() -> None:
         if orphaned is not None and outlast is not None:
@@ -217,7 +219,7 @@ async def _until_asked_to_stop(
             raise
 
 
-def _first(group: BaseExceptionGroup[Exception]) -> Exception:
+def _first_leaf_error(group: BaseExceptionGroup[Exception]) -> Exception:
     """Return the first exception in ``group``, unwrapping nested groups."""
     error = group.exceptions[0]
-    return _first(error) if isinstance(error, BaseExceptionGroup) else error
+    return _first_leaf_error(error) if isinstance(error, BaseExceptionGroup) else error

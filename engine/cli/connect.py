@@ -12,19 +12,23 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from engine.cli import CommandError
-from engine.cli.edited_settings import check, put
-from engine.cli.prompts import Questions
+from engine.cli.edited_settings import validate_settings_text, write_settings_text
+from engine.cli.prompts import TerminalPrompter
 from engine.core.codec import Malformed
 from engine.core.io.toml_files import toml_text
 from engine.remediation.orchestrators.registry import ORCHESTRATORS
 
 if TYPE_CHECKING:
-    from engine.config.discovery.scan import Surroundings
-    from engine.config.loader import Promise
-    from engine.remediation.orchestrators.discovered import Found, Looked, Promised
-    from engine.remediation.orchestrators.discovery_options import Where
+    from engine.config.discovery.scan import ScanResult
+    from engine.config.loader import ProbeConfig
+    from engine.remediation.orchestrators.discovered import (
+        DiscoveredEntryPoint,
+        DiscoveredService,
+        DiscoveryResult,
+    )
+    from engine.remediation.orchestrators.discovery_options import DiscoveryOptions
 
-__all__ = ["add_arguments", "add_to", "add_where", "run", "where_of"]
+__all__ = ["add_arguments", "add_discovery_arguments", "add_to_settings", "discovery_scope", "run"]
 
 FILE = "incident-commander.toml"
 TOOLS = (*ORCHESTRATORS, "prometheus")
@@ -64,10 +68,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="only print the least rights that it needs here, for you to apply",
     )
-    add_where(parser)
+    add_discovery_arguments(parser)
 
 
-def add_where(parser: argparse.ArgumentParser) -> None:
+def add_discovery_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the options that select where to discover services."""
     look = parser.add_argument_group("where to look")
     look.add_argument(
@@ -108,20 +112,25 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: No service was found, or the file cannot be read or written.
     """
-    from engine.config.discovery.scan import look_around
-    from engine.config.discovery.settings_text import is_said_again
-    from engine.config.discovery.table import calls_lines, looked_lines, promise_lines, table_lines
+    from engine.config.discovery.scan import discover_services
+    from engine.config.discovery.settings_text import is_last_requested_mode
+    from engine.config.discovery.table import (
+        calls_lines,
+        probe_lines,
+        table_lines,
+        tool_status_lines,
+    )
 
     # With --rights, standard output is usually redirected to a file.
     progress = sys.stderr if args.rights else sys.stdout
     print("looking around; nothing is changed", file=progress, flush=True)
-    questions = Questions(take_defaults=args.yes)
-    where = asyncio.run(where_of(args, questions))
+    questions = TerminalPrompter(take_defaults=args.yes)
+    where = asyncio.run(discovery_scope(args, questions))
 
-    def tell(looked: "Looked") -> None:
-        print(*looked_lines(looked), sep="\n", file=progress, flush=True)
+    def tell(looked: "DiscoveryResult") -> None:
+        print(*tool_status_lines(looked), sep="\n", file=progress, flush=True)
 
-    found = asyncio.run(look_around(where, tell))
+    found = asyncio.run(discover_services(where, tell))
     # A settings file written by a backtest may describe a fleet that runs elsewhere.
     is_known = args.file.exists() and not (args.rights or args.keep)
     if not found.services and not is_known:
@@ -130,60 +139,62 @@ def run(args: argparse.Namespace) -> int:
             "docs/operations.md"
         )
     if args.rights:
-        from engine.config.discovery.permissions import rights_text
+        from engine.config.discovery.permissions import permissions_text
 
-        _say(rights_text(found.services, getpass.getuser()))
+        _print_lines(permissions_text(found.services, getpass.getuser()))
         return 0
     if args.keep:
         # Imported late because it loads the whole engine, which is slower than everything else
         # here.
-        from engine.cli.install import promised_there
+        from engine.cli.install import probe_for_target
 
-        there = promised_there(found.promise, found.services, where.context)
+        there = probe_for_target(found.promise, found.services, where.context)
         found = msgspec.structs.replace(found, promise=there)
     if found.services:
-        _say("", *table_lines(found.services, found.metrics), "")
+        _print_lines("", *table_lines(found.services, found.metrics), "")
     else:
-        _say(
+        _print_lines(
             f"no service was found here: {args.file} says what is watched, and nothing can be restarted"
         )
-    promise, has_calls = _written(args.file, found)
+    promise, has_calls = _configured_probe(args.file, found)
     silent = () if has_calls else found.services
-    _say(*calls_lines(found.calls, silent), *promise_lines(promise), "")
+    _print_lines(*calls_lines(found.calls, silent), *probe_lines(promise), "")
     if found.promise and not found.promise.is_reached:
         found = msgspec.structs.replace(found, promise=None)
     if args.keep:
-        from engine.cli.install import check as check_keeping
+        from engine.cli.install import check_installable as check_keeping
 
         check_keeping(args.file, found.services, where.context, args.image)
     again = False
     if args.file.exists():
-        again = bool(args.may) and is_said_again(toml_text(args.file), args.may)
-        add_to(args, found, questions)
+        again = bool(args.may) and is_last_requested_mode(toml_text(args.file), args.may)
+        add_to_settings(args, found, questions)
     else:
         _write(args, found, questions)
     if args.keep:
-        from engine.cli.install import keep
+        from engine.cli.install import install_engine
 
-        return keep(args.file, found.services, where.context, args.image, questions)
+        return install_engine(args.file, found.services, where.context, args.image, questions)
     if args.no_start:
-        _say(f"watch with: main.py engine --config {args.file}")
+        _print_lines(f"watch with: main.py engine --config {args.file}")
         return 0
-    from engine.cli.launch import watch
+    from engine.cli.launch import launch_engine
 
-    return watch(args.file, args, again=again)
+    return launch_engine(args.file, args, again=again)
 
 
-def _say(*lines: str) -> None:
+def _print_lines(*lines: str) -> None:
     print(*lines, sep="\n", flush=True)
 
 
-async def where_of(args: argparse.Namespace, questions: Questions) -> "Where":
+async def discovery_scope(
+    args: argparse.Namespace, questions: TerminalPrompter
+) -> "DiscoveryOptions":
     """Return where to discover services. Ask the user before including a remote cluster or Docker host."""
-    from engine.remediation.orchestrators.discovery_options import PROMETHEUS, Where
+    from engine.remediation.orchestrators.discovery_options import PROMETHEUS, DiscoveryOptions
     from engine.remediation.orchestrators.docker.find import docker_host
     from engine.remediation.orchestrators.kubernetes.find import kubernetes_context
-    from engine.remediation.orchestrators.kubernetes.inventory import is_near
+    from engine.remediation.orchestrators.kubernetes.inventory import is_local_host
 
     if args.prometheus and "@" in args.prometheus:
         raise CommandError(
@@ -194,7 +205,7 @@ async def where_of(args: argparse.Namespace, questions: Questions) -> "Where":
     context = await kubernetes_context(args.context or "") if "kubernetes" in tools else None
     docker = await docker_host() if "docker" in tools else ""
     remote = {}
-    if context is not None and not (is_near(context.server) or args.context):
+    if context is not None and not (is_local_host(context.server) or args.context):
         places = ", ".join(args.namespace) or "all that you may read"
         remote["kubernetes"] = f"the cluster {context.account} (namespaces: {places})"
     if docker:
@@ -202,9 +213,9 @@ async def where_of(args: argparse.Namespace, questions: Questions) -> "Where":
     if remote and not args.remote:
         question = f"Look at {' and '.join(remote.values())} too? It is read, not changed."
         if not questions.agreed(question, default=False):
-            _say(f"○ left out: {', '.join(remote)} (--remote looks there too)")
+            _print_lines(f"○ left out: {', '.join(remote)} (--remote looks there too)")
             tools = tuple(it for it in tools if it not in remote)
-    return Where(
+    return DiscoveryOptions(
         tools=tools,
         supervisord=tuple(str(Path(it).absolute()) for it in args.supervisord),
         prometheus=args.prometheus or PROMETHEUS,
@@ -217,39 +228,43 @@ async def where_of(args: argparse.Namespace, questions: Questions) -> "Where":
 # --- Settings file --------------------------------------------------------------------------------
 
 
-def _write(args: argparse.Namespace, found: "Surroundings", questions: Questions) -> None:
+def _write(args: argparse.Namespace, found: "ScanResult", questions: TerminalPrompter) -> None:
     from engine.config.discovery.processes import taken_ports
-    from engine.config.discovery.settings_text import free_ports, whole_text
+    from engine.config.discovery.settings_text import free_ports, new_settings_text
 
     mode = args.may or questions.choice("What may it do alone?", MODES, "observe")
     port = free_ports(taken_ports(), PORTS)
-    text = whole_text(
+    text = new_settings_text(
         *(_fleet_name(found.services), mode, port, found.services, found.calls, found.metrics),
         found.promise,
     )
-    check(text, args.file)
+    validate_settings_text(text, args.file)
     if not args.keep and not questions.agreed(
         f"Write {args.file} ({len(text.splitlines())} lines)?", default=True
     ):
         raise CommandError("nothing was written")
-    put(args.file, text)
-    _say(f"traces, metrics and alerts of yours may come in on port {port}: docs/operations.md")
+    write_settings_text(args.file, text)
+    _print_lines(
+        f"traces, metrics and alerts of yours may come in on port {port}: docs/operations.md"
+    )
 
 
-def _fleet_name(services: Sequence["Found"]) -> str:
+def _fleet_name(services: Sequence["DiscoveredService"]) -> str:
     """Return the Compose project or namespace that all services share, or else the host name."""
     places = {it.place.partition(" ")[2] for it in services}
     return (places.pop() if len(places) == 1 else "") or socket.gethostname().partition(".")[0]
 
 
-def _written(file: Path, found: "Surroundings") -> "tuple[Promised | None, bool]":
+def _configured_probe(
+    file: Path, found: "ScanResult"
+) -> "tuple[DiscoveredEntryPoint | None, bool]":
     """Return the probe from ``file`` (or else the discovered one) and whether the file lists calls.
 
-    Errors in the file are ignored here. ``add_to`` reports them.
+    Errors in the file are ignored here. ``add_to_settings`` reports them.
     """
-    from engine.config.discovery.probe_target import who_answers
+    from engine.config.discovery.probe_target import service_for_url
     from engine.config.loader import read_settings
-    from engine.remediation.orchestrators.discovered import Promised
+    from engine.remediation.orchestrators.discovered import DiscoveredEntryPoint
 
     try:
         settings, manifest, _ = read_settings(file)
@@ -259,16 +274,16 @@ def _written(file: Path, found: "Surroundings") -> "tuple[Promised | None, bool]
     if promise is None:
         return found.promise, has_calls
     host = promise.host or ""
-    who = promise.service or who_answers(promise.url, host, found.services)
+    who = promise.service or service_for_url(promise.url, host, found.services)
     warning = _probe_warning(promise, found, {it.name for it in manifest.service})
-    return Promised(promise.url, who, host, warning=warning), has_calls
+    return DiscoveredEntryPoint(promise.url, who, host, warning=warning), has_calls
 
 
-def _probe_warning(written: "Promise", found: "Surroundings", known: Container[str] = ()) -> str:
+def _probe_warning(written: "ProbeConfig", found: "ScanResult", known: Container[str] = ()) -> str:
     """Return a warning if the configured probe fails and discovery found a better one."""
     from engine.cli.doctor_probe import examine_probe
-    from engine.cli.finding import Status
-    from engine.config.discovery.settings_text import promise_text
+    from engine.cli.finding import DoctorStatus
+    from engine.config.discovery.settings_text import probe_table_text
     from engine.config.discovery.site_requests import is_local
 
     better = found.promise
@@ -283,34 +298,36 @@ def _probe_warning(written: "Promise", found: "Surroundings", known: Container[s
     if not asyncio.run(is_local(written.url)):
         return ""
     finding = asyncio.run(examine_probe(written))
-    if finding.status is Status.OK:
+    if finding.status is DoctorStatus.OK:
         return better.warning if is_same_page else ""
-    settings = promise_text(better, known).rstrip()
+    settings = probe_table_text(better, known).rstrip()
     if better.warning:
         return f"{finding.detail}\nThe best settings found are:\n{settings}\nWith these, {better.warning}"
     return f"{finding.detail}\nThese settings reach the site:\n{settings}"
 
 
-def add_to(args: argparse.Namespace, found: "Surroundings", questions: Questions) -> None:
+def add_to_settings(
+    args: argparse.Namespace, found: "ScanResult", questions: TerminalPrompter
+) -> None:
     """Show discovered items that the settings file lacks, and add them if the user agrees."""
-    from engine.config.discovery.settings_diff import new_calls, news
-    from engine.config.discovery.settings_text import call_text, promise_text, services_text
+    from engine.config.discovery.settings_diff import new_and_missing_services, new_calls
+    from engine.config.discovery.settings_text import call_text, probe_table_text, services_text
     from engine.config.loader import read_settings
 
     try:
         settings, manifest, _ = read_settings(args.file)
     except Malformed as error:
         raise CommandError(f"{error}; or name another file to write", exit_code=2) from None
-    new, gone = news(found.services, settings.resources, manifest)
+    new, gone = new_and_missing_services(found.services, settings.resources, manifest)
     if args.may:
-        _allow(args.file, args.may)
+        _set_mode(args.file, args.may)
     if gone and found.services:
-        _say(f"{args.file} has what was not found now: {', '.join(gone)}")
+        _print_lines(f"{args.file} has what was not found now: {', '.join(gone)}")
     known = {it.name for it in new} | {it.name for it in manifest.service}
     more: dict[str, str] = {}
     if new and settings.fleet:
         names = ", ".join(it.name for it in new)
-        _say(f"new: {names}; {settings.fleet} holds your fleet: add them there")
+        _print_lines(f"new: {names}; {settings.fleet} holds your fleet: add them there")
     elif new:
         calls = [it for it in found.calls if it.callee in known]
         more = {it.name: services_text([it], calls) for it in new}
@@ -318,18 +335,18 @@ def add_to(args: argparse.Namespace, found: "Surroundings", questions: Questions
         seen = new_calls(found.calls, manifest)
         more |= {f"{it.caller} calls {it.callee}": call_text(it) for it in seen}
     if settings.promise is None and found.promise is not None:
-        more["[promise]"] = promise_text(found.promise, known)
+        more["[promise]"] = probe_table_text(found.promise, known)
     if not more:
-        _say(*([f"{args.file} has all of them"] if found.services and not new else []))
+        _print_lines(*([f"{args.file} has all of them"] if found.services and not new else []))
     elif questions.agreed(f"New: {', '.join(more)}. Add to {args.file}?", default=args.yes):
         whole = "\n\n".join([toml_text(args.file).rstrip(), *more.values()])
-        check(whole, args.file)
-        put(args.file, whole)
+        validate_settings_text(whole, args.file)
+        write_settings_text(args.file, whole)
     else:
-        _say(f"{args.file} stays as it is; --yes adds them")
+        _print_lines(f"{args.file} stays as it is; --yes adds them")
 
 
-def _allow(file: Path, mode: str) -> None:
+def _set_mode(file: Path, mode: str) -> None:
     """Set every risk level in the ``[automation]`` section of ``file`` to ``mode``.
 
     Raises:
@@ -342,5 +359,5 @@ def _allow(file: Path, mode: str) -> None:
     if text is None:
         raise CommandError(f"--may: {file} has no [automation]; write {mode} where its policy is")
     if text != before:
-        check(text, file)
-        put(file, text)
+        validate_settings_text(text, file)
+        write_settings_text(file, text)

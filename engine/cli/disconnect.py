@@ -21,11 +21,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(args: argparse.Namespace) -> int:
     """Uninstall the service and print what remains."""
-    from engine.cli.applied_permissions import tell_of_rights
-    from engine.cli.install import disconnect
+    from engine.cli.applied_permissions import print_permission_cleanup
+    from engine.cli.install import uninstall_engine
 
     ran_there = args.file.with_suffix(".kubernetes.yaml").exists()
-    code = disconnect(args.file)
+    code = uninstall_engine(args.file)
     if not ran_there:  # An in-cluster installation is removed together with its permissions.
-        tell_of_rights(args.file)
+        print_permission_cleanup(args.file)
     return code

@@ -7,102 +7,110 @@ from pathlib import Path
 
 from engine.cli.doctor_ledger import ledger_faults
 from engine.cli.engine_state import read_state
-from engine.cli.finding import Finding, Status
+from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.cli.node_report import node_findings, paging_finding
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
-from engine.core.process.instance_lock import is_taken
+from engine.core.paths import DataPaths
+from engine.core.process.instance_lock import is_locked
 from engine.core.process.supervisor import read_states
 from engine.core.types import AgentId, AuthorId
-from engine.server.nodes.agent_placement import HERE, losses
+from engine.server.nodes.agent_placement import ENGINE_HOST, single_points_of_failure
 from engine.server.nodes.enrolment import server_at
-from engine.server.notifier_client import orders_of
-from engine.stream.local_instances import Place, live_runs
+from engine.server.notifier_client import notify_settings_of
+from engine.stream.local_instances import EngineLocator, live_instances
 from engine.stream.state import Health, ScreenState, ServiceRow, SourceRow
 from engine.telemetry.samples import USERS
-from engine.telemetry.source_register import STRANGE
+from engine.telemetry.source_register import UNKNOWN_SERVICE_MESSAGE
 
-SERVERS = 3
+REDUNDANT_BUS_SERVERS = 3
 """Number of bus servers needed to tolerate the loss of any one."""
 STATUSES = {
-    Health.OK: Status.OK,
-    Health.WARN: Status.WARN,
-    Health.BROKEN: Status.MISSING,
-    Health.UNKNOWN: Status.OPTIONAL,
+    Health.OK: DoctorStatus.OK,
+    Health.WARN: DoctorStatus.WARN,
+    Health.BROKEN: DoctorStatus.MISSING,
+    Health.UNKNOWN: DoctorStatus.OPTIONAL,
 }
 
-__all__ = ["examine_run", "newest_run"]
+__all__ = ["examine_instance", "newest_data_dir"]
 
 
-def newest_run() -> Path | None:
+def newest_data_dir() -> Path | None:
     """Return the data directory of the newest running instance that is not a demo."""
-    roots = (run.paths for run in live_runs())
+    roots = (run.paths for run in live_instances())
     return next((paths.root for paths in roots if paths.settings.exists()), None)
 
 
-def examine_run(root: Path) -> Iterator[Finding]:
+def examine_instance(root: Path) -> Iterator[DoctorFinding]:
     """Check the sources, services, agents, actuator and notifications of the instance at ``root``."""
-    state, why = asyncio.run(read_state(Place(root)))
+    state, why = asyncio.run(read_state(EngineLocator(root)))
     if state is None:
         mend = f"main.py engine --run-dir {root}"
-        yield Finding("engine", Status.MISSING, f"{root}: {why or 'no answer'}", mend)
+        yield DoctorFinding("engine", DoctorStatus.MISSING, f"{root}: {why or 'no answer'}", mend)
         return
     now_ms = time.time_ns() // 1_000_000
     yield from (_source(row, now_ms) for row in state.sources.values())
-    yield from (_unread(row) for row in state.sources.values() if row.unread)
+    yield from (_unparsed_lines(row) for row in state.sources.values() if row.unread)
     for row in state.questions.values():
-        yield Finding("name", Status.WARN, row.text, row.order)
+        yield DoctorFinding("name", DoctorStatus.WARN, row.text, row.order)
     yield from (_service(row) for row in state.services.values())
     yield from outage_findings(state, now_ms)
-    paths = RunPaths(root)
+    paths = DataPaths(root)
     yield from ledger_faults(state.notices)
     yield from _swarm(state)
-    yield from _losses(state, paths)
+    yield from _single_points_of_failure(state, paths)
     yield from _actuator(paths)
     yield from node_findings(state)
-    yield _told(paths)
+    yield _check_notifications(paths)
     yield from _paging(state, paths)
 
 
-def outage_findings(state: ScreenState, now_ms: int) -> Iterator[Finding]:
+def outage_findings(state: ScreenState, now_ms: int) -> Iterator[DoctorFinding]:
     """Warn of a probe that fails and of each open incident. Neither changes the exit code."""
     for link in state.links.values():
         if link.caller == USERS and link.health in (Health.BROKEN, Health.WARN):
             since = f", first seen {_ago(now_ms - link.since_ms)}" if link.since_ms else ""
             detail = f"requests to {link.callee} are {link.note}{since}"
-            yield Finding("probe", Status.WARN, detail, "main.py console")
+            yield DoctorFinding("probe", DoctorStatus.WARN, detail, "main.py console")
     shown = [state.incident] if state.incident is not None else []
     for incident in {it.key: it for it in (*shown, *state.beside.values())}.values():
         if not incident.closed_ms:
             detail = (
                 f"{incident.title}: {incident.status}, opened {_ago(now_ms - incident.opened_ms)}"
             )
-            yield Finding("incident", Status.WARN, detail, "main.py incident list")
+            yield DoctorFinding("incident", DoctorStatus.WARN, detail, "main.py incident list")
 
 
-def _paging(state: ScreenState, paths: RunPaths) -> Iterator[Finding]:
+def _paging(state: ScreenState, paths: DataPaths) -> Iterator[DoctorFinding]:
     """Report whether anybody is paged if the engine's host goes down."""
     if paths.apart is not None or not paths.settings.exists():
         return  # An AWS deployment has its own alarms, and the demo needs none.
     try:
-        orders = orders_of(paths)
+        orders = notify_settings_of(paths)
     except Malformed:
-        return  # Reported by ``_told``.
+        return  # Reported by ``_check_notifications``.
     has_heartbeat = orders is not None and orders.tell is not None and orders.tell.heartbeat
     yield paging_finding(state, has_heartbeat=has_heartbeat)
 
 
-def _source(row: SourceRow, now_ms: int) -> Finding:
+def _source(row: SourceRow, now_ms: int) -> DoctorFinding:
     spoke = f"{_ago(now_ms - row.spoke_ms)}, {row.taken:,} taken" if row.spoke_ms else "never"
     left_out = f", {row.left_out:,} left out" if row.left_out else ""
     why = f": {row.why}" if row.why else ""
-    mend = "main.py fleet alias SERVICE NAME, where it is one of them" if STRANGE in row.why else ""
-    return Finding("source", STATUSES[row.health], f"{row.name:<28} {spoke}{left_out}{why}", mend)
+    mend = (
+        "main.py fleet alias SERVICE NAME, where it is one of them"
+        if UNKNOWN_SERVICE_MESSAGE in row.why
+        else ""
+    )
+    return DoctorFinding(
+        "source", STATUSES[row.health], f"{row.name:<28} {spoke}{left_out}{why}", mend
+    )
 
 
-def _unread(row: SourceRow) -> Finding:
+def _unparsed_lines(row: SourceRow) -> DoctorFinding:
     """Report log lines that could not be parsed, and the setting that would parse them."""
-    return Finding("lines", Status.OPTIONAL, f"{row.name:<28} {row.unread}", row.setting)
+    return DoctorFinding(
+        "lines", DoctorStatus.OPTIONAL, f"{row.name:<28} {row.unread}", row.setting
+    )
 
 
 def _ago(ms: int) -> str:
@@ -112,90 +120,102 @@ def _ago(ms: int) -> str:
     return f"{seconds} s ago" if seconds < 120 else f"{seconds // 60} min ago"
 
 
-def _service(row: ServiceRow) -> Finding:
+def _service(row: ServiceRow) -> DoctorFinding:
     hand = f"restarted by {row.mended_by}" if row.mended_by else "watched only: nothing restarts it"
     if row.seen_by:
         at = f" at {row.place}" if row.place else ""
         detail = f"{row.name:<28} seen{at} by {row.seen_by}; {hand}"
-        return Finding("service", Status.OK, detail)
+        return DoctorFinding("service", DoctorStatus.OK, detail)
     if row.place:
         detail = f"{row.name:<28} {row.place} is not heard: a fault there would not be seen"
-        return Finding("service", Status.MISSING, detail, f"on {row.place}: main.py join")
-    return Finding(
+        return DoctorFinding(
+            "service", DoctorStatus.MISSING, detail, f"on {row.place}: main.py join"
+        )
+    return DoctorFinding(
         "service",
-        Status.MISSING,
+        DoctorStatus.MISSING,
         f"{row.name:<28} nothing tells of it now: a fault would not be seen",
         f'in the settings: [health] {row.name} = "http://…", [resources.{row.name}], or send its traces',
     )
 
 
-def _swarm(state: ScreenState) -> Iterator[Finding]:
+def _swarm(state: ScreenState) -> Iterator[DoctorFinding]:
     swarm = state.swarm
     if swarm is None:
         return
     well = sum(agent.health is Health.OK for agent in state.agents.values())
     detail = f"{well} of {swarm.n} agents are well, {swarm.quorum} are needed"
     if swarm.ready:
-        yield Finding("quorum", Status.OK, detail)
+        yield DoctorFinding("quorum", DoctorStatus.OK, detail)
     else:
-        yield Finding("quorum", Status.MISSING, detail, "main.py console shows which are not")
+        yield DoctorFinding(
+            "quorum", DoctorStatus.MISSING, detail, "main.py console shows which are not"
+        )
     if swarm.frozen:
-        yield Finding("automation", Status.MISSING, "is frozen", "main.py thaw")
+        yield DoctorFinding("automation", DoctorStatus.MISSING, "is frozen", "main.py thaw")
 
 
-def _losses(state: ScreenState, paths: RunPaths) -> Iterator[Finding]:
+def _single_points_of_failure(state: ScreenState, paths: DataPaths) -> Iterator[DoctorFinding]:
     """Report the nodes that are single points of failure. Skipped on a single-node installation."""
     swarm = state.swarm
     places = {it.place for it in state.services.values()} | {
         it.place for it in state.agents.values()
     }
-    if swarm is None or not swarm.ready or places == {HERE}:
+    if swarm is None or not swarm.ready or places == {ENGINE_HOST}:
         return  # Without a quorum nothing is decided anyway.
     well = [it for it in state.agents.values() if it.health is Health.OK]
     stands = {AgentId(AuthorId(it.id)): it.place for it in well}
-    buses = [HERE, *(it for it in sorted(places) if it and server_at(paths, it) is not None)]
-    named = [it or "the engine's machine" for it in losses(stands, swarm.quorum, buses)]
+    buses = [ENGINE_HOST, *(it for it in sorted(places) if it and server_at(paths, it) is not None)]
+    named = [
+        it or "the engine's machine" for it in single_points_of_failure(stands, swarm.quorum, buses)
+    ]
     if not named:
-        yield Finding("loss", Status.OK, "decisions go on without any one machine")
+        yield DoctorFinding("loss", DoctorStatus.OK, "decisions go on without any one machine")
         return
     mend = (
         "main.py place spread"
         if len(places) >= swarm.n
         else f"join {swarm.n - len(places)} more machines, then: main.py place spread"
     )
-    if len(buses) < SERVERS:
+    if len(buses) < REDUNDANT_BUS_SERVERS:
         mend += "; join --bus HOST:PORT on two machines gives the bus three servers"
-    yield Finding("loss", Status.WARN, f"of {', '.join(named)} stops all decisions", mend)
+    yield DoctorFinding(
+        "loss", DoctorStatus.WARN, f"of {', '.join(named)} stops all decisions", mend
+    )
 
 
-def _actuator(paths: RunPaths) -> Iterator[Finding]:
+def _actuator(paths: DataPaths) -> Iterator[DoctorFinding]:
     state = read_states(paths.processes).get("actuator")
-    if state is None and is_taken(paths.actuator):
-        yield Finding("actuator", Status.OK, "runs, as a user of its own")
+    if state is None and is_locked(paths.actuator):
+        yield DoctorFinding("actuator", DoctorStatus.OK, "runs, as a user of its own")
     elif state is None and paths.apart is not None:
-        yield Finding("actuator", Status.OPTIONAL, "runs on another machine; ask there")
+        yield DoctorFinding("actuator", DoctorStatus.OPTIONAL, "runs on another machine; ask there")
     elif state is not None and state.pid and Path(f"/proc/{state.pid}").exists():
-        yield Finding("actuator", Status.OK, f"runs, pid {state.pid}")
+        yield DoctorFinding("actuator", DoctorStatus.OK, f"runs, pid {state.pid}")
     else:
         log = f"tail {paths.actuator}/*.err"
-        yield Finding("actuator", Status.MISSING, "does not run: nothing could be mended", log)
+        yield DoctorFinding(
+            "actuator", DoctorStatus.MISSING, "does not run: nothing could be mended", log
+        )
 
 
-def _told(paths: RunPaths) -> Finding:
+def _check_notifications(paths: DataPaths) -> DoctorFinding:
     """Report whether anybody is notified of incidents that the swarm cannot fix."""
     try:
-        orders = orders_of(paths)
+        orders = notify_settings_of(paths)
     except Malformed as error:
-        return Finding("people", Status.MISSING, str(error), f"edit {paths.settings}")
+        return DoctorFinding("people", DoctorStatus.MISSING, str(error), f"edit {paths.settings}")
     if orders is None:
-        return Finding(
+        return DoctorFinding(
             "people",
-            Status.MISSING,
+            DoctorStatus.MISSING,
             "nobody is told of what the swarm cannot mend, but who looks at a screen",
             'in the settings: [tell] slack = "#incidents", page = "pagerduty" (docs/telling.md)',
         )
     state = read_states(paths.processes).get("teller")
     if state is None or not state.pid or not Path(f"/proc/{state.pid}").exists():
         log = f"tail {paths.teller}/teller.err"
-        return Finding("people", Status.MISSING, "the teller does not run: nobody is told", log)
-    return Finding("people", Status.OK, f"are told by {', '.join(orders.ways)}")
+        return DoctorFinding(
+            "people", DoctorStatus.MISSING, "the teller does not run: nobody is told", log
+        )
+    return DoctorFinding("people", DoctorStatus.OK, f"are told by {', '.join(orders.ways)}")

@@ -5,24 +5,24 @@ import sqlite3
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from engine.cli.finding import Finding, Status
+from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.consensus.ledger.follower import fault_in
 from engine.consensus.ledger.gaps import find_gap, missing_archives
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 
 _NAME = "ledger"
 
 
-def ledger_faults(notices: Iterable[str]) -> Iterator[Finding]:
+def ledger_faults(notices: Iterable[str]) -> Iterator[DoctorFinding]:
     """Report that a running engine cannot write or follow its ledger, from the engine's ``notices``."""
     if (fault := fault_in(notices)) is not None:
-        yield Finding(_NAME, Status.MISSING, fault.why, fault.remedy)
+        yield DoctorFinding(_NAME, DoctorStatus.MISSING, fault.why, fault.remedy)
 
 
-def examine_ledger(root: Path) -> Iterator[Finding]:
+def examine_ledger(root: Path) -> Iterator[DoctorFinding]:
     """Report gaps in the ledger of the data directory ``root``. Signatures are left to ``verify``."""
-    path = RunPaths(root).engine_ledger
+    path = DataPaths(root).engine_ledger
     if not path.exists():
         return
     try:
@@ -31,18 +31,18 @@ def examine_ledger(root: Path) -> Iterator[Finding]:
         fix = (
             "stop the engine and move the file away; the engine fetches the entries from the agents"
         )
-        yield Finding(_NAME, Status.MISSING, f"{path} cannot be read: {error}", fix)
+        yield DoctorFinding(_NAME, DoctorStatus.MISSING, f"{path} cannot be read: {error}", fix)
         return
     if gap is not None:
         fix = (
             "restart the engine while the agents run; it fetches the entries from them: "
             f"main.py engine --run-dir {shlex.quote(str(root))}"
         )
-        yield Finding(_NAME, Status.MISSING, f"{path} has a gap: {gap}", fix)
+        yield DoctorFinding(_NAME, DoctorStatus.MISSING, f"{path} has a gap: {gap}", fix)
     if archives:
         (entries, file), more = archives[0], len(archives) - 1
         detail = f"{entries}: {file} does not exist{f' (and {more} more files)' if more else ''}"
         fix = f"copy the files into {file.parent} from a backup"
-        yield Finding(_NAME, Status.MISSING, detail, fix)
+        yield DoctorFinding(_NAME, DoctorStatus.MISSING, detail, fix)
     if gap is None and not archives:
-        yield Finding(_NAME, Status.OK, "no gaps between the stored entries")
+        yield DoctorFinding(_NAME, DoctorStatus.OK, "no gaps between the stored entries")

@@ -8,26 +8,26 @@ from collections.abc import Iterator
 
 import aiohttp
 
-from engine.cli.finding import Finding, Status
+from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.core.codec import Malformed
 from engine.llm.credentials import read_key
-from engine.llm.model_selection import models_in, offers_of
+from engine.llm.model_selection import create_model_clients, priced_models
 from engine.llm.prices import KNOWLEDGE_BASE, price_of
-from engine.llm.settings import Models
+from engine.llm.settings import LlmConfig
 
 
-def examine_models(models: Models) -> Iterator[Finding]:
+def examine_llm(models: LlmConfig) -> Iterator[DoctorFinding]:
     """Check the API key, and report each model with its price."""
     try:
         read_key(models)
     except Malformed as error:
-        yield Finding("models", Status.MISSING, str(error), "see docs/models.md")
+        yield DoctorFinding("models", DoctorStatus.MISSING, str(error), "see docs/models.md")
         return
-    yield from asyncio.run(_offers(models))
-    yield from _finders(models)
+    yield from asyncio.run(_check_chat_models(models))
+    yield from _check_search_models(models)
 
 
-def _finders(models: Models) -> Iterator[Finding]:
+def _check_search_models(models: LlmConfig) -> Iterator[DoctorFinding]:
     """Report the models that are used for semantic runbook search."""
     for who, priced in (
         (models.knowledge_base, KNOWLEDGE_BASE),
@@ -39,24 +39,26 @@ def _finders(models: Models) -> Iterator[Finding]:
         if price is None:
             detail = f"nobody knows what {who} costs, so runbooks are found by words alone"
             remedy = f'[models.price] "{who}" = {{ input = 0.1, output = 0 }}'
-            yield Finding("models, runbooks", Status.MISSING, detail, remedy)
+            yield DoctorFinding("models, runbooks", DoctorStatus.MISSING, detail, remedy)
         else:
             detail = f"{who}: {price.input:g} dollars a million tokens"
-            yield Finding("models, runbooks", Status.OK, detail)
+            yield DoctorFinding("models, runbooks", DoctorStatus.OK, detail)
 
 
-async def _offers(models: Models) -> list[Finding]:
+async def _check_chat_models(models: LlmConfig) -> list[DoctorFinding]:
     async with aiohttp.ClientSession() as session:
-        offers, why = await offers_of(models, models_in(models, session))
+        offers, why = await priced_models(models, create_model_clients(models, session))
     found = [
-        Finding(
+        DoctorFinding(
             f"models, {tier}",
-            Status.OK,
+            DoctorStatus.OK,
             f"{it.name}: {it.price.input:g} and {it.price.output:g} dollars a million tokens",
         )
         for tier, it in offers.items()
     ]
     if why:
         detail = f"{why}; until then answers come in our own words"
-        found.append(Finding("models", Status.MISSING, detail, "edit [models]: docs/models.md"))
+        found.append(
+            DoctorFinding("models", DoctorStatus.MISSING, detail, "edit [models]: docs/models.md")
+        )
     return found

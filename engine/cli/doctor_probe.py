@@ -2,26 +2,28 @@
 
 import aiohttp
 
-from engine.cli.finding import Finding, Status
-from engine.config.loader import Promise
+from engine.cli.finding import DoctorFinding, DoctorStatus
+from engine.config.loader import ProbeConfig
 from engine.telemetry.adapters.health_probe import probe
 from engine.telemetry.adapters.health_tls import Trust
-from engine.telemetry.probe_schedule import PATIENCE_MS
+from engine.telemetry.probe_schedule import REQUEST_TIMEOUT_MS
 from engine.telemetry.redaction import redact
-from engine.telemetry.samples import HealthAnswer
+from engine.telemetry.samples import HealthCheckResult
 
 
-async def examine_probe(settings: Promise) -> Finding:
+async def examine_probe(settings: ProbeConfig) -> DoctorFinding:
     """Send the probe once, as the agents do, and report the result and any redirect."""
     trust = Trust(settings.ca_file, settings.verify_tls)
-    timeout = aiohttp.ClientTimeout(total=PATIENCE_MS / 1_000)
+    timeout = aiohttp.ClientTimeout(total=REQUEST_TIMEOUT_MS / 1_000)
     async with aiohttp.ClientSession(timeout=timeout) as session:
         said = await probe(session, settings.url, settings.host or "", trust)
     route = (
         f"{settings.url} redirects to {said.redirected_to}" if said.redirected_to else settings.url
     )
-    if said.answer is not HealthAnswer.WELL:
-        return Finding("probe", Status.WARN, redact(f"{route}: {said.reason}"), "main.py connect")
+    if said.answer is not HealthCheckResult.WELL:
+        return DoctorFinding(
+            "probe", DoctorStatus.WARN, redact(f"{route}: {said.reason}"), "main.py connect"
+        )
     if said.warning:
-        return Finding("probe", Status.WARN, redact(said.warning), "main.py connect")
-    return Finding("probe", Status.OK, redact(f"{route}: answers"))
+        return DoctorFinding("probe", DoctorStatus.WARN, redact(said.warning), "main.py connect")
+    return DoctorFinding("probe", DoctorStatus.OK, redact(f"{route}: answers"))

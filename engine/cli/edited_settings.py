@@ -8,10 +8,12 @@ from engine.cli import CommandError
 from engine.core.codec import Malformed
 from engine.core.io.toml_files import replace_toml
 
-__all__ = ["check", "put"]
+__all__ = ["validate_settings_text", "write_settings_text"]
 
 
-def check(text: str, file: Path, read: Callable[[Path], object] | None = None) -> None:
+def validate_settings_text(
+    text: str, file: Path, read: Callable[[Path], object] | None = None
+) -> None:
     """Check that ``text`` would be accepted by ``read``, which defaults to the settings loader.
 
     Raises:
@@ -32,7 +34,7 @@ def check(text: str, file: Path, read: Callable[[Path], object] | None = None) -
         draft.unlink(missing_ok=True)
 
 
-def put(file: Path, text: str) -> None:
+def write_settings_text(file: Path, text: str) -> None:
     """Write ``text`` to ``file`` atomically and print a confirmation."""
     replace_toml(file, text)
     print(f"wrote {file}", flush=True)

@@ -8,25 +8,32 @@ from pathlib import Path
 
 from engine.cli import CommandError
 from engine.cli.agent import agent_id
-from engine.cli.component import add_place, address, paths_of, private_of, run_part, swarm_size
-from engine.cli.instance_config import run_folder, waiting
+from engine.cli.component import (
+    add_distributed_arguments,
+    address,
+    paths_of,
+    private_dir_of,
+    run_component,
+    swarm_size,
+)
+from engine.cli.instance_config import data_dir_for, pending_settings
 from engine.config.loader import prepare, settings_of
-from engine.consensus.cluster.bootstrap import publish_key, swarm_of
+from engine.consensus.cluster.bootstrap import agent_roster, publish_key
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.core.codec import Malformed
-from engine.core.net.access import Listen, is_loopback
+from engine.core.net.access import ListenConfig, is_loopback
 from engine.core.net.certificates import own_certificate
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.process import event_loop
-from engine.core.process.instance_lock import holder_of, take
-from engine.core.process.release import release_running, start_anew_if_asked
+from engine.core.process.instance_lock import lock_holder_pid, try_lock
+from engine.core.process.release import release_running, restart_if_requested
 from engine.core.process.terminal import ends_with_terminal
 from engine.core.signing import Ed25519Signer, KeyFileError
 from engine.core.types import AuthorId
-from engine.server.data_dir.ownership import hand_over
-from engine.server.start import OPERATOR, Abroad, run_engine
-from engine.stream import local_instances as runs
-from engine.stream.remote_listener import listen_at
+from engine.server.data_dir.ownership import give_to_engine_user
+from engine.server.start import OPERATOR, DistributedSetup, run_engine
+from engine.stream import local_instances
+from engine.stream.remote_listener import request_remote_listener
 
 __all__ = ["add_arguments", "run"]
 
@@ -95,7 +102,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="with --bus: who commands from the founding on, by the public half of a key that he keeps "
         "(default: a key that this engine makes)",
     )
-    add_place(parser)
+    add_distributed_arguments(parser)
     parser.add_argument(
         "--actuator",
         type=address,
@@ -120,24 +127,24 @@ def _operator(text: str) -> tuple[AuthorId, bytes]:
 
 def run(args: argparse.Namespace) -> int:
     """Run the engine until standard input closes."""
-    paths, size = _run_of(args)
+    paths, size = _prepare_instance(args)
     if args.hand_to is not None:
-        return _hand_over(args, paths)
+        return _change_owner(args, paths)
     host, port = args.listen
     certificate, key = args.tls_certificate, args.tls_key
     if not is_loopback(host) and certificate is None and key is None:
         certificate, key = own_certificate(paths.secrets)
-    listen = Listen(host, port, certificate, key, tuple(args.name), tuple(args.origin))
+    listen = ListenConfig(host, port, certificate, key, tuple(args.name), tuple(args.origin))
     if args.let_in is not None:
-        listen_at(paths, "{}:{}".format(*args.let_in))
+        request_remote_listener(paths, "{}:{}".format(*args.let_in))
     try:
         listen.check()
     except Malformed as error:
         raise CommandError(str(error), exit_code=2) from None
     if args.bus:
         # No deployments or drills: this machine lacks what they need.
-        everybody = [agent for agent, _ in swarm_of(size)]
-        abroad = Abroad(args.bus, args.actuator, dict(args.operator))
+        everybody = [agent for agent, _ in agent_roster(size)]
+        abroad = DistributedSetup(args.bus, args.actuator, dict(args.operator))
         engine = run_engine(paths, size, everybody, listen, abroad=abroad)
     else:
         # main.py injects both, so the engine does not depend on cloud or fault-injection code.
@@ -146,22 +153,22 @@ def run(args: argparse.Namespace) -> int:
     release_running()  # Record the running release before another one can be installed.
     registration = _register(args, paths)
     try:
-        code = run_part(engine, event_loop.run)
+        code = run_component(engine, event_loop.run)
     finally:
         if registration is not None:
             registration.unlink(missing_ok=True)
-    start_anew_if_asked()
+    restart_if_requested()
     return code
 
 
-def _register(args: argparse.Namespace, paths: RunPaths) -> Path | None:
+def _register(args: argparse.Namespace, paths: DataPaths) -> Path | None:
     """Let commands find this instance without ``--run-dir``. Return the file to remove at the end."""
     if args.config is not None:
-        return runs.register(paths, os.getpid())
+        return local_instances.register(paths, os.getpid())
     if not paths.settings.exists():
         return None  # The demo's launcher has registered it.
     try:
-        registration = runs.register(paths, os.getpid())
+        registration = local_instances.register(paths, os.getpid())
     except OSError as error:
         # A service account may have no home directory.
         print(f"run folder {paths.root}; commands need --run-dir to find it: {error}", flush=True)
@@ -170,16 +177,16 @@ def _register(args: argparse.Namespace, paths: RunPaths) -> Path | None:
     return registration
 
 
-def _be_the_only_one(paths: RunPaths) -> None:
+def _lock_data_dir(paths: DataPaths) -> None:
     """Lock the data directory against other engines until this process exits.
 
     Raises:
         CommandError: Another engine already holds the lock.
     """
     paths.make_private(paths.engine)
-    if take(paths.engine):
+    if try_lock(paths.engine):
         return
-    pid = holder_of(paths.engine)
+    pid = lock_holder_pid(paths.engine)
     raise CommandError(
         f"an engine{f' (pid {pid})' if pid else ''} watches this run already: see it with "
         f"main.py console --run-dir {shlex.quote(str(paths.root))}, or end it first"
@@ -187,18 +194,18 @@ def _be_the_only_one(paths: RunPaths) -> None:
     )
 
 
-def _hand_over(args: argparse.Namespace, paths: RunPaths) -> int:
+def _change_owner(args: argparse.Namespace, paths: DataPaths) -> int:
     try:
         account = pwd.getpwnam(args.hand_to)
     except KeyError:
         raise CommandError(f"--hand-to: there is no user {args.hand_to!r}", exit_code=2) from None
     if args.config is None or os.geteuid():
         raise CommandError("--hand-to needs --config, and root", exit_code=2)
-    hand_over(paths, account.pw_uid, account.pw_gid)
+    give_to_engine_user(paths, account.pw_uid, account.pw_gid)
     return 0
 
 
-def _run_of(args: argparse.Namespace) -> tuple[RunPaths, int]:
+def _prepare_instance(args: argparse.Namespace) -> tuple[DataPaths, int]:
     """Return the data directory paths and the swarm size. Prepare the directory from ``--config``, if given."""
     if bool(args.bus) != (args.actuator is not None):
         raise CommandError("--bus and --actuator belong together: name both, or none", exit_code=2)
@@ -211,15 +218,15 @@ def _run_of(args: argparse.Namespace) -> tuple[RunPaths, int]:
             raise CommandError("name --config FILE, or --run-dir DIR of a run", exit_code=2)
         paths = paths_of(args)
         if not args.bus:
-            _be_the_only_one(paths)
+            _lock_data_dir(paths)
         settings = settings_of(paths) if args.agents is None else None
         return paths, args.agents or (settings.agents if settings is not None else DEFAULT_SIZE)
     try:
-        root = args.run_dir or run_folder(args.config)
-        paths = RunPaths(root, private_of(args)).make()
+        root = args.run_dir or data_dir_for(args.config)
+        paths = DataPaths(root, private_dir_of(args)).make()
         if not args.bus and args.hand_to is None:
-            _be_the_only_one(paths)  # Lock before rewriting its files.
-        notes = list(waiting(paths, args.config).lines(args.config))
+            _lock_data_dir(paths)  # Lock before rewriting its files.
+        notes = list(pending_settings(paths, args.config).lines(args.config))
         settings = prepare(args.config, paths)
         if not args.operator:
             publish_key(paths, OPERATOR, Ed25519Signer.load_or_create(paths.operator_key))

@@ -10,21 +10,21 @@ from datetime import datetime, timedelta
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.consensus.cluster.operator_requests import ReadingWanted, signed_wish
+from engine.consensus.cluster.operator_requests import ReadOnlyCommandRequest, sign_operator_request
 from engine.core.clock import SystemClock
-from engine.core.paths import RunPaths
-from engine.stream.link import NotFound
-from engine.stream.remote import Afar, afar_named
-from engine.stream.remote_queries import objection_to, readings_in
-from engine.stream.wire import READING, Command
+from engine.core.paths import DataPaths
+from engine.stream.link import EngineUnavailable
+from engine.stream.remote import RemoteEngine, find_remote_engine
+from engine.stream.remote_queries import remote_arguments, remote_query_error
+from engine.stream.wire import ABOUT_QUERY, SignedCommand
 
-__all__ = ["add_connect", "add_which_engine", "engine_named", "printed_there", "read_there"]
+__all__ = ["add_connect", "add_engine_arguments", "remote_output", "run_remotely", "select_engine"]
 
-READ_WITHIN_S = 110.0
+REMOTE_READ_TIMEOUT_S = 110.0
 """Timeout for a remote read-only command. It is slightly longer than the engine's own limit."""
 
 
-def add_which_engine(parser: argparse.ArgumentParser) -> None:
+def add_engine_arguments(parser: argparse.ArgumentParser) -> None:
     """Add ``--run-dir`` and ``--connect``, for a command that also works remotely."""
     which = parser.add_mutually_exclusive_group()
     which.add_argument(
@@ -47,68 +47,72 @@ def add_connect(parser: argparse._ActionsContainer) -> None:
     )
 
 
-def read_there(args: argparse.Namespace) -> int | None:
+def run_remotely(args: argparse.Namespace) -> int | None:
     """Run a read-only command on a remote engine and return the exit code, or None if it is local.
 
     Raises:
         CommandError: The engine does not respond, or the command cannot run remotely.
     """
     is_here = args.run_dir is not None or getattr(args, "ledger", None) is not None
-    afar = _afar(args.connect, is_here=is_here)
+    afar = _remote_engine(args.connect, is_here=is_here)
     if afar is None:
         return None
     if not args.connect:
         print(f"no run is alive here: this is what {afar.known.url} says", file=sys.stderr)
     columns = shutil.get_terminal_size().columns if sys.stdout.isatty() else 0
-    sys.stdout.write(printed_there(afar, readings_in(args.arguments), columns))
+    sys.stdout.write(remote_output(afar, remote_arguments(args.arguments), columns))
     return 0
 
 
-def printed_there(afar: Afar, words: Sequence[str], columns: int = 0) -> str:
+def remote_output(afar: RemoteEngine, words: Sequence[str], columns: int = 0) -> str:
     """Run the command ``words`` on the remote engine's host and return its output.
 
     Raises:
         CommandError: The engine does not respond, or the command cannot run remotely.
     """
-    if why := objection_to(words):
+    if why := remote_query_error(words):
         raise CommandError(why, exit_code=2)
     person, cluster = afar.known.person, afar.known.cluster
     east = datetime.now().astimezone().utcoffset() or timedelta()
     minutes = round(east.total_seconds() / 60)
-    wish = ReadingWanted(cluster, person, SystemClock().unix_ms(), tuple(words), minutes, columns)
-    command = Command(secrets.token_hex(8), signed_wish(wish, afar.signer), about=READING)
+    wish = ReadOnlyCommandRequest(
+        cluster, person, SystemClock().unix_ms(), tuple(words), minutes, columns
+    )
+    command = SignedCommand(
+        secrets.token_hex(8), sign_operator_request(wish, afar.signer), about=ABOUT_QUERY
+    )
     try:
-        reply = asyncio.run(afar.say(lambda: command, READ_WITHIN_S))
-    except NotFound as error:
+        reply = asyncio.run(afar.say(lambda: command, REMOTE_READ_TIMEOUT_S))
+    except EngineUnavailable as error:
         raise CommandError(str(error)) from None
     if not reply.accepted:
         raise CommandError(reply.reason)
     return reply.reason
 
 
-def engine_named(args: argparse.Namespace) -> RunPaths | Afar:
+def select_engine(args: argparse.Namespace) -> DataPaths | RemoteEngine:
     """Return the local instance or the remote engine that the arguments select.
 
     Raises:
         CommandError: There is no such engine, or the key for it cannot be used.
     """
-    afar = _afar(args.connect, is_here=args.run_dir is not None)
+    afar = _remote_engine(args.connect, is_here=args.run_dir is not None)
     if afar is not None:
         return afar
-    from engine.cli.component import run_named  # Importable only where an engine can run.
+    from engine.cli.component import find_instance  # Importable only where an engine can run.
 
     try:
-        return run_named(args.run_dir)
+        return find_instance(args.run_dir)
     except CommandError as error:
         raise CommandError(
             f"{error}; to command one elsewhere, be invited on its machine: main.py operator invite NAME"
         ) from None
 
 
-def _afar(connect: str, *, is_here: bool) -> Afar | None:
+def _remote_engine(connect: str, *, is_here: bool) -> RemoteEngine | None:
     try:
-        afar = afar_named(connect, is_here=is_here)
-    except NotFound as error:
+        afar = find_remote_engine(connect, is_here=is_here)
+    except EngineUnavailable as error:
         raise CommandError(str(error), exit_code=2) from None
     if afar is None and connect:
         raise CommandError(

@@ -4,9 +4,9 @@ import asyncio
 from collections.abc import Callable
 from contextlib import suppress
 
-from engine.stream.connection import LinkEvent, Received, Waiting
-from engine.stream.local_instances import Place
-from engine.stream.remote import Afar
+from engine.stream.connection import LinkEvent, ReconnectPending, StateReceived
+from engine.stream.local_instances import EngineLocator
+from engine.stream.remote import RemoteEngine
 from engine.stream.state import ScreenState
 
 __all__ = ["read_state"]
@@ -15,7 +15,7 @@ TIMEOUT_S = 5.0
 
 
 async def read_state(
-    engine: Place | Afar, until: Callable[[ScreenState], bool] = lambda _: True
+    engine: EngineLocator | RemoteEngine, until: Callable[[ScreenState], bool] = lambda _: True
 ) -> tuple[ScreenState | None, str]:
     """Return the first state that satisfies ``until``, or the newest one when the time is up.
 
@@ -26,9 +26,9 @@ async def read_state(
 
     def take(event: LinkEvent) -> None:
         nonlocal newest, reason
-        if isinstance(event, Waiting):
+        if isinstance(event, ReconnectPending):
             reason = event.reason
-        elif isinstance(event, Received) and event.snapshot.state.swarm and not done.is_set():
+        elif isinstance(event, StateReceived) and event.snapshot.state.swarm and not done.is_set():
             newest = event.snapshot.state
             if until(newest):
                 done.set()

@@ -26,14 +26,14 @@ from urllib.parse import unquote, urlsplit
 from engine.cli import CommandError
 from engine.cli.program import INSTALLED, PACKAGE
 
-OF_PIP = {
+PIP_ENVIRONMENT = {
     "PIP_DISABLE_PIP_VERSION_CHECK": "1",
     "PIP_RETRIES": "1",
     "PIP_ROOT_USER_ACTION": "ignore",
 }
 """Defaults for pip, which the user's environment overrides. Offline, pip would retry for a minute."""
 
-__all__ = ["ensure", "installer", "installing", "missing"]
+__all__ = ["ensure", "install_command", "installer", "missing"]
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 PINS = REPOSITORY / "requirements"
@@ -53,7 +53,7 @@ def _is_installed(package: str) -> bool:
         return False
 
 
-def installing(extras: Iterable[str] = ()) -> str:
+def install_command(extras: Iterable[str] = ()) -> str:
     """Return the shell command that completes an installed copy and adds ``extras``.
 
     The command uses the source that this copy was installed from: a URL or a package index.
@@ -74,7 +74,7 @@ def installing(extras: Iterable[str] = ()) -> str:
     return f"{python} -m pip install {wanted}"
 
 
-def install_elsewhere() -> str:
+def remote_install_hint() -> str:
     """Return how to install this copy of the program on another machine."""
     ours = _distribution() if INSTALLED else None
     if ours is None:
@@ -124,7 +124,7 @@ def ensure(extras: Iterable[str], packages: Iterable[str], *, install: bool) -> 
         return
     said = f"{', '.join(lacking)} missing (extra {', '.join(extras)})"
     if INSTALLED:
-        _see_to_our_folder(extras, said, install=install)
+        _use_extras_dir(extras, said, install=install)
     else:
         if not install:
             raise CommandError(f"{said}: make venv installs it, or run without --no-install")
@@ -153,13 +153,13 @@ def _name_of(pin: str) -> str:
     return pin.partition("==")[0]
 
 
-def _see_to_our_folder(extras: list[str], said: str, *, install: bool) -> None:
+def _use_extras_dir(extras: list[str], said: str, *, install: bool) -> None:
     """Add the cache directory for ``extras`` to the import path, installing into it on first use.
 
     Raises:
         CommandError: The directory is missing, and installing is not allowed or fails.
     """
-    remedy = installing(extras)
+    remedy = install_command(extras)
     if not all((PINS / f"{extra}.txt").is_file() for extra in extras):
         raise CommandError(f"{said}: {remedy}")
     import platformdirs  # `doctor` imports this module even without dependencies.
@@ -175,7 +175,7 @@ def _see_to_our_folder(extras: list[str], said: str, *, install: bool) -> None:
         print(f"{said}: fetching them into {folder} (once)", flush=True)
         try:
             folder.parent.mkdir(parents=True, exist_ok=True)
-            _fill(folder, pins, said, remedy)
+            _install_into(folder, pins, said, remedy)
         except OSError as error:
             raise CommandError(
                 f"{said}, and no room for them: {error}. Name a folder for them in XDG_CACHE_HOME, or: {remedy}"
@@ -186,7 +186,7 @@ def _see_to_our_folder(extras: list[str], said: str, *, install: bool) -> None:
     )
 
 
-def _fill(folder: Path, pins: str, said: str, remedy: str) -> None:
+def _install_into(folder: Path, pins: str, said: str, remedy: str) -> None:
     """Install ``pins`` into ``folder`` atomically."""
     with tempfile.TemporaryDirectory(dir=folder.parent, prefix="part-") as scratch:
         whole = Path(scratch, "packages")
@@ -206,7 +206,7 @@ def _install(pins: str, said: str, remedy: str, *options: str) -> None:
         file = Path(folder, "pins.txt")
         file.write_text(pins, encoding="utf-8")
         argv = [*installer(remedy), "--require-hashes", "--requirement", str(file), *options]
-        if subprocess.run(argv, env={**OF_PIP, **os.environ}).returncode:
+        if subprocess.run(argv, env={**PIP_ENVIRONMENT, **os.environ}).returncode:
             raise CommandError(
                 f"{said}, and not installed: the reason stands above. "
                 "Run it again where this machine reaches its package index"

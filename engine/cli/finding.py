@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from enum import Enum
 
 
-class Status(Enum):
+class DoctorStatus(Enum):
     """The status of a finding. It is shown as a symbol and a word, never by colour alone."""
 
     OK = ("✓", "ok")
@@ -24,11 +24,11 @@ class Status(Enum):
 
 
 @dataclass(frozen=True)
-class Finding:
+class DoctorFinding:
     """The result of one ``doctor`` check."""
 
     name: str
-    status: Status
+    status: DoctorStatus
     detail: str
     mend: str = ""
     """The command that fixes the problem. Empty if there is no problem."""

@@ -5,33 +5,33 @@ import secrets
 import time
 
 from engine.cli import CommandError
-from engine.cli.operator_client import Asking
-from engine.cli.submit import is_postponed, standing_of
-from engine.consensus.cluster.epoch_config import claimed_from_afar
+from engine.cli.operator_client import OperatorClient
+from engine.cli.submit import fetch_config_status, is_postponed
+from engine.consensus.cluster.epoch_config import sign_key_claim
 from engine.consensus.cluster.first_operator import ABOUT, FirstOperatorClaim
 from engine.core.codec import encode
-from engine.core.paths import RunPaths
-from engine.stream.remote import Afar, NotAdmitted
-from engine.stream.wire import Command
+from engine.core.paths import DataPaths
+from engine.stream.remote import NotAdmitted, RemoteEngine
+from engine.stream.wire import SignedCommand
 
 __all__ = ["enrol_first"]
 
-WITHIN_S = 300.0
+TIMEOUT_S = 300.0
 RETRY_S = 2.0
 
 
-async def enrol_first(where: RunPaths | Afar) -> None:
+async def enrol_first(where: DataPaths | RemoteEngine) -> None:
     """Register this user's key as the first operator, and wait until it takes effect.
 
     Raises:
         CommandError: The engine is not configured with this key, already has operators, or has no quorum.
     """
-    if not isinstance(where, Afar):
+    if not isinstance(where, RemoteEngine):
         raise CommandError(
             "you are the operator of this instance already; to add one: main.py operator invite NAME",
             exit_code=2,
         )
-    name, deadline = where.known.person, time.monotonic() + WITHIN_S
+    name, deadline = where.known.person, time.monotonic() + TIMEOUT_S
     while (others := await _other_operators(where)) is None:
         refused = await _claim(where)
         if refused and not is_postponed(refused) and await _other_operators(where) is None:
@@ -48,10 +48,10 @@ async def enrol_first(where: RunPaths | Afar) -> None:
         )
 
 
-async def _other_operators(afar: Afar) -> list[str] | None:
+async def _other_operators(afar: RemoteEngine) -> list[str] | None:
     """Return the other operators' names, or None if this user is not an operator yet."""
     try:
-        standing = await standing_of(Asking(afar))
+        standing = await fetch_config_status(OperatorClient(afar))
     except NotAdmitted:
         raise CommandError(
             f"the engine does not know your key as {afar.known.person}. If it has no operators, add your key "
@@ -63,14 +63,14 @@ async def _other_operators(afar: Afar) -> list[str] | None:
     return sorted(it for it in standing.people if it != afar.known.person)
 
 
-async def _claim(afar: Afar) -> str:
+async def _claim(afar: RemoteEngine) -> str:
     """Send the proof that this user holds the key; return the refusal, if any."""
     known = afar.known
 
-    def command() -> Command:
-        claim = claimed_from_afar(known.person, known.cluster, afar.epoch or 0, afar.signer)
+    def command() -> SignedCommand:
+        claim = sign_key_claim(known.person, known.cluster, afar.epoch or 0, afar.signer)
         request = encode(FirstOperatorClaim(known.person, claim))
-        return Command(secrets.token_hex(8), request, about=ABOUT)
+        return SignedCommand(secrets.token_hex(8), request, about=ABOUT)
 
     reply = await afar.say(command)
     return "" if reply.accepted else reply.reason.removeprefix("refused: ")

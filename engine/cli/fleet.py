@@ -8,32 +8,37 @@ from pathlib import Path
 import msgspec
 
 from engine.cli import CommandError
-from engine.cli.component import add_which_run, run_named
-from engine.cli.edited_settings import check
-from engine.cli.operator_client import Asking, run_errand
-from engine.cli.submit import fleet_order, have_ordered, standing_of, until_next_epoch
+from engine.cli.component import add_optional_data_dir, find_instance
+from engine.cli.edited_settings import validate_settings_text
+from engine.cli.operator_client import OperatorClient, run_engine_request
+from engine.cli.submit import (
+    fetch_config_status,
+    fleet_change,
+    submit_and_wait,
+    wait_for_next_epoch,
+)
 from engine.config.discovery.settings_text import with_alias
-from engine.config.loader import Settings, read_settings, settings_of, with_bindings
+from engine.config.loader import EngineSettings, read_settings, settings_of, with_bindings
 from engine.config.services import read_fleet, toml
-from engine.consensus.cluster.fleet_changes import differences, with_places
+from engine.consensus.cluster.fleet_changes import differences, merge_remote_services
 from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest
-from engine.consensus.cluster.operator_requests import LawStanding
+from engine.consensus.cluster.operator_requests import ClusterConfigStatus
 from engine.core.codec import Malformed
-from engine.core.io.bounded_files import text_in
+from engine.core.io.bounded_files import read_bounded_text
 from engine.core.io.files import replace_file
 from engine.core.io.toml_files import replace_toml, toml_text
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.types import ServiceName
-from engine.stream.local_instances import live_runs
-from engine.telemetry.ignored_services import add_other_name
+from engine.stream.local_instances import live_instances
+from engine.telemetry.ignored_services import add_ignored_service
 from engine.telemetry.service_names import ServiceNames
 
 __all__ = ["add_arguments", "run"]
 
-WITHIN_S = 90.0
-CONNECTED = "incident-commander.toml"
+TIMEOUT_S = 90.0
+DEFAULT_SETTINGS_FILE = "incident-commander.toml"
 """The settings file that ``main.py connect`` writes by default."""
-MAX_PLACE_BYTES = 4 << 10
+MAX_PATH_BYTES = 4 << 10
 """Maximum length of a file path on Linux."""
 
 
@@ -60,9 +65,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--config",
         type=Path,
         metavar="FILE",
-        help=f"with alias: the settings to write it into (default: {CONNECTED}, else those of the run)",
+        help=f"with alias: the settings to write it into (default: {DEFAULT_SETTINGS_FILE}, else those of the run)",
     )
-    add_which_run(parser)
+    add_optional_data_dir(parser)
 
 
 def run(args: argparse.Namespace) -> int:
@@ -72,39 +77,41 @@ def run(args: argparse.Namespace) -> int:
         CommandError: The file is invalid, the engine does not respond, or the change is rejected.
     """
     if args.word == "alias":
-        call_service(args.file or "", args.name or "", args.config, args.run_dir)
+        add_service_alias(args.file or "", args.name or "", args.config, args.run_dir)
         return 0
-    paths = run_named(args.run_dir)
+    paths = find_instance(args.run_dir)
     if args.word == "call":
         if not args.file or not args.name:
             raise CommandError("who calls whom? as in: call front reports", exit_code=2)
-        run_errand(lambda: _have_called(Asking(paths), args.file, args.name))
+        run_engine_request(lambda: _add_call(OperatorClient(paths), args.file, args.name))
         return 0
     if args.word == "ignore":
         if not args.file or args.name:
             raise CommandError("ignore which name? as in: ignore kube-proxy", exit_code=2)
-        add_other_name(paths, args.file)
+        add_ignored_service(paths, args.file)
         print(f"{args.file} is no service of this fleet: it is not asked again")
         return 0
     if args.word is None:
-        run_errand(lambda: _show(Asking(paths)))
+        run_engine_request(lambda: _show(OperatorClient(paths)))
         return 0
     if args.file is None or args.name:
         raise CommandError("set which fleet? name a file, as in: set prod.toml", exit_code=2)
-    _have_arranged(Path(args.file), paths)
+    _set_fleet(Path(args.file), paths)
     return 0
 
 
-def _have_arranged(file: Path, paths: RunPaths) -> None:
+def _set_fleet(file: Path, paths: DataPaths) -> None:
     try:
         settings, manifest, _ = read_settings(file)
     except Malformed as error:
         raise CommandError(str(error)) from None
     wanted = with_bindings(manifest, settings)
-    run_errand(lambda: _arrange(Asking(paths), paths, file, wanted, settings))
+    run_engine_request(
+        lambda: _apply_settings(OperatorClient(paths), paths, file, wanted, settings)
+    )
 
 
-def call_service(
+def add_service_alias(
     service: str,
     alias: str,
     config: Path | None = None,
@@ -121,8 +128,8 @@ def call_service(
     """
     if not alias:
         raise CommandError("who is called what? as in: alias orders orders-api", exit_code=2)
-    tell = tell or _say
-    config = config or _settings_here(run_dir)
+    tell = tell or _print_line
+    config = config or _default_settings_path(run_dir)
     try:
         settings, manifest, _ = read_settings(config)
         holder = config.parent / settings.fleet if settings.fleet else config
@@ -133,26 +140,26 @@ def call_service(
     known, taken = names.match(service), names.match(alias)
     if known is None:
         raise CommandError(f"no service {service!r}; there are {names}", exit_code=2)
-    running = [RunPaths(run_dir)] if run_dir else [it.paths for it in live_runs()]
-    goes_by_it = next((it for it in running if _goes_by(it, config, told)), None)
+    running = [DataPaths(run_dir)] if run_dir else [it.paths for it in live_instances()]
+    goes_by_it = next((it for it in running if _uses_settings(it, config, told)), None)
     if taken is None:
         text = with_alias(before, known, alias)
         if text is None:
             line = f"aliases = {toml([alias])}"
             raise CommandError(f"{holder} has no [[service]] {known}: write {line} where it stands")
-        check(text, holder, read_fleet if settings.fleet else None)
+        validate_settings_text(text, holder, read_fleet if settings.fleet else None)
         replace_toml(holder, text)
         tell(f"wrote {holder}")
     elif taken != known or goes_by_it is None:
         raise CommandError(f"{alias} is {taken} already", exit_code=2)
     if goes_by_it is not None:
         # Also applies an alias that an earlier attempt wrote to the file but failed to apply.
-        run_errand(partial(_have_known, goes_by_it, known, alias, tell))
+        run_engine_request(partial(_apply_alias, goes_by_it, known, alias, tell))
         return
     tell(f"counts from the next start on; where a run goes on: main.py fleet set {config}")
 
 
-def answer(run_dir: Path, service: str, name: str) -> str:
+def resolve_unknown_name(run_dir: Path, service: str, name: str) -> str:
     """Map the telemetry name ``name`` to ``service``, and return a message for the user.
 
     If ``service`` is empty, the name is ignored from now on.
@@ -161,51 +168,53 @@ def answer(run_dir: Path, service: str, name: str) -> str:
         CommandError: The change cannot be applied or written to the settings.
     """
     if not service:
-        add_other_name(RunPaths(run_dir), name)
+        add_ignored_service(DataPaths(run_dir), name)
         return f"{name} is not asked again"
     said: list[str] = []
-    call_service(service, name, None, run_dir, said.append)
+    add_service_alias(service, name, None, run_dir, said.append)
     return f"{name} is {service}: {said[-1]}"
 
 
-def _say(line: str) -> None:
+def _print_line(line: str) -> None:
     print(line, flush=True)
 
 
-def _settings_here(run_dir: Path | None) -> Path:
+def _default_settings_path(run_dir: Path | None) -> Path:
     """Return the settings file to use when ``--config`` is not given."""
-    here = Path(CONNECTED)
+    here = Path(DEFAULT_SETTINGS_FILE)
     if run_dir is None and here.exists():
         return here
-    runs = [RunPaths(run_dir)] if run_dir else [it.paths for it in live_runs()]
-    return next(filter(None, map(_own_settings, runs)), here)
+    runs = [DataPaths(run_dir)] if run_dir else [it.paths for it in live_instances()]
+    return next(filter(None, map(_original_settings_path, runs)), here)
 
 
-def _own_settings(paths: RunPaths) -> Path | None:
+def _original_settings_path(paths: DataPaths) -> Path | None:
     """Return the user's settings file that the instance was started with, or None for a demo."""
     try:
-        return Path(text_in(paths.settings_place, MAX_PLACE_BYTES, "start the run anew").strip())
+        return Path(
+            read_bounded_text(paths.settings_place, MAX_PATH_BYTES, "start the run anew").strip()
+        )
     except (OSError, Malformed):
         return None
 
 
-def _goes_by(paths: RunPaths, config: Path, text: str) -> bool:
+def _uses_settings(paths: DataPaths, config: Path, text: str) -> bool:
     """Check whether the instance was started with the file ``config``.
 
     Older releases did not record the path, so their stored settings are compared with ``text``.
     """
-    own = _own_settings(paths)
+    own = _original_settings_path(paths)
     if own is not None:
         return own == config.resolve()
     return paths.settings.exists() and toml_text(paths.settings) == text
 
 
-async def _have_known(
-    paths: RunPaths, service: str, alias: str, tell: Callable[[str], None]
+async def _apply_alias(
+    paths: DataPaths, service: str, alias: str, tell: Callable[[str], None]
 ) -> None:
     """Apply one alias to the running instance, without any other edits in the settings file."""
-    asking = Asking(paths)
-    standing = await standing_of(asking)
+    asking = OperatorClient(paths)
+    standing = await fetch_config_status(asking)
     if standing.fleet.spec(service) is None:
         raise CommandError(f"the run does not look after {service} yet: main.py fleet set FILE")
     if taken := ServiceNames.of(standing.fleet.service).match(alias):
@@ -217,12 +226,12 @@ async def _have_known(
     wanted = msgspec.structs.replace(standing.fleet, service=services)
     copy = toml_text(paths.settings)
     settings = with_alias(copy, service, alias) or copy
-    await _order(asking, paths, settings, standing, wanted, tell)
+    await _apply_fleet(asking, paths, settings, standing, wanted, tell)
 
 
-async def _have_called(asking: Asking, caller: str, callee: str) -> None:
+async def _add_call(asking: OperatorClient, caller: str, callee: str) -> None:
     """Record in the fleet that ``caller`` calls ``callee``. They may run on different nodes."""
-    standing = await standing_of(asking)
+    standing = await fetch_config_status(asking)
     fleet = standing.fleet
     names = ServiceNames.of(fleet.service)
     known = [names.match(it) for it in (caller, callee)]
@@ -233,18 +242,18 @@ async def _have_called(asking: Asking, caller: str, callee: str) -> None:
         print(f"{call.caller} calls {call.callee} already")
         return
     wanted = msgspec.structs.replace(fleet, call=(*fleet.call, call))
-    ordered = await have_ordered(asking, fleet_order(standing, wanted), WITHIN_S)
-    after = await until_next_epoch(asking, ordered, _say, WITHIN_S)
+    ordered = await submit_and_wait(asking, fleet_change(standing, wanted), TIMEOUT_S)
+    after = await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
     print(f"{call.caller} calls {call.callee}: counts from epoch {after.epoch} on")
 
 
-async def _show(asking: Asking) -> None:
-    standing = await standing_of(asking)
-    for line in in_words(standing.fleet):
+async def _show(asking: OperatorClient) -> None:
+    standing = await fetch_config_status(asking)
+    for line in format_fleet(standing.fleet):
         print(line)
 
 
-def in_words(fleet: Manifest) -> Iterator[str]:
+def format_fleet(fleet: Manifest) -> Iterator[str]:
     """Yield a description of the fleet, with one line per service."""
     yield f"{fleet.name}: {len(fleet.service)} services"
     width = max(len(spec.name) for spec in fleet.service)
@@ -255,7 +264,7 @@ def in_words(fleet: Manifest) -> Iterator[str]:
         yield f"  {spec.name:<{width}}  {spec.kind:<8}  {may}{also}"
 
 
-def _with_trust(wanted: Manifest, before: Manifest) -> Manifest:
+def _with_previous_modes(wanted: Manifest, before: Manifest) -> Manifest:
     """Return ``wanted``, keeping each service's modes from ``before`` if the file sets none."""
     old = {spec.name: spec.may for spec in before.service}
     services = tuple(
@@ -265,28 +274,28 @@ def _with_trust(wanted: Manifest, before: Manifest) -> Manifest:
     return msgspec.structs.replace(wanted, service=services)
 
 
-async def _arrange(
-    asking: Asking, paths: RunPaths, file: Path, wanted: Manifest, settings: Settings
+async def _apply_settings(
+    asking: OperatorClient, paths: DataPaths, file: Path, wanted: Manifest, settings: EngineSettings
 ) -> None:
-    from engine.cli.settings_reload import take_up  # Needs a local instance.
+    from engine.cli.settings_reload import reload_settings  # Needs a local instance.
 
-    before = await standing_of(asking)
-    wanted = with_places(_with_trust(wanted, before.fleet), before.fleet)
+    before = await fetch_config_status(asking)
+    wanted = merge_remote_services(_with_previous_modes(wanted, before.fleet), before.fleet)
     changes = list(differences(before.fleet, wanted))
     former = settings_of(paths)
     if changes:
         print("\n".join(changes), flush=True)
-        await _order(asking, paths, toml_text(file), before, wanted, _say)
-    taken = list(take_up(paths, file, former, settings))
+        await _apply_fleet(asking, paths, toml_text(file), before, wanted, _print_line)
+    taken = list(reload_settings(paths, file, former, settings))
     for line in taken if taken or changes else ["this is the fleet that is looked after"]:
         print(line)
 
 
-async def _order(
-    asking: Asking,
-    paths: RunPaths,
+async def _apply_fleet(
+    asking: OperatorClient,
+    paths: DataPaths,
     settings: str,
-    before: LawStanding,
+    before: ClusterConfigStatus,
     wanted: Manifest,
     tell: Callable[[str], None],
 ) -> None:
@@ -295,10 +304,10 @@ async def _order(
     # Write the settings first, because processes read them as soon as the new epoch begins.
     replace_file(paths.settings, settings)
     try:
-        ordered = await have_ordered(asking, fleet_order(before, wanted), WITHIN_S)
+        ordered = await submit_and_wait(asking, fleet_change(before, wanted), TIMEOUT_S)
     except CommandError:
         if former is not None:
             replace_file(paths.settings, former)
         raise
-    after = await until_next_epoch(asking, ordered, tell, WITHIN_S)
+    after = await wait_for_next_epoch(asking, ordered, tell, TIMEOUT_S)
     tell(f"counts from epoch {after.epoch} on")

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from engine.cli import CommandError
 from engine.cli.component import address
-from engine.cli.engine_selection import add_which_engine, engine_named
+from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.engine_state import read_state
 from engine.cli.freeze_confirmations import Confirmations, newest_constitution, print_confirmations
 from engine.consensus.clients import submission_in
@@ -22,25 +22,25 @@ from engine.consensus.cluster.genesis import read as read_genesis
 from engine.consensus.cluster.node_status import actuator_keys
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Verifier, KeyFileError
-from engine.remediation.actuator.freeze_socket import knock
-from engine.remediation.actuator.freeze_tcp import knock_far
-from engine.remediation.actuator.socket_reply import Answer, read_answer
-from engine.server.nodes.directories import places_here
+from engine.remediation.actuator.freeze_socket import send_freeze_command
+from engine.remediation.actuator.freeze_tcp import send_remote_freeze_command
+from engine.remediation.actuator.socket_reply import SocketReply, parse_reply
+from engine.server.nodes.directories import local_node_dirs
 from engine.stream.commands import Operator
-from engine.stream.link import NotFound
-from engine.stream.remote import Afar
+from engine.stream.link import EngineUnavailable
+from engine.stream.remote import RemoteEngine
 from engine.stream.state import NodeRole, ScreenState
 
-LOG_WITHIN_S = 5.0
+LOG_TIMEOUT_S = 5.0
 """Time limit for submitting to the log. It is short because the actuator has already complied."""
 
 __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    add_which_engine(parser)
+    add_engine_arguments(parser)
     parser.add_argument(
         "--actuator",
         type=address,
@@ -57,18 +57,18 @@ def run(args: argparse.Namespace) -> int:
     """Freeze or unfreeze, depending on the command name."""
     node = _node_here(args)
     if node is not None and args.run_dir is not None:
-        return _say_on_node(node, args)
+        return _freeze_on_node(node, args)
     try:
-        paths = engine_named(args)
+        paths = select_engine(args)
     except CommandError:
         if node is None:
             raise
-        return _say_on_node(node, args)
-    if isinstance(paths, Afar):
-        return _say_afar(paths, args, node)
+        return _freeze_on_node(node, args)
+    if isinstance(paths, RemoteEngine):
+        return _send_remote(paths, args, node)
     try:
         answer = asyncio.run(
-            _say(
+            _send_local(
                 paths,
                 args.key or paths.operator_key,
                 args.actuator,
@@ -89,12 +89,12 @@ def _node_here(args: argparse.Namespace) -> list[Path] | None:
         return None
     if args.run_dir is not None:
         return [args.run_dir.resolve()] if (args.run_dir / "place.json").exists() else None
-    return places_here() or None
+    return local_node_dirs() or None
 
 
-def _say_on_node(folders: list[Path], args: argparse.Namespace) -> int:
+def _freeze_on_node(folders: list[Path], args: argparse.Namespace) -> int:
     from engine.cli.freeze_nodes import freeze_from_node  # Importable only on a node.
-    from engine.server.nodes.membership import Papers
+    from engine.server.nodes.membership import NodeCredentials
 
     if args.command != "freeze":
         raise CommandError(
@@ -105,12 +105,12 @@ def _say_on_node(folders: list[Path], args: argparse.Namespace) -> int:
         choices = " or ".join(f"--run-dir {it}" for it in folders)
         raise CommandError(f"this host is a node of several swarms; add {choices}", exit_code=2)
     try:
-        return asyncio.run(freeze_from_node(Papers(RunPaths(folders[0]))))
+        return asyncio.run(freeze_from_node(NodeCredentials(DataPaths(folders[0]))))
     except (Malformed, KeyFileError) as error:
         raise CommandError(str(error)) from None
 
 
-def _say_afar(afar: Afar, args: argparse.Namespace, node: list[Path] | None) -> int:
+def _send_remote(afar: RemoteEngine, args: argparse.Namespace, node: list[Path] | None) -> int:
     """Send the command to a remote engine, which forwards it to the actuator and then to the log."""
     if args.actuator or args.key:
         raise CommandError(
@@ -120,7 +120,7 @@ def _say_afar(afar: Afar, args: argparse.Namespace, node: list[Path] | None) -> 
     say = operator.freeze if args.command == "freeze" else operator.thaw
     try:
         reply = asyncio.run(afar.say(lambda: say(now_ms)))
-    except NotFound as error:
+    except EngineUnavailable as error:
         if args.command != "freeze":
             raise CommandError(str(error)) from None
         if node is None:
@@ -129,15 +129,15 @@ def _say_afar(afar: Afar, args: argparse.Namespace, node: list[Path] | None) -> 
                 "run `main.py freeze` on any node."
             ) from None
         print(f"{error}; freezing with this node's key instead.", file=sys.stderr)
-        return _say_on_node(node, args)
+        return _freeze_on_node(node, args)
     word = "frozen" if args.command == "freeze" else "thawed"
     print(f"{word if reply.accepted else reply.reason} ({afar.known.url})", flush=True)
     if reply.accepted:
-        asyncio.run(_confirm_afar(afar, frozen=args.command == "freeze"))
+        asyncio.run(_confirm_remote(afar, frozen=args.command == "freeze"))
     return int(not reply.accepted)
 
 
-async def _confirm_afar(afar: Afar, *, frozen: bool) -> None:
+async def _confirm_remote(afar: RemoteEngine, *, frozen: bool) -> None:
     """Print which nodes have confirmed the command to the remote engine."""
 
     def result(state: ScreenState) -> dict[str, bool]:
@@ -151,19 +151,21 @@ async def _confirm_afar(afar: Afar, *, frozen: bool) -> None:
         print_confirmations({"engine": True, **nodes}, frozen=frozen)
 
 
-async def _say(
-    paths: RunPaths, key: Path, actuator: tuple[str, int] | None, *, freeze: bool
-) -> Answer:
+async def _send_local(
+    paths: DataPaths, key: Path, actuator: tuple[str, int] | None, *, freeze: bool
+) -> SocketReply:
     operator = Operator.load(key, paths.genesis)
     now_ms = SystemClock().unix_ms()
     command = operator.freeze(now_ms) if freeze else operator.thaw(now_ms)
     if actuator is not None:
         public_key = read_genesis(paths.genesis).actuator
-        line = await knock_far(actuator, command.payload, public_key, Ed25519Verifier())
-        answer = read_answer(line)
+        line = await send_remote_freeze_command(
+            actuator, command.payload, public_key, Ed25519Verifier()
+        )
+        answer = parse_reply(line)
         print(f"{answer.words} ({':'.join(map(str, actuator))}; the log is not told)", flush=True)
         return answer
-    answer = read_answer(await knock(paths.freeze_socket, command.payload))
+    answer = parse_reply(await send_freeze_command(paths.freeze_socket, command.payload))
     # Print at once, so that the operator does not wait for a log that may be unreachable.
     print(f"{answer.words} ({paths.root})", flush=True)
     if not answer.refused:
@@ -178,16 +180,16 @@ async def _say(
     return answer
 
 
-async def _record(paths: RunPaths, operator: Operator, signed: bytes, *, frozen: bool) -> None:
+async def _record(paths: DataPaths, operator: Operator, signed: bytes, *, frozen: bool) -> None:
     """Publish the command to the nodes and the agents, and print which nodes confirm it."""
     # Installed only where an instance runs. The import takes seconds on a busy machine, so it is
     # outside the timeout.
     from engine.consensus.bus.nats import NatsBus
 
-    async with asyncio.timeout(LOG_WITHIN_S):
+    async with asyncio.timeout(LOG_TIMEOUT_S):
         bus = await NatsBus.connect(paths.bus_credential(operator.name))
     try:
-        async with asyncio.timeout(LOG_WITHIN_S):
+        async with asyncio.timeout(LOG_TIMEOUT_S):
             # Actuators on other nodes also receive it at once, without a quorum.
             await bus.publish(f"freeze.{operator.name}", signed)
             await bus.publish(f"submit.{operator.name}", signed)

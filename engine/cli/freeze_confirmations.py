@@ -14,10 +14,10 @@ from engine.consensus.cluster.node_status import (
     node_name,
     read_status,
 )
-from engine.consensus.ledger.epoch_file import read_charters
+from engine.consensus.ledger.epoch_file import read_epoch_configs
 from engine.core.codec import Malformed
 from engine.core.interfaces import Bus
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import AuthorId
 
@@ -27,9 +27,9 @@ CONFIRM_TIMEOUT_S = 5.0
 REPEAT_EVERY_S = 0.25
 
 
-def newest_constitution(paths: RunPaths) -> Genesis:
+def newest_constitution(paths: DataPaths) -> Genesis:
     """Return the configuration of the newest epoch that the data directory has proof of."""
-    return read_charters(paths.charters, read_genesis(paths.genesis), Ed25519Verifier())[-1]
+    return read_epoch_configs(paths.charters, read_genesis(paths.genesis), Ed25519Verifier())[-1]
 
 
 def print_confirmations(result: Mapping[str, bool], *, frozen: bool) -> None:

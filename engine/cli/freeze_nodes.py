@@ -29,8 +29,8 @@ from engine.core.codec import Malformed, decode, digest_of
 from engine.core.interfaces import Bus
 from engine.core.types import Signed
 from engine.remediation.actuator.actuator import MAX_AHEAD_MS
-from engine.remediation.actuator.journal import Journal
-from engine.server.nodes.membership import Papers
+from engine.remediation.actuator.journal import ActionJournal
+from engine.server.nodes.membership import NodeCredentials
 from engine.stream.commands import Operator
 
 __all__ = ["NodeFreeze", "freeze_from_node"]
@@ -42,7 +42,7 @@ CONNECT_TIMEOUT_S = 15.0
 class NodeFreeze:
     """A freeze that is signed with a node's key. That key can never unfreeze."""
 
-    def __init__(self, papers: Papers) -> None:
+    def __init__(self, papers: NodeCredentials) -> None:
         """Load the node's key and the list of its peers.
 
         Raises:
@@ -70,7 +70,7 @@ class NodeFreeze:
         """
         self._sign(after)
         try:
-            with closing(Journal(self._paths.actuator / "journal.sqlite")) as journal:
+            with closing(ActionJournal(self._paths.actuator / "journal.sqlite")) as journal:
                 self._sign(journal.freeze_state.counter)
                 word = digest_of("freeze", decode(self._signed, Signed).payload)
                 journal.freeze(self._counter, word, self._signed)
@@ -110,20 +110,20 @@ class NodeFreeze:
             self.freeze_here(newest)
 
 
-async def freeze_from_node(papers: Papers) -> int:
+async def freeze_from_node(papers: NodeCredentials) -> int:
     """Freeze this node and every node that it can reach; return the exit code."""
     freeze = NodeFreeze(papers)
     freeze.freeze_here()
     if freeze.is_stored:
         print(f"frozen (node {freeze.name})", flush=True)
     # Imported after the freeze is stored: on a busy host the import takes seconds.
-    from engine.consensus.bus.nats import reach_bus
+    from engine.consensus.bus.nats import connect_to_bus
 
     # The connection logs each server that it tries; the result below says what matters.
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.ERROR))
     try:
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
-            bus = await reach_bus(papers.paths, freeze.name)
+            bus = await connect_to_bus(papers.paths, freeze.name)
     except (TimeoutError, OSError, Malformed):
         print("No bus server answers, so no other node can be reached now.", file=sys.stderr)
         result = await freeze.spread(None)

@@ -15,21 +15,21 @@ import msgspec
 import platformdirs
 
 from engine.cli import CommandError
-from engine.cli.engine_selection import add_connect, read_there
+from engine.cli.engine_selection import add_connect, run_remotely
 from engine.cli.report import since_ms
 from engine.core.codec import Malformed
-from engine.core.io.bounded_files import text_in
+from engine.core.io.bounded_files import read_bounded_text
 from engine.core.io.files import replace_file
 from engine.core.types import FaultKind
-from engine.stream import local_instances as runs
-from engine.stream.past_incidents import PastIncident, Wanted
-from engine.stream.remote_queries import ASKED_FROM
+from engine.stream import local_instances
+from engine.stream.past_incidents import PastIncident, PastIncidentFilter
+from engine.stream.remote_queries import CLIENT_COLUMNS_ENV
 
 if TYPE_CHECKING:
-    from engine.incidents.postmortem.history import Past
+    from engine.incidents.postmortem.history import IncidentHistory
     from engine.incidents.postmortem.model import Postmortem
 
-__all__ = ["add_arguments", "add_place", "newest_run", "run", "terminal_width"]
+__all__ = ["add_arguments", "add_ledger_arguments", "default_data_dir", "run", "terminal_width"]
 
 STDOUT = "-"
 MAX_TEMPLATE_BYTES = 1 << 20
@@ -63,7 +63,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     listing.add_argument("--json", metavar="FILE", help="write them there instead; - for stdout")
     listing.add_argument("--csv", metavar="FILE", help="the same for a spreadsheet")
-    add_place(listing, elsewhere=True)
+    add_ledger_arguments(listing, elsewhere=True)
 
     show = actions.add_parser("show", help="the story of one incident")
     _add_incident(show)
@@ -96,10 +96,10 @@ def _add_incident(parser: argparse.ArgumentParser) -> None:
         help="like shop/payments#7, or its number alone (default: the newest)",
     )
     parser.add_argument("--utc", action="store_true", help="times in UTC, not in your time zone")
-    add_place(parser, elsewhere=True)
+    add_ledger_arguments(parser, elsewhere=True)
 
 
-def add_place(parser: argparse.ArgumentParser, *, elsewhere: bool = False) -> None:
+def add_ledger_arguments(parser: argparse.ArgumentParser, *, elsewhere: bool = False) -> None:
     """Add the options that select a ledger. With ``elsewhere``, also add ``--connect``."""
     place = parser.add_mutually_exclusive_group()
     place.add_argument(
@@ -119,20 +119,20 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: There is no such ledger or incident, or a file is invalid.
     """
-    if (code := read_there(args)) is not None:
+    if (code := run_remotely(args)) is not None:
         return code
-    from engine.incidents.postmortem.history import Past, ledger_at
+    from engine.incidents.postmortem.history import IncidentHistory, ledger_at
 
-    ledger = args.ledger or ledger_at(args.run_dir or newest_run())
+    ledger = args.ledger or ledger_at(args.run_dir or default_data_dir())
     try:
-        past = Past(ledger)
+        past = IncidentHistory(ledger)
         try:
             rows = past.all(_progress)
             _progress("")
             if args.action == "list":
                 _list(rows, args, "log ends" if past.is_copy else "open")
             else:
-                _tell(past, _chosen(rows, args.incident), args)
+                _show_or_export(past, _find_incident_key(rows, args.incident), args)
         finally:
             past.close()
     except Malformed as error:
@@ -144,7 +144,7 @@ def terminal_width(piped: int) -> int:
     """Return the width of the local or remote user's terminal, or ``piped`` if there is none."""
     if sys.stdout.isatty():
         return shutil.get_terminal_size().columns
-    asked = os.environ.get(ASKED_FROM, "")
+    asked = os.environ.get(CLIENT_COLUMNS_ENV, "")
     return int(asked) if asked.isdecimal() else piped
 
 
@@ -154,13 +154,13 @@ def _progress(line: str) -> None:
         sys.stderr.flush()
 
 
-def newest_run() -> Path:
+def default_data_dir() -> Path:
     """Return the data directory of the newest running instance, or else the one with the newest ledger.
 
     Raises:
         CommandError: No data directory was found.
     """
-    live = runs.live_runs()
+    live = local_instances.live_instances()
     if live:
         return live[0].paths.private
     state = platformdirs.user_state_path("incident-commander")
@@ -173,7 +173,7 @@ def newest_run() -> Path:
     return folder
 
 
-def _chosen(rows: Sequence[PastIncident], wanted: str | None) -> str:
+def _find_incident_key(rows: Sequence[PastIncident], wanted: str | None) -> str:
     """Return the key of the incident ``wanted``, or of the newest confirmed incident if it is None.
 
     Raises:
@@ -195,7 +195,7 @@ def _chosen(rows: Sequence[PastIncident], wanted: str | None) -> str:
 
 
 def _list(rows: Sequence[PastIncident], args: argparse.Namespace, lasting: str) -> None:
-    wanted = Wanted(tuple(args.words), args.service, args.kind, args.since)
+    wanted = PastIncidentFilter(tuple(args.words), args.service, args.kind, args.since)
     found = [row for row in rows if wanted.fits(row) and (args.all or row.status not in _NOISE)]
     if args.json is not None:
         _write(args.json, msgspec.json.format(msgspec.json.encode(found)).decode() + "\n")
@@ -214,11 +214,11 @@ def _list(rows: Sequence[PastIncident], args: argparse.Namespace, lasting: str) 
 
 def _as_table(rows: Sequence[PastIncident], lasting: str) -> list[str]:
     from engine.incidents.postmortem.escaping import plain
-    from engine.incidents.postmortem.wording import span_in_words
+    from engine.incidents.postmortem.wording import format_elapsed
 
     cells: list[tuple[str, ...]] = [_COLUMNS]
     for row in rows:
-        took = span_in_words(row.closed_ms - row.opened_ms) if row.closed_ms else lasting
+        took = format_elapsed(row.closed_ms - row.opened_ms) if row.closed_ms else lasting
         began = f"{datetime.fromtimestamp(row.opened_ms / 1_000).astimezone():%Y-%m-%d %H:%M:%S}"
         cells.append((row.key, began, took, row.status, row.title, row.done))
     sizes = [max(map(len, column)) for column in zip(*cells, strict=True)]
@@ -229,7 +229,7 @@ def _as_table(rows: Sequence[PastIncident], lasting: str) -> list[str]:
 
 
 def _as_csv(rows: Sequence[PastIncident]) -> str:
-    from engine.incidents.postmortem.escaping import cell
+    from engine.incidents.postmortem.escaping import escape_cell
 
     file = io.StringIO()
     writer = csv.writer(file)
@@ -237,7 +237,7 @@ def _as_csv(rows: Sequence[PastIncident]) -> str:
     for row in rows:
         times = [_iso(at_ms) if at_ms else "" for at_ms in (row.opened_ms, row.closed_ms)]
         texts = (row.key, row.title, row.status, *times, row.service, row.kind, row.repair)
-        writer.writerow(map(cell, texts))
+        writer.writerow(map(escape_cell, texts))
     return file.getvalue()
 
 
@@ -255,17 +255,22 @@ def _write(target: str, text: str) -> None:
 # --- Single incident ------------------------------------------------------------------------------
 
 
-def _tell(past: "Past", key: str, args: argparse.Namespace) -> None:
+def _show_or_export(past: "IncidentHistory", key: str, args: argparse.Namespace) -> None:
     from engine.incidents.postmortem.as_text import WIDTH
     from engine.incidents.postmortem.history import zone_at
     from engine.incidents.postmortem.log_examples import with_log_examples
-    from engine.incidents.postmortem.template import Format, write
+    from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
 
     told = with_log_examples(past.postmortem(key), past.ledger)
     zone = UTC if args.utc else zone_at(told.began_ms)
     if args.action == "show":
         width = terminal_width(WIDTH)
-        print(write(told, Format.TEXT, zone, width=min(max(width, LEAST_WIDTH), WIDEST)), end="")
+        print(
+            render_postmortem(
+                told, DocumentFormat.TEXT, zone, width=min(max(width, LEAST_WIDTH), WIDEST)
+            ),
+            end="",
+        )
         return
     if args.certificates is not None:
         _write_certificates(told, past.ledger, args.certificates)
@@ -276,7 +281,7 @@ def _tell(past: "Past", key: str, args: argparse.Namespace) -> None:
     else:
         own = _template(args.template)
         try:
-            text = write(told, Format(args.format), zone, own)
+            text = render_postmortem(told, DocumentFormat(args.format), zone, own)
         except Malformed as error:
             where = "" if args.template is None else f"{args.template}: "
             raise CommandError(f"{where}{error}", exit_code=2) from None
@@ -287,14 +292,14 @@ def _template(path: Path | None) -> str | None:
     if path is None:
         return None
     try:
-        return text_in(path, MAX_TEMPLATE_BYTES, "no template is")
+        return read_bounded_text(path, MAX_TEMPLATE_BYTES, "no template is")
     except Malformed as error:
         raise CommandError(str(error), exit_code=2) from None
 
 
 def _write_certificates(told: "Postmortem", ledger: Path, folder: Path) -> None:
     """Write each certificate to ``folder``, with the epoch configurations needed to verify it."""
-    from engine.consensus.ledger.epoch_file import CHARTERS
+    from engine.consensus.ledger.epoch_file import EPOCHS_FILE_NAME
     from engine.incidents.postmortem.sections import certificate_file
 
     folder.mkdir(parents=True, exist_ok=True)
@@ -303,7 +308,10 @@ def _write_certificates(told: "Postmortem", ledger: Path, folder: Path) -> None:
         for it in told.certificates
     }
     if any(it.certificate.body.epoch for it in told.certificates):
-        beside = (ledger.absolute().parent / CHARTERS, ledger.absolute().parent.parent / CHARTERS)
+        beside = (
+            ledger.absolute().parent / EPOCHS_FILE_NAME,
+            ledger.absolute().parent.parent / EPOCHS_FILE_NAME,
+        )
         files |= {path.name: path.read_text() for path in beside if path.is_file()}
     for name, content in files.items():
         replace_file(folder / name, content)

@@ -7,32 +7,32 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.own_container import HOW, Seat, seat_here
-from engine.cli.prompts import Questions
+from engine.cli.own_container import DOCKER_RUN_OPTIONS, HostView, current_host_view
+from engine.cli.prompts import TerminalPrompter
 from engine.config.discovery.capabilities import binding_of
 from engine.config.discovery.container_files import (
     PROJECT,
-    Cluster,
+    KubernetesInstall,
     claim_text,
     compose_text,
     manifest_text,
 )
 from engine.core.io.files import replace_file
 from engine.core.io.toml_files import toml_text
-from engine.remediation.orchestrators.discovered import Found
-from engine.remediation.orchestrators.discovery_options import Context
+from engine.remediation.orchestrators.discovered import DiscoveredService
+from engine.remediation.orchestrators.discovery_options import KubeContext
 from engine.remediation.orchestrators.docker.find import docker_address, docker_host
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.server.agent_replacement import MAIN
 
-__all__ = ["by_compose", "check_image", "in_cluster", "place_of", "remove"]
+__all__ = ["check_image", "host_view_for", "install_in_cluster", "install_with_compose", "remove"]
 
 UNIX = "unix://"
-WITHIN_S = 1_800
+TIMEOUT_S = 1_800
 """Time limit for one tool call. It allows for building an image or pulling it over a slow link."""
 
 
-def by_compose(config: Path, questions: Questions) -> int:
+def install_with_compose(config: Path, questions: TerminalPrompter) -> int:
     """Install the engine for ``config`` with Docker Compose, next to the containers that it monitors.
 
     Raises:
@@ -42,7 +42,7 @@ def by_compose(config: Path, questions: Questions) -> int:
     far = asyncio.run(docker_host())
     if far:
         raise CommandError(f"Docker is on {far}: give this command there, beside its containers")
-    seat = place_of(config)
+    seat = host_view_for(config)
     docker = asyncio.run(docker_address())
     if docker.startswith(UNIX):
         docker = UNIX + seat.outside(docker.removeprefix(UNIX))
@@ -60,15 +60,17 @@ def by_compose(config: Path, questions: Questions) -> int:
     return 0
 
 
-def place_of(config: Path) -> Seat:
+def host_view_for(config: Path) -> HostView:
     """Return the mapping from this process's paths to host paths, after checking it covers ``config``.
 
     Raises:
         CommandError: ``config`` exists only inside this container and would be lost with it.
     """
-    seat = asyncio.run(seat_here())
+    seat = asyncio.run(current_host_view())
     if not seat.outside(config.absolute()):
-        raise CommandError(f"{config} is in this container alone; start it with {HOW}", exit_code=2)
+        raise CommandError(
+            f"{config} is in this container alone; start it with {DOCKER_RUN_OPTIONS}", exit_code=2
+        )
     return seat
 
 
@@ -87,8 +89,12 @@ def check_image(image: str) -> None:
         )
 
 
-def in_cluster(
-    config: Path, services: Sequence[Found], context: Context, image: str, questions: Questions
+def install_in_cluster(
+    config: Path,
+    services: Sequence[DiscoveredService],
+    context: KubeContext,
+    image: str,
+    questions: TerminalPrompter,
 ) -> int:
     """Install the engine for ``config`` in the Kubernetes cluster that it monitors.
 
@@ -97,8 +103,8 @@ def in_cluster(
     """
     bindings = (binding_of(it.resource) for it in services if it.resource)
     workloads = tuple(it for it in bindings if isinstance(it, Kubernetes))
-    home = _home(workloads, context)
-    cluster = Cluster(context.name, home, (), image, workloads)
+    home = _engine_namespace(workloads, context)
+    cluster = KubernetesInstall(context.name, home, (), image, workloads)
     file = config.with_suffix(".kubernetes.yaml")
     text = manifest_text(cluster, toml_text(config), config.stem)
     claim = claim_text(home)
@@ -113,13 +119,13 @@ def in_cluster(
     kubectl = ("kubectl", "--context", context.name, "--namespace", home)
     replace_file(file, f"# {shlex.join(kubectl)}\n{text}")
     _run(*kubectl, "apply", "--filename", "-", given=claim)
-    _run(*_anywhere(kubectl), "apply", "--filename", str(file))
+    _run(*_without_namespace(kubectl), "apply", "--filename", str(file))
     look = shlex.join((*kubectl, "exec", "-it", f"deployment/{PROJECT}", "--"))
     print(f"it watches. Look: {look} {PROJECT} console; end it: main.py disconnect {config}")
     return 0
 
 
-def _home(workloads: Sequence[Kubernetes], context: Context) -> str:
+def _engine_namespace(workloads: Sequence[Kubernetes], context: KubeContext) -> str:
     """Return the context's namespace if a workload runs there, or else the one with most workloads."""
     places = [it.namespace for it in workloads]
     if context.namespace in places or not places:
@@ -127,12 +133,12 @@ def _home(workloads: Sequence[Kubernetes], context: Context) -> str:
     return max(places, key=places.count)
 
 
-def _anywhere(kubectl: Sequence[str]) -> Sequence[str]:
+def _without_namespace(kubectl: Sequence[str]) -> Sequence[str]:
     """Remove ``--namespace`` from the command, since kubectl would reject objects in other namespaces."""
     return kubectl[: kubectl.index("--namespace")] if "--namespace" in kubectl else kubectl
 
 
-def _agreed(file: Path, text: str, question: str, questions: Questions) -> bool:
+def _agreed(file: Path, text: str, question: str, questions: TerminalPrompter) -> bool:
     print(f"\n{file}:\n\n{text}", flush=True)
     agreed = questions.agreed(question, default=True)
     if not agreed:
@@ -160,7 +166,13 @@ def remove(config: Path) -> Iterator[bool]:
         kubectl = shlex.split(manifest.read_text().partition("\n")[0].removeprefix("#"))
         if kubectl[:1] != ["kubectl"]:
             raise CommandError(f"{manifest}: its first line does not name the cluster any more")
-        _run(*_anywhere(kubectl), "delete", "--ignore-not-found", "--filename", str(manifest))
+        _run(
+            *_without_namespace(kubectl),
+            "delete",
+            "--ignore-not-found",
+            "--filename",
+            str(manifest),
+        )
         manifest.unlink()
         claim = shlex.join((*kubectl, "delete", "persistentvolumeclaim", PROJECT))
         print(f"stopped and removed {manifest}")
@@ -170,7 +182,7 @@ def remove(config: Path) -> Iterator[bool]:
 def _run(*argv: str, given: str | None = None) -> None:
     """Run a command and let its output go to the user's terminal."""
     try:
-        done = subprocess.run(argv, input=given, text=True, timeout=WITHIN_S, check=False)
+        done = subprocess.run(argv, input=given, text=True, timeout=TIMEOUT_S, check=False)
     except (OSError, subprocess.SubprocessError) as error:
         raise CommandError(f"{argv[0]}: {error}") from None
     if done.returncode:

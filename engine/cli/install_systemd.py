@@ -13,37 +13,37 @@ from pathlib import Path
 from typing import NamedTuple
 
 from engine.cli import CommandError
-from engine.cli.apply_settings import order_fleet
-from engine.cli.instance_config import run_folder
+from engine.cli.apply_settings import apply_fleet_if_changed
+from engine.cli.instance_config import data_dir_for
 from engine.cli.launch import starting_line
 from engine.cli.program import PACKAGE
-from engine.cli.prompts import Questions
+from engine.cli.prompts import TerminalPrompter
 from engine.cli.unit_files import (
     GROUPS,
     USER,
     actuator_text,
     engine_text,
-    seen_of,
+    mounts_for,
     unit_text,
 )
-from engine.cli.unit_paths import SYSTEM, folder_of_user, unit_of
+from engine.cli.unit_paths import SYSTEM, engine_unit_path, user_unit_dir
 from engine.config.loader import read_settings
 from engine.core.io.files import replace_file
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.remediation.orchestrators.registry import ORCHESTRATORS, binding_types
 from engine.server.agent_replacement import MAIN
-from engine.server.data_dir.ownership import take_back
-from engine.stream import local_instances as runs
+from engine.server.data_dir.ownership import reclaim_ownership
+from engine.stream import local_instances
 
-__all__ = ["BOOTED", "keep", "keep_place", "remove", "remove_place", "unit_text"]
+__all__ = ["BOOTED", "install_node", "install_units", "remove", "uninstall_node", "unit_text"]
 
 BOOTED = Path("/run/systemd/system")
 """This directory exists if the machine was booted with systemd. See sd_booted(3)."""
-PLACES = ("XDG_STATE_HOME", "KUBECONFIG", "DOCKER_HOST", "DOCKER_CONTEXT")
+INHERITED_VARIABLES = ("XDG_STATE_HOME", "KUBECONFIG", "DOCKER_HOST", "DOCKER_CONTEXT")
 """Environment variables that are copied into the unit, since a service does not inherit them."""
 SEARCH = ("/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin")
 TOOLS = ("kubectl", "docker", "systemctl")
-WITHIN_S = 60
+TIMEOUT_S = 60
 ACTUATOR = "-actuator.service"
 
 
@@ -54,15 +54,15 @@ class Unit(NamedTuple):
     text: str
 
 
-def keep(config: Path, questions: Questions) -> int:
+def install_units(config: Path, questions: TerminalPrompter) -> int:
     """Install and start the engine's units. They are shown before they are written.
 
     Raises:
         CommandError: ``systemctl`` fails, or the engine does not start.
     """
     is_root = os.geteuid() == 0
-    paths = RunPaths(run_folder(config))
-    units = _of_machine(config, paths) if is_root else [_of_user(config)]
+    paths = DataPaths(data_dir_for(config))
+    units = _system_units(config, paths) if is_root else [_user_unit(config)]
     for unit in units:
         print(f"\n{unit.file}:\n\n{unit.text}", flush=True)
     new_user = is_root and not _has_user()
@@ -74,7 +74,7 @@ def keep(config: Path, questions: Questions) -> int:
     main = units[0].file
     if main.exists():
         _systemctl(*mode, "stop", main.name)
-    if any(Path(run.root) == paths.root.resolve() for run in runs.live_runs()):
+    if any(Path(run.root) == paths.root.resolve() for run in local_instances.live_instances()):
         raise CommandError("an engine watches already, in another terminal: end it there first")
     if new_user:
         _run("useradd", "--system", "--no-create-home", "--shell=/usr/sbin/nologin", USER)
@@ -88,15 +88,15 @@ def keep(config: Path, questions: Questions) -> int:
     _systemctl(*mode, "enable", "--quiet", main.name)
     _systemctl(*mode, "start", main.name)
     print(starting_line(config), flush=True)
-    deadline = time.monotonic() + WITHIN_S
+    deadline = time.monotonic() + TIMEOUT_S
     while not paths.stream_address.exists():
         if time.monotonic() > deadline:
             journal = " ".join(["journalctl", *mode, "--unit", main.name])
             raise CommandError(f"it is installed and did not come up; see: {journal}")
         time.sleep(0.1)
-    order_fleet(config, paths)
+    apply_fleet_if_changed(config, paths)
     user = pwd.getpwuid(os.geteuid()).pw_name
-    if not is_root and not _outlives_logout(user):
+    if not is_root and not _enable_linger(user):
         print(f"it ends when you log out, until you run: sudo loginctl enable-linger {user}")
     print(
         f"it watches, now and after every boot. Look: main.py console; end it: main.py disconnect {config}"
@@ -104,7 +104,7 @@ def keep(config: Path, questions: Questions) -> int:
     return 0
 
 
-def keep_place(folder: Path, questions: Questions) -> int:
+def install_node(folder: Path, questions: TerminalPrompter) -> int:
     """Install and start the unit for the node in ``folder``. It is shown before it is written.
 
     Raises:
@@ -115,9 +115,9 @@ def keep_place(folder: Path, questions: Questions) -> int:
             "no systemd runs this machine: have what does run 'main.py join' at every start"
         )
     is_root = os.geteuid() == 0
-    unit = place_unit(folder, SYSTEM if is_root else folder_of_user())
+    unit = node_unit_path(folder, SYSTEM if is_root else user_unit_dir())
     argv = (sys.executable, str(MAIN), "join")
-    text = unit_text(argv, "root" if is_root else "", dict(_places()))
+    text = unit_text(argv, "root" if is_root else "", dict(_unit_environment()))
     print(f"\n{unit}:\n\n{text}", flush=True)
     if not questions.agreed("Make this, and start it now and at every boot?", default=True):
         print("nothing was installed")
@@ -132,13 +132,16 @@ def keep_place(folder: Path, questions: Questions) -> int:
     return 0
 
 
-def remove_place(folder: Path) -> bool:
+def uninstall_node(folder: Path) -> bool:
     """Stop and remove the unit of the node in ``folder``. Return whether there was one.
 
     Raises:
         CommandError: ``systemctl`` fails.
     """
-    units = [(place_unit(folder, SYSTEM), ()), (place_unit(folder, folder_of_user()), ("--user",))]
+    units = [
+        (node_unit_path(folder, SYSTEM), ()),
+        (node_unit_path(folder, user_unit_dir()), ("--user",)),
+    ]
     there = [(unit, mode) for unit, mode in units if unit.exists()]
     for unit, mode in there:
         _systemctl(*mode, "disable", "--quiet", "--now", unit.name)
@@ -148,20 +151,22 @@ def remove_place(folder: Path) -> bool:
     return bool(there)
 
 
-def place_unit(folder: Path, units: Path) -> Path:
+def node_unit_path(folder: Path, units: Path) -> Path:
     """Return the path, in the directory ``units``, of the unit for the node in ``folder``."""
     return units / f"{PACKAGE}-place-{folder.name}.service"
 
 
-def _of_user(config: Path) -> Unit:
+def _user_unit(config: Path) -> Unit:
     argv = (sys.executable, str(MAIN), "engine", "--config", str(config.absolute()))
-    return Unit(unit_of(config, folder_of_user()), unit_text(argv, "", dict(_places())))
+    return Unit(
+        engine_unit_path(config, user_unit_dir()), unit_text(argv, "", dict(_unit_environment()))
+    )
 
 
-def _of_machine(config: Path, paths: RunPaths) -> list[Unit]:
+def _system_units(config: Path, paths: DataPaths) -> list[Unit]:
     """Return two system units: the unprivileged engine, and the actuator, which runs as root."""
     ours, run = (sys.executable, str(MAIN)), ("--run-dir", str(paths.root))
-    engine = unit_of(config, SYSTEM)
+    engine = engine_unit_path(config, SYSTEM)
     actuator = engine.with_name(f"{engine.stem}{ACTUATOR}")
     settings, _, _ = read_settings(config)
     # Rotation replaces log files, so the engine needs access to their directories.
@@ -170,11 +175,11 @@ def _of_machine(config: Path, paths: RunPaths) -> list[Unit]:
     groups = [it.gr_name for it in grp.getgrall() if it.gr_name in GROUPS]
     prepare = (*ours, "engine", "--config", str(config.absolute()), *run, "--hand-to", USER)
     # Register the instance in the state directory where commands look for it.
-    places = dict(_places()) | {"XDG_STATE_HOME": str(paths.root.parent.parent)}
+    places = dict(_unit_environment()) | {"XDG_STATE_HOME": str(paths.root.parent.parent)}
     # Only the actuator gets the variables that point to credentials for fixes.
     for_eyes = {"PATH": places["PATH"], "XDG_STATE_HOME": str(paths.engine)}
     watching = (*ours, "engine", *run, "--elsewhere", "actuator")
-    seen = seen_of(needed, [paths.root])
+    seen = mounts_for(needed, [paths.root])
     mending = (*ours, "actuator", *run, "--register")
     return [
         Unit(engine, engine_text(watching, actuator.name, groups, seen, for_eyes)),
@@ -190,22 +195,22 @@ def _has_user() -> bool:
     return True
 
 
-def _places() -> Iterator[tuple[str, str]]:
+def _unit_environment() -> Iterator[tuple[str, str]]:
     others = (it.tool for one in ORCHESTRATORS for it in binding_types(one) if it.tool)
     found = (shutil.which(tool) for tool in (*TOOLS, *others))
     folders = [str(Path(it).parent) for it in found if it is not None]
     yield "PATH", ":".join(dict.fromkeys([*SEARCH, *folders]))
-    for name in PLACES:
+    for name in INHERITED_VARIABLES:
         value = os.environ.get(name, "")
         # Do not write a URL that contains a password to the unit file.
         if value and not re.search(r"//[^/@]*:[^/@]*@", value):
             yield name, value
 
 
-def _outlives_logout(user: str) -> bool:
+def _enable_linger(user: str) -> bool:
     argv = ["loginctl", "enable-linger"]
     try:
-        subprocess.run(argv, capture_output=True, timeout=WITHIN_S, check=True)
+        subprocess.run(argv, capture_output=True, timeout=TIMEOUT_S, check=True)
     except (OSError, subprocess.SubprocessError):
         return Path("/var/lib/systemd/linger", user).exists()
     return True
@@ -217,7 +222,7 @@ def _systemctl(*words: str) -> None:
 
 def _run(*argv: str) -> None:
     try:
-        done = subprocess.run(argv, capture_output=True, text=True, timeout=WITHIN_S, check=False)
+        done = subprocess.run(argv, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     except (OSError, subprocess.SubprocessError) as error:
         raise CommandError(f"{' '.join(argv)}: {error}") from None
     if done.returncode:
@@ -231,7 +236,10 @@ def remove(config: Path) -> bool:
     Raises:
         CommandError: ``systemctl`` fails.
     """
-    units = [(unit_of(config, SYSTEM), ()), (unit_of(config, folder_of_user()), ("--user",))]
+    units = [
+        (engine_unit_path(config, SYSTEM), ()),
+        (engine_unit_path(config, user_unit_dir()), ("--user",)),
+    ]
     there = [(unit, mode) for unit, mode in units if unit.exists()]
     for unit, mode in there:
         if not os.access(unit.parent, os.W_OK):
@@ -246,7 +254,7 @@ def remove(config: Path) -> bool:
             print(f"stopped and removed {file}")
         _systemctl(*mode, "daemon-reload")
         if not mode:
-            take_back(RunPaths(run_folder(config)))
+            reclaim_ownership(DataPaths(data_dir_for(config)))
     if there and os.geteuid() == 0 and _has_user() and not [*SYSTEM.glob(f"{PACKAGE}*{ACTUATOR}")]:
         _run("userdel", USER)
         print(f"removed the user {USER}")

@@ -9,22 +9,28 @@ import platformdirs
 from engine.config.loader import read_settings, with_bindings
 from engine.consensus.cluster import genesis
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.fleet_changes import differences, with_places
+from engine.consensus.cluster.fleet_changes import differences, merge_remote_services
 from engine.consensus.cluster.fleet_manifest import Manifest, read_manifest
-from engine.consensus.cluster.policy import Rules, changes_in_words, read_rules
+from engine.consensus.cluster.policy import Rules, describe_policy_changes, read_rules
 from engine.consensus.ledger.sqlite import LedgerDamaged, open_ledger
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 
-__all__ = ["LawNow", "Waiting", "law_in", "run_folder", "waiting"]
+__all__ = [
+    "ActiveConfig",
+    "PendingSettings",
+    "data_dir_for",
+    "pending_settings",
+    "read_active_config",
+]
 
 
-def run_folder(config: Path) -> Path:
+def data_dir_for(config: Path) -> Path:
     """Return the default data directory for ``config``. It is the same at every start."""
     return platformdirs.user_state_path("incident-commander") / config.stem
 
 
-class Waiting(msgspec.Struct, frozen=True):
+class PendingSettings(msgspec.Struct, frozen=True):
     """Changes in a settings file that take effect only when an operator applies them."""
 
     fleet: tuple[str, ...] = ()
@@ -38,23 +44,27 @@ class Waiting(msgspec.Struct, frozen=True):
             yield f"not in force yet: {self.policy}; order it: main.py policy set {config}"
 
 
-def waiting(paths: RunPaths, config: Path) -> Waiting:
+def pending_settings(paths: DataPaths, config: Path) -> PendingSettings:
     """Return the changes in ``config`` that are not in effect at ``paths``. A new instance has none.
 
     Raises:
         Malformed: The file is invalid.
     """
     settings, wanted, rules = read_settings(config)
-    now = law_in(paths)
+    now = read_active_config(paths)
     if now is None:
-        return Waiting()
+        return PendingSettings()
     pinned = {it.name for it in now.fleet.service if it.bound}
-    wanted = with_places(with_bindings(wanted, settings), now.fleet)
-    changes = differences(_watched(now.fleet, pinned), _watched(wanted, pinned))
-    return Waiting(tuple(changes), ", ".join(changes_in_words(now.rules, rules.ordered)))
+    wanted = merge_remote_services(with_bindings(wanted, settings), now.fleet)
+    changes = differences(
+        _comparable_manifest(now.fleet, pinned), _comparable_manifest(wanted, pinned)
+    )
+    return PendingSettings(
+        tuple(changes), ", ".join(describe_policy_changes(now.rules, rules.ordered))
+    )
 
 
-class LawNow(msgspec.Struct, frozen=True):
+class ActiveConfig(msgspec.Struct, frozen=True):
     """The fleet and policy that are in effect in an instance, according to its ledger."""
 
     fleet: Manifest
@@ -63,7 +73,7 @@ class LawNow(msgspec.Struct, frozen=True):
     """Whether the policy has been changed since bootstrap."""
 
 
-def law_in(paths: RunPaths) -> LawNow | None:
+def read_active_config(paths: DataPaths) -> ActiveConfig | None:
     """Return the instance's effective fleet and policy, or None if it is new or damaged."""
     if not paths.genesis.exists():
         return None
@@ -80,10 +90,10 @@ def law_in(paths: RunPaths) -> LawNow | None:
         # The engine reports the damage when it starts.
         return None
     changed = amendments_of(constitution)
-    return LawNow(changed.fleet or fleet, changed.rules or policy, changed.rules is not None)
+    return ActiveConfig(changed.fleet or fleet, changed.rules or policy, changed.rules is not None)
 
 
-def _watched(manifest: Manifest, pinned: Container[str]) -> Manifest:
+def _comparable_manifest(manifest: Manifest, pinned: Container[str]) -> Manifest:
     """Return ``manifest`` without the fields that a comparison must ignore.
 
     These are releases, trust modes and how each call was discovered. Resource bindings are kept

@@ -6,18 +6,18 @@ import sys
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.component import run_part
-from engine.cli.connect import add_where
-from engine.cli.pause import seconds_in
+from engine.cli.component import run_component
+from engine.cli.connect import add_discovery_arguments
+from engine.cli.pause import parse_duration_argument
 from engine.core.codec import Malformed
-from engine.core.io.bounded_files import text_in
-from engine.core.paths import RunPaths
-from engine.core.process.instance_lock import is_taken
+from engine.core.io.bounded_files import read_bounded_text
+from engine.core.paths import DataPaths
+from engine.core.process.instance_lock import is_locked
 from engine.core.process.logging_setup import log_plain_text
 from engine.server.agent_replacement import MAIN
-from engine.server.nodes.directories import places_here
+from engine.server.nodes.directories import local_node_dirs
 from engine.server.nodes.join_token_text import is_token
-from engine.server.nodes.membership import BUS_NEEDS_PERMISSION, Papers
+from engine.server.nodes.membership import BUS_NEEDS_PERMISSION, NodeCredentials
 from engine.stream.invitation import MAX_LENGTH, address_of
 
 __all__ = ["add_arguments", "run"]
@@ -41,7 +41,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--timeout",
-        type=seconds_in,
+        type=parse_duration_argument,
         default="10m",
         metavar="TIME",
         help="stop retrying after this time (default 10m)",
@@ -90,7 +90,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="settings of this machine with [tell] or [handover]: who is told from here, and how",
     )
     parser.add_argument("--no-start", action="store_true", help="join, and start nothing")
-    add_where(parser)
+    add_discovery_arguments(parser)
 
 
 def _server_address(text: str) -> str:
@@ -116,31 +116,31 @@ def run(args: argparse.Namespace) -> int:
             runs here.
     """
     try:
-        word = _word(args)
-        if (args.at or args.bus) and not word and _noted(_only_place(), args):
+        word = _read_invitation_text(args)
+        if (args.at or args.bus) and not word and _update_addresses(_only_node(), args):
             return 0
-        if not (word or args.look or args.keep or args.outside) and _only_place().has_joined:
-            return _be(_only_place())
+        if not (word or args.look or args.keep or args.outside) and _only_node().has_joined:
+            return _run_node(_only_node())
         from engine.cli import (
-            join_steps as joining,  # It loads all of discovery, which a running node does not need.
+            join_steps,  # It loads all of discovery, which a running node does not need.
         )
 
-        papers = joining.become_place(word, args) if word else _only_place()
+        papers = join_steps.join_swarm(word, args) if word else _only_node()
         if not word and (args.look or args.outside):
-            joining.look_again(papers, args)
+            join_steps.rescan_services(papers, args)
             if not args.outside:
                 return 0
         elif not papers.has_joined:
-            joining.finish_joining(papers, args)
+            join_steps.finish_joining(papers, args)
     except Malformed as error:
         raise CommandError(str(error), exit_code=2) from None
     if args.keep:
-        from engine.cli import install_systemd as keep_by_systemd
-        from engine.cli.prompts import Questions
+        from engine.cli import install_systemd
+        from engine.cli.prompts import TerminalPrompter
 
-        questions = Questions(take_defaults=args.yes or is_token(word))
-        return keep_by_systemd.keep_place(papers.paths.root, questions)
-    if is_taken(papers.paths.actuator):
+        questions = TerminalPrompter(take_defaults=args.yes or is_token(word))
+        return install_systemd.install_node(papers.paths.root, questions)
+    if is_locked(papers.paths.actuator):
         print("the node is already running", flush=True)
         return 0
     if not args.no_start:
@@ -151,7 +151,7 @@ def run(args: argparse.Namespace) -> int:
     return 0
 
 
-def _word(args: argparse.Namespace) -> str:
+def _read_invitation_text(args: argparse.Namespace) -> str:
     """Return the invitation or token that was given, or "" if there is none."""
     if args.token_file is None:
         word = " ".join(args.word)
@@ -159,7 +159,9 @@ def _word(args: argparse.Namespace) -> str:
         raise Malformed("give the token as an argument or with --token-file, not both")
     else:
         try:
-            word = text_in(args.token_file, 4 * MAX_LENGTH, "put only the token into it").strip()
+            word = read_bounded_text(
+                args.token_file, 4 * MAX_LENGTH, "put only the token into it"
+            ).strip()
         except OSError as error:
             raise Malformed(f"--token-file: {args.token_file}: {error.strerror}") from None
         if not word:
@@ -169,40 +171,40 @@ def _word(args: argparse.Namespace) -> str:
     return word
 
 
-def _noted(papers: Papers, args: argparse.Namespace) -> bool:
+def _update_addresses(papers: NodeCredentials, args: argparse.Namespace) -> bool:
     """Store a new engine or bus address. Return True if the running node process will pick it up."""
     if args.at:
         papers.find_engine(args.at)
     if args.bus:
         papers.serve(args.bus)
         print(BUS_NEEDS_PERMISSION.format(papers.known.person), flush=True)
-    if args.look or args.keep or args.outside or not is_taken(papers.paths.actuator):
+    if args.look or args.keep or args.outside or not is_locked(papers.paths.actuator):
         return False
     print("noted: the place that runs here goes by it within a minute", flush=True)
     return True
 
 
-def _be(papers: Papers) -> int:
-    from engine.server.nodes.monitor_node import outpost_at, run_outpost
+def _run_node(papers: NodeCredentials) -> int:
+    from engine.server.nodes.monitor_node import read_monitor_settings, run_monitor_node
 
     if "JOURNAL_STREAM" not in os.environ:  # Under systemd, keep machine-readable logs.
         log_plain_text()
-    watching = outpost_at(papers.paths)
+    watching = read_monitor_settings(papers.paths)
     if watching is not None:
         print(f"watching {watching.url} from outside; Ctrl-C ends it", flush=True)
-        return run_part(run_outpost(papers.paths, watching))
-    from engine.server.nodes.process import run_place
+        return run_component(run_monitor_node(papers.paths, watching))
+    from engine.server.nodes.process import run_node
 
     print(
         f"watching as {papers.known.person}, a place of {papers.paths.root.name}; Ctrl-C ends it, and the swarm "
         "then looks after nothing here",
         flush=True,
     )
-    return run_part(run_place(papers.paths))
+    return run_component(run_node(papers.paths))
 
 
-def _only_place() -> Papers:
-    found = places_here()
+def _only_node() -> NodeCredentials:
+    found = local_node_dirs()
     if not found:
         raise Malformed(
             "this machine is no place of a swarm yet; on the engine's machine: main.py place add NAME"
@@ -210,4 +212,4 @@ def _only_place() -> Papers:
     if len(found) > 1:
         names = ", ".join(it.name for it in found)
         raise Malformed(f"this machine is a place of several swarms, {names}: leave all but one")
-    return Papers(RunPaths(found[0]))
+    return NodeCredentials(DataPaths(found[0]))

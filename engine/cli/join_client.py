@@ -10,23 +10,28 @@ import msgspec
 
 from engine.cli import CommandError
 from engine.cli.accept_invitation import EngineUnreachable, certificate_of
-from engine.cli.operator_client import SAY_AGAIN_S
+from engine.cli.operator_client import RESUBMIT_AFTER_S
 from engine.cli.submit import is_postponed
 from engine.config.loader import read_settings, with_bindings
-from engine.consensus.cluster.epoch_config import claimed_from_afar
+from engine.consensus.cluster.epoch_config import sign_key_claim
 from engine.consensus.cluster.join_tokens import NodeServices
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed, encode
 from engine.core.signing import Ed25519Signer
 from engine.core.types import CommandId, NodeJoined
-from engine.server.nodes.join_protocol import NOT_AWAITED, Found, Welcome, token_refusal
-from engine.server.nodes.membership import Papers
-from engine.stream.invitation import Invitation
-from engine.stream.link import ANOTHER_ENGINE, NotFound
-from engine.stream.remote import Afar, NotAdmitted
-from engine.stream.wire import MAX_COMMAND_BYTES, Command
+from engine.server.nodes.join_protocol import (
+    NOT_AWAITED,
+    NodeInventory,
+    NodeResponse,
+    token_refusal,
+)
+from engine.server.nodes.membership import NodeCredentials
+from engine.stream.invitation import OperatorInvitation
+from engine.stream.link import ANOTHER_ENGINE, EngineUnavailable
+from engine.stream.remote import NotAdmitted, RemoteEngine
+from engine.stream.wire import MAX_COMMAND_BYTES, SignedCommand
 
-__all__ = ["DEFAULT_TIMEOUT_S", "Credential", "JoinClient", "what_runs"]
+__all__ = ["DEFAULT_TIMEOUT_S", "JoinClient", "JoinCredential", "services_in_file"]
 
 DEFAULT_TIMEOUT_S = 600
 RETRY_S = 1.0
@@ -36,10 +41,10 @@ MAX_SERVICES_BYTES = MAX_COMMAND_BYTES * 3 // 4 - 1_024
 """Maximum size of the service list: what fits in one command as base64, with keys, names and signatures."""
 
 
-class Credential(NamedTuple):
+class JoinCredential(NamedTuple):
     """The one-time invitation or join token that authenticates a node until its own key takes effect."""
 
-    invitation: Invitation
+    invitation: OperatorInvitation
     is_token: bool
 
     @property
@@ -65,7 +70,7 @@ class Credential(NamedTuple):
         Raises:
             CommandError: The engine does not respond, or has a different certificate.
         """
-        deadline, notes = time.monotonic() + timeout_s, _Notes()
+        deadline, notes = time.monotonic() + timeout_s, _RetryStatusPrinter()
         while True:
             try:
                 return certificate_of(self.invitation, self._advice)
@@ -76,7 +81,7 @@ class Credential(NamedTuple):
             time.sleep(RETRY_S)
 
 
-class _Notes:
+class _RetryStatusPrinter:
     """Prints the state of a retry loop when it changes."""
 
     def __init__(self) -> None:
@@ -93,8 +98,8 @@ class JoinClient:
 
     def __init__(
         self,
-        papers: Papers,
-        credential: Credential | None,
+        papers: NodeCredentials,
+        credential: JoinCredential | None,
         timeout_s: float,
         *,
         outside: bool = False,
@@ -106,13 +111,13 @@ class JoinClient:
         self._timeout_s = timeout_s
         self._deadline = time.monotonic() + timeout_s
         self._outside = outside
-        self._notes = _Notes()
+        self._notes = _RetryStatusPrinter()
         # A person at a terminal should see a wrong address at once.
         self._retries_connection = self._token is not None
-        self._submitted_s = -SAY_AGAIN_S
+        self._submitted_s = -RESUBMIT_AFTER_S
         self._refusals = 0
 
-    async def until_joined(self, found: Found) -> tuple[Welcome, Found]:
+    async def until_joined(self, found: NodeInventory) -> tuple[NodeResponse, NodeInventory]:
         """Wait until the node has joined, and store what the engine sends.
 
         Returns:
@@ -129,7 +134,7 @@ class JoinClient:
                 papers.renew_key()
                 state = "replacing the key with which this node was removed"
             elif found.service and papers.follow_names(welcome):
-                found = what_runs(papers.paths.settings, name)
+                found = services_in_file(papers.paths.settings, name)
                 state = "renaming services whose names another node has"
             elif not welcome.enrolled:
                 state = await self._enrol(welcome, found)
@@ -144,7 +149,7 @@ class JoinClient:
                 return welcome, found
             await self._pause(state)
 
-    async def ask(self, found: Found) -> Welcome:
+    async def ask(self, found: NodeInventory) -> NodeResponse:
         """Send a join request with whichever key the engine accepts now, and return the response.
 
         Raises:
@@ -155,7 +160,7 @@ class JoinClient:
         while True:
             try:
                 welcome = await self._ask_once(found)
-            except NotFound as error:
+            except EngineUnavailable as error:
                 is_final = not self._retries_connection or ANOTHER_ENGINE in str(error)
                 if is_final:
                     raise CommandError(str(error)) from None
@@ -175,7 +180,7 @@ class JoinClient:
                 raise CommandError(self._credential.refusal)
             await asyncio.sleep(RETRY_S)
 
-    async def _ask_once(self, found: Found) -> Welcome | None:
+    async def _ask_once(self, found: NodeInventory) -> NodeResponse | None:
         """Try the node's own key, then the credential; None if the engine accepts neither."""
         keys = [None] if self._credential is None else [None, self._credential.signer]
         for key in keys:
@@ -191,15 +196,15 @@ class JoinClient:
                     raise
         return None
 
-    async def _enrol(self, welcome: Welcome, found: Found) -> str:
+    async def _enrol(self, welcome: NodeResponse, found: NodeInventory) -> str:
         """Submit the node's key if it has a token, and return a description of what it is waiting for."""
         if self._token is None and not welcome.pending:
             return f"waiting for main.py place add {self._papers.known.person} on the engine's host"
-        is_due = time.monotonic() >= self._submitted_s + SAY_AGAIN_S
+        is_due = time.monotonic() >= self._submitted_s + RESUBMIT_AFTER_S
         if self._token is not None and not welcome.pending and is_due:
             try:
                 refusal = await self._submit(self._token, found)
-            except NotFound as error:
+            except EngineUnavailable as error:
                 return f"retrying: {error}"  # The next request detects a revoked token.
             if not refusal:
                 self._submitted_s = time.monotonic()
@@ -209,7 +214,7 @@ class JoinClient:
                 raise CommandError(f"the swarm refuses this node: {refusal}")
         return "waiting for the agents to add this node"
 
-    async def _submit(self, token: Credential, found: Found) -> str:
+    async def _submit(self, token: JoinCredential, found: NodeInventory) -> str:
         """Send the node's key and services, signed with the token; return the refusal, if any."""
         known, own = self._papers.known, self._papers.signer
         services = encode(NodeServices(found.service, found.call))
@@ -218,14 +223,16 @@ class JoinClient:
                 f"{len(found.service)} services are too many to join with a token; on the engine's host: "
                 f"main.py place add {known.person}"
             )
-        afar = Afar(msgspec.structs.replace(known, person=token.invitation.person), token.signer)
+        afar = RemoteEngine(
+            msgspec.structs.replace(known, person=token.invitation.person), token.signer
+        )
         author = afar.operator()
 
         def joined(_: CommandId) -> NodeJoined:
-            claim = claimed_from_afar(known.person, known.cluster, author.epoch, own)
+            claim = sign_key_claim(known.person, known.cluster, author.epoch, own)
             return NodeJoined(author.name, known.person, own.public_key, claim, services)
 
-        def command() -> Command:
+        def command() -> SignedCommand:
             # All holders of a token are one author, whose submissions need different counters.
             return author.order(joined, SystemClock().unix_ms() * 1_000 + secrets.randbelow(1_000))
 
@@ -242,7 +249,7 @@ class JoinClient:
         await asyncio.sleep(RETRY_S)
 
 
-def what_runs(file: Path, place: str) -> Found:
+def services_in_file(file: Path, place: str) -> NodeInventory:
     """Return the services and calls in the settings ``file``, assigned to the node ``place``.
 
     Raises:
@@ -252,4 +259,6 @@ def what_runs(file: Path, place: str) -> Found:
     manifest = with_bindings(manifest, settings)
     services = tuple(msgspec.structs.replace(it, place=place, may={}) for it in manifest.service)
     names = {str(it.name) for it in services}
-    return Found(services, tuple(it for it in manifest.call if {it.caller, it.callee} <= names))
+    return NodeInventory(
+        services, tuple(it for it in manifest.call if {it.caller, it.callee} <= names)
+    )

@@ -7,28 +7,40 @@ from collections.abc import Iterator
 from functools import partial
 
 from engine.cli import CommandError
-from engine.cli.engine_selection import add_which_engine
+from engine.cli.engine_selection import add_engine_arguments
 from engine.cli.node_add import describe_mode
-from engine.cli.operator_client import Asking, run_errand
-from engine.cli.pause import seconds_in
+from engine.cli.operator_client import OperatorClient, run_engine_request
+from engine.cli.pause import parse_duration_argument
 from engine.cli.program import PACKAGE
-from engine.cli.remote_address import way_in
+from engine.cli.remote_address import resolve_remote_address
 from engine.cli.revocation import local_time
-from engine.cli.submit import have_ordered, require_duty, standing_of, until_next_epoch
-from engine.consensus.cluster.epoch_config import claimed_from_afar
-from engine.consensus.cluster.operator_requests import LawStanding
-from engine.core.paths import RunPaths
+from engine.cli.submit import (
+    fetch_config_status,
+    require_role,
+    submit_and_wait,
+    wait_for_next_epoch,
+)
+from engine.consensus.cluster.epoch_config import sign_key_claim
+from engine.consensus.cluster.operator_requests import ClusterConfigStatus
+from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer
-from engine.core.types import AuthorId, CommandId, Dismissed, Duty, JoinTokenCreated, Policy
+from engine.core.types import (
+    AuthorId,
+    CommandId,
+    JoinTokenCreated,
+    KeyRevoked,
+    OperatorRole,
+    Policy,
+)
 from engine.server.nodes.enrolment import awaited_nodes
 from engine.server.nodes.join_token_text import token_text
-from engine.stream.invitation import Invitation
-from engine.stream.remote import Afar
-from engine.stream.saved_engines import NO_NAME, is_name
+from engine.stream.invitation import OperatorInvitation
+from engine.stream.remote import RemoteEngine
+from engine.stream.saved_engines import NAME_RULE, is_name
 
 __all__ = ["add_token_arguments", "run_token"]
 
-WITHIN_S = 90.0
+TIMEOUT_S = 90.0
 MIN_LIFETIME_S, MAX_LIFETIME_S = 60, 90 * 86_400
 
 
@@ -41,7 +53,7 @@ def add_token_arguments(parser: argparse.ArgumentParser) -> None:
     create.add_argument("name", nargs="?", help="name the token (default: a random name)")
     create.add_argument(
         "--expires",
-        type=seconds_in,
+        type=parse_duration_argument,
         default="24h",
         metavar="TIME",
         help="end the token after this time, at most 90d (default 24h)",
@@ -64,14 +76,14 @@ def add_token_arguments(parser: argparse.ArgumentParser) -> None:
         help="set the address at which nodes reach the engine (default: where it listens)",
     )
     create.add_argument("--quiet", action="store_true", help="print only the token")
-    add_which_engine(create)
-    add_which_engine(actions.add_parser("list", help="list the open tokens and one-time lines"))
+    add_engine_arguments(create)
+    add_engine_arguments(actions.add_parser("list", help="list the open tokens and one-time lines"))
     revoke = actions.add_parser("revoke", help="revoke a token; the nodes that used it stay")
     revoke.add_argument("name")
-    add_which_engine(revoke)
+    add_engine_arguments(revoke)
 
 
-def run_token(where: RunPaths | Afar, args: argparse.Namespace) -> None:
+def run_token(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> None:
     """Create, list or revoke join tokens.
 
     Raises:
@@ -79,32 +91,32 @@ def run_token(where: RunPaths | Afar, args: argparse.Namespace) -> None:
     """
     match args.token_action:
         case "create":
-            run_errand(lambda: create_token(where, args))
+            run_engine_request(lambda: create_token(where, args))
         case "list":
-            run_errand(lambda: list_tokens(where))
+            run_engine_request(lambda: list_tokens(where))
         case _:
-            run_errand(lambda: revoke_token(Asking(where), AuthorId(args.name)))
+            run_engine_request(lambda: revoke_token(OperatorClient(where), AuthorId(args.name)))
 
 
-def _say(line: str) -> None:
+def _print_line(line: str) -> None:
     print(line, flush=True)
 
 
-async def create_token(where: RunPaths | Afar, args: argparse.Namespace) -> None:
+async def create_token(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> None:
     """Register a new join token and print it. Only its public key is stored."""
     name = AuthorId(f"token-{secrets.token_hex(3)}" if args.name is None else args.name)
     if not is_name(name):
-        raise CommandError(f"{name!r} is not a name: {NO_NAME}", exit_code=2)
+        raise CommandError(f"{name!r} is not a name: {NAME_RULE}", exit_code=2)
     if not MIN_LIFETIME_S <= args.expires <= MAX_LIFETIME_S:
         raise CommandError(f"--expires: {args.expires} s is not between 1m and 90d", exit_code=2)
-    asking = Asking(where)
-    standing = await standing_of(asking)
+    asking = OperatorClient(where)
+    standing = await fetch_config_status(asking)
     if standing.fold < JoinTokenCreated.SINCE:
         raise CommandError(
             f"join tokens need ledger format {JoinTokenCreated.SINCE}, and this instance has "
             f"{standing.fold}; first: main.py upgrade"
         )
-    require_duty(standing, asking.operator.name, Duty.GOVERN)
+    require_role(standing, asking.operator.name, OperatorRole.GOVERN)
     if name in standing.join_tokens:
         raise CommandError(
             f"the token {name} exists, and cannot be shown again. Choose another name, or first: "
@@ -112,44 +124,48 @@ async def create_token(where: RunPaths | Afar, args: argparse.Namespace) -> None
             exit_code=2,
         )
     command = f"main.py place token create {name}"
-    at, fingerprint = await way_in(where, args.listen, args.address, "a node", command)
+    at, fingerprint = await resolve_remote_address(
+        where, args.listen, args.address, "a node", command
+    )
     seed, until_ms = secrets.token_bytes(32), asking.now_ms + 1_000 * args.expires
     key, cluster = Ed25519Signer.from_seed(seed), asking.operator.cluster
 
     def created(command: CommandId) -> JoinTokenCreated:
-        claim = claimed_from_afar(name, cluster, asking.operator.epoch, key)
+        claim = sign_key_claim(name, cluster, asking.operator.epoch, key)
         return JoinTokenCreated(
             command, name, key.public_key, claim, args.mode, until_ms, standing.founding
         )
 
-    ordered = await have_ordered(asking, created, WITHIN_S)
-    await until_next_epoch(asking, ordered, (lambda _: None) if args.quiet else _say, WITHIN_S)
+    ordered = await submit_and_wait(asking, created, TIMEOUT_S)
+    await wait_for_next_epoch(
+        asking, ordered, (lambda _: None) if args.quiet else _print_line, TIMEOUT_S
+    )
     word = token_text(
-        Invitation(name, at, cluster, standing.fleet.name, seed, until_ms, fingerprint)
+        OperatorInvitation(name, at, cluster, standing.fleet.name, seed, until_ms, fingerprint)
     )
     if args.quiet:
-        _say(word)
+        _print_line(word)
         return
-    _say(f"Run this on each new node, until {local_time(until_ms)}:")
-    _say(f"\n  {PACKAGE} join {shlex.quote(word)} --keep\n")
-    _say(f"For their services, {describe_mode(args.mode, standing.fleet)}.")
-    _say("Keep the token secret: anyone who has it can add nodes. It is not shown again.")
-    _say(f"To revoke it: main.py place token revoke {name}")
+    _print_line(f"Run this on each new node, until {local_time(until_ms)}:")
+    _print_line(f"\n  {PACKAGE} join {shlex.quote(word)} --keep\n")
+    _print_line(f"For their services, {describe_mode(args.mode, standing.fleet)}.")
+    _print_line("Keep the token secret: anyone who has it can add nodes. It is not shown again.")
+    _print_line(f"To revoke it: main.py place token revoke {name}")
 
 
-async def list_tokens(where: RunPaths | Afar) -> None:
+async def list_tokens(where: DataPaths | RemoteEngine) -> None:
     """Print the open join tokens and, on the engine's host, the open one-time invitations."""
-    asking = Asking(where)
-    lines = list(_token_lines(await standing_of(asking), asking.now_ms))
-    if isinstance(where, RunPaths):
+    asking = OperatorClient(where)
+    lines = list(_token_lines(await fetch_config_status(asking), asking.now_ms))
+    if isinstance(where, DataPaths):
         lines += [
             f"{name:<16} one-time line until {local_time(it.until_ms)}, by {it.issuer or 'an operator'}"
             for name, it in awaited_nodes(where, asking.now_ms).items()
         ]
-    _say("\n".join(lines) or "no open tokens; create one: main.py place token create")
+    _print_line("\n".join(lines) or "no open tokens; create one: main.py place token create")
 
 
-def _token_lines(standing: LawStanding, now_ms: int) -> Iterator[str]:
+def _token_lines(standing: ClusterConfigStatus, now_ms: int) -> Iterator[str]:
     for name, token in sorted(standing.join_tokens.items()):
         state = "valid until" if now_ms < token.until_ms else "expired at"
         yield (
@@ -158,18 +174,20 @@ def _token_lines(standing: LawStanding, now_ms: int) -> Iterator[str]:
         )
 
 
-def _nodes_of(standing: LawStanding, token: AuthorId) -> str:
+def _nodes_of(standing: ClusterConfigStatus, token: AuthorId) -> str:
     return ", ".join(sorted(it for it in standing.posts if standing.issuers.get(it) == token))
 
 
-async def revoke_token(asking: Asking, name: AuthorId) -> None:
+async def revoke_token(asking: OperatorClient, name: AuthorId) -> None:
     """Revoke the token ``name``, and list the nodes that joined with it."""
-    standing = await standing_of(asking)
+    standing = await fetch_config_status(asking)
     if name not in standing.join_tokens:
         known = ", ".join(sorted(standing.join_tokens)) or "none"
         raise CommandError(f"there is no join token {name!r}; open tokens: {known}", exit_code=2)
-    ordered = await have_ordered(asking, partial(Dismissed, name=name), WITHIN_S)
-    after = await until_next_epoch(asking, ordered, _say, WITHIN_S)
-    _say(f"the token {name} is revoked")
+    ordered = await submit_and_wait(asking, partial(KeyRevoked, name=name), TIMEOUT_S)
+    after = await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
+    _print_line(f"the token {name} is revoked")
     if nodes := _nodes_of(after, name):
-        _say(f"nodes that joined with it stay: {nodes}. To remove one: main.py place remove NAME")
+        _print_line(
+            f"nodes that joined with it stay: {nodes}. To remove one: main.py place remove NAME"
+        )

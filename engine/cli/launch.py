@@ -13,27 +13,27 @@ import msgspec
 
 from engine.cli import CommandError
 from engine.cli import engine as engine_command
-from engine.cli.apply_settings import order, order_fleet
-from engine.cli.instance_config import law_in, run_folder
+from engine.cli.apply_settings import apply_fleet_if_changed, run_set_command
+from engine.cli.instance_config import data_dir_for, read_active_config
 from engine.config.loader import read_settings
 from engine.consensus.cluster.policy import automation_for, write_rules
-from engine.core.paths import RunPaths
-from engine.core.process.instance_lock import is_taken
-from engine.core.process.parent_watch import dying_with
+from engine.core.paths import DataPaths
+from engine.core.process.instance_lock import is_locked
+from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.supervisor import end
-from engine.core.process.terminal import Terminal
+from engine.core.process.terminal import TerminalHangupGuard
 from engine.core.types import Policy
 from engine.server.agent_replacement import MAIN
-from engine.stream import local_instances as runs
+from engine.stream import local_instances
 
-__all__ = ["order_fleet", "watch"]
+__all__ = ["apply_fleet_if_changed", "launch_engine"]
 
 LEAVE_RUNNING = 3
 """The console's exit code when the user closes it but wants the engine to keep running."""
-UP_WITHIN_S = 60.0
+STARTUP_TIMEOUT_S = 60.0
 
 
-def watch(config: Path, args: argparse.Namespace, *, again: bool = False) -> int:
+def launch_engine(config: Path, args: argparse.Namespace, *, again: bool = False) -> int:
     """Monitor the fleet in ``config`` until the user quits.
 
     ``args`` includes the factories that ``main.py`` injects. ``again`` means that the settings
@@ -42,21 +42,21 @@ def watch(config: Path, args: argparse.Namespace, *, again: bool = False) -> int
     Raises:
         CommandError: The engine does not start.
     """
-    paths = RunPaths(run_folder(config))
-    already = is_taken(paths.engine) or any(
-        Path(run.root) == paths.root.resolve() for run in runs.live_runs()
+    paths = DataPaths(data_dir_for(config))
+    already = is_locked(paths.engine) or any(
+        Path(run.root) == paths.root.resolve() for run in local_instances.live_instances()
     )
     if not all(it.isatty() for it in (sys.stdin, sys.stdout, sys.stderr)):
         if already:
-            order_fleet(config, paths)
-            _order_policy(config, paths, args.may, again=again)
+            apply_fleet_if_changed(config, paths)
+            _apply_mode(config, paths, args.may, again=again)
             print(f"an engine watches already: main.py console --run-dir {paths.root}", flush=True)
             return 0
-        return _be_the_engine(config, args)
-    return asyncio.run(_in_front(config, paths, args, already=already, again=again))
+        return _run_engine_inline(config, args)
+    return asyncio.run(_run_with_console(config, paths, args, already=already, again=again))
 
 
-def _be_the_engine(config: Path, args: argparse.Namespace) -> int:
+def _run_engine_inline(config: Path, args: argparse.Namespace) -> int:
     """Run ``main.py engine --config FILE`` in this process, so that the caller can stop it."""
     parser = argparse.ArgumentParser()
     engine_command.add_arguments(parser)
@@ -66,29 +66,29 @@ def _be_the_engine(config: Path, args: argparse.Namespace) -> int:
     )
 
 
-async def _in_front(
-    config: Path, paths: RunPaths, args: argparse.Namespace, *, already: bool, again: bool
+async def _run_with_console(
+    config: Path, paths: DataPaths, args: argparse.Namespace, *, already: bool, again: bool
 ) -> int:
     """Run the console in the foreground and the engine in the background.
 
     The engine stops when the user quits. It keeps running if the terminal is closed.
     """
-    stop, terminal = asyncio.Event(), Terminal()
+    stop, terminal = asyncio.Event(), TerminalHangupGuard()
     for number in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
     engine = None if already else await _start_engine(config, paths, stop)
     try:
-        await asyncio.to_thread(order_fleet, config, paths)
-        await asyncio.to_thread(_order_policy, config, paths, args.may, again=again)
+        await asyncio.to_thread(apply_fleet_if_changed, config, paths)
+        await asyncio.to_thread(_apply_mode, config, paths, args.may, again=again)
         words = ["--run-dir", str(paths.root), *(() if already else ("--with-run",))]
         console = await asyncio.create_subprocess_exec(
             *(sys.executable, str(MAIN), "console", *words),
             # On SIGTERM the console restores the terminal.
-            preexec_fn=dying_with(os.getpid(), signal.SIGTERM),
+            preexec_fn=die_with_parent_hook(os.getpid(), signal.SIGTERM),
         )
         try:
             ended = engine.wait() if engine is not None else stop.wait()
-            await _first(console.wait(), ended, stop.wait(), terminal.closed.wait())
+            await _wait_for_first(console.wait(), ended, stop.wait(), terminal.closed.wait())
             is_left = console.returncode is not None or terminal.is_closed or stop.is_set()
             died = engine is not None and not is_left
         finally:
@@ -104,7 +104,7 @@ async def _in_front(
                 f"Ctrl-C here or kill {os.getpid()} ends it",
                 flush=True,
             )
-            await _first(engine.wait(), stop.wait())
+            await _wait_for_first(engine.wait(), stop.wait())
     finally:
         await end(engine)
     if already:
@@ -116,12 +116,12 @@ async def _in_front(
     return 0
 
 
-def _order_policy(config: Path, paths: RunPaths, mode: str | None, *, again: bool) -> None:
+def _apply_mode(config: Path, paths: DataPaths, mode: str | None, *, again: bool) -> None:
     """Apply the mode from ``--may`` to the instance at ``paths``, and print the effective policy.
 
     With ``again``, restrictions that an operator has applied in the meantime are kept.
     """
-    now = law_in(paths)
+    now = read_active_config(paths)
     if mode is None or now is None:
         return
     wanted = automation_for(Policy(mode), now.rules.automation if again and now.ordered else None)
@@ -130,7 +130,7 @@ def _order_policy(config: Path, paths: RunPaths, mode: str | None, *, again: boo
             # Keep the rest of the current policy.
             policy = Path(folder) / "policy.toml"
             write_rules(msgspec.structs.replace(now.rules, automation=wanted).ordered, policy)
-            order("policy", policy, paths)
+            run_set_command("policy", policy, paths)
         return
     print(f"in force: {now.rules.in_words()}", flush=True)
     if wanted != automation_for(Policy(mode)):
@@ -144,7 +144,7 @@ def starting_line(config: Path) -> str:
 
 
 async def _start_engine(
-    config: Path, paths: RunPaths, stop: asyncio.Event
+    config: Path, paths: DataPaths, stop: asyncio.Event
 ) -> asyncio.subprocess.Process:
     print(starting_line(config), flush=True)
     paths.make()
@@ -156,35 +156,35 @@ async def _start_engine(
             stdout=output,
             stderr=output,
             start_new_session=True,
-            preexec_fn=dying_with(os.getpid(), signal.SIGTERM),
+            preexec_fn=die_with_parent_hook(os.getpid(), signal.SIGTERM),
         )
     up = asyncio.ensure_future(_until_up(paths))
-    await _first(up, engine.wait(), stop.wait())
+    await _wait_for_first(up, engine.wait(), stop.wait())
     if paths.stream_address.exists():
         return engine
     await end(engine)
     if stop.is_set():
         raise KeyboardInterrupt
-    raise CommandError(f"the engine did not come up: {_last_words(paths)}")
+    raise CommandError(f"the engine did not come up: {_last_log_line(paths)}")
 
 
-def _log(paths: RunPaths) -> Path:
+def _log(paths: DataPaths) -> Path:
     return paths.engine / "engine.err"
 
 
-def _how_it_ended(engine: asyncio.subprocess.Process | None, paths: RunPaths) -> str:
+def _how_it_ended(engine: asyncio.subprocess.Process | None, paths: DataPaths) -> str:
     code = engine.returncode if engine is not None else 0
     if code is not None and code < 0:
         return f"the engine was killed (signal {-code})"
-    return f"the engine ended: {_last_words(paths)}" if code else "somebody has ended the engine"
+    return f"the engine ended: {_last_log_line(paths)}" if code else "somebody has ended the engine"
 
 
-def _last_words(paths: RunPaths) -> str:
+def _last_log_line(paths: DataPaths) -> str:
     said = _log(paths).read_text(errors="replace").strip().splitlines()
-    return f"{in_words(said[-1]) if said else 'it said nothing'}; see {_log(paths)}"
+    return f"{format_log_line(said[-1]) if said else 'it said nothing'}; see {_log(paths)}"
 
 
-def in_words(line: str) -> str:
+def format_log_line(line: str) -> str:
     """Convert a JSON log line to readable text. Other lines are returned unchanged."""
     try:
         told = msgspec.json.decode(line, type=dict[str, object])
@@ -194,13 +194,13 @@ def in_words(line: str) -> str:
     return f"{str(told.get('event', 'something')).replace('_', ' ')}{f': {why}' if why else ''}"
 
 
-async def _until_up(paths: RunPaths) -> None:
-    async with asyncio.timeout(UP_WITHIN_S):
+async def _until_up(paths: DataPaths) -> None:
+    async with asyncio.timeout(STARTUP_TIMEOUT_S):
         while not paths.stream_address.exists():  # noqa: ASYNC110 -- another process's file
             await asyncio.sleep(0.05)
 
 
-async def _first(*waited: Awaitable[object]) -> None:
+async def _wait_for_first(*waited: Awaitable[object]) -> None:
     """Wait until one of the awaitables finishes, and cancel the others."""
     tasks = {asyncio.ensure_future(it) for it in waited}
     try:

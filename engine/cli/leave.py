@@ -2,13 +2,12 @@
 
 import argparse
 
-from engine.cli import CommandError
-from engine.cli import install_systemd as keep_by_systemd
+from engine.cli import CommandError, install_systemd
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
-from engine.core.process.instance_lock import holder_of, is_taken
-from engine.server.nodes.directories import places_here
-from engine.server.nodes.membership import Papers
+from engine.core.paths import DataPaths
+from engine.core.process.instance_lock import is_locked, lock_holder_pid
+from engine.server.nodes.directories import local_node_dirs
+from engine.server.nodes.membership import NodeCredentials
 
 __all__ = ["add_arguments", "run"]
 
@@ -25,19 +24,19 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: This machine is not a node, or the node process is still running.
     """
-    found = [it for it in places_here() if args.swarm in (None, it.name)]
+    found = [it for it in local_node_dirs() if args.swarm in (None, it.name)]
     if len(found) != 1:
-        names = ", ".join(it.name for it in places_here())
+        names = ", ".join(it.name for it in local_node_dirs())
         raise CommandError(
             f"leave which swarm? this machine is a place of {names}"
             if names
             else "this machine is no place of a swarm",
             exit_code=2,
         )
-    papers = Papers(RunPaths(found[0]))
-    keep_by_systemd.remove_place(found[0])
-    if is_taken(papers.paths.actuator):
-        pid = holder_of(papers.paths.actuator)
+    papers = NodeCredentials(DataPaths(found[0]))
+    install_systemd.uninstall_node(found[0])
+    if is_locked(papers.paths.actuator):
+        pid = lock_holder_pid(papers.paths.actuator)
         raise CommandError(f"it still runs here: end it first{f', with kill {pid}' if pid else ''}")
     try:
         name = papers.known.person

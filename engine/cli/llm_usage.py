@@ -8,22 +8,22 @@ from pathlib import Path
 import msgspec
 
 from engine.cli import CommandError
-from engine.cli.incident import newest_run
+from engine.cli.incident import default_data_dir
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
-from engine.core.io.toml_files import tables_in
-from engine.core.paths import RunPaths
+from engine.core.io.toml_files import read_toml
+from engine.core.paths import DataPaths
 from engine.incidents.postmortem.escaping import plain
-from engine.llm.budget import Accounts, Line, accounts_of, begin_of
+from engine.llm.budget import LlmCostStore, LlmTaskUsage, cost_store_path, day_and_month_start_ms
 from engine.llm.model import short_name
-from engine.llm.routing_estimate import REFUSED, Studies, strongest
+from engine.llm.routing_estimate import FALSE_REJECTION_RATE, Studies, strongest
 from engine.llm.routing_estimate import report as report_of
-from engine.stream.local_instances import live_runs
+from engine.stream.local_instances import live_instances
 
 __all__ = ["add_arguments", "run"]
 
 _TITLES = ("task", "written by", "asked", "shown", "helped", "dollars", "per help", "always strong")
-ENOUGH = 10
+MIN_RATINGS = 10
 """Minimum number of rated answers before the share of helpful ones is reported."""
 UNKNOWN = "not known"
 DAY_MS = 86_400_000
@@ -65,11 +65,11 @@ def run(args: argparse.Namespace) -> int:
     if args.what_if is not None:
         print("\n".join(what_if(read_studies(args.what_if))))
         return 0
-    path, now_ms = accounts_of(_run_at(args.run_dir)), SystemClock().unix_ms()
+    path, now_ms = cost_store_path(_data_paths(args.run_dir)), SystemClock().unix_ms()
     if not path.exists():
         print("no model was ever asked; [models] in the settings names one: docs/models.md")
         return 0
-    with closing(Accounts(path)) as accounts:
+    with closing(LlmCostStore(path)) as accounts:
         if args.helped or args.did_not_help:
             task = accounts.judge(helped=args.helped)
             print(
@@ -88,7 +88,7 @@ def read_studies(path: Path) -> Studies:
         CommandError: The file cannot be read or has the wrong format.
     """
     try:
-        return msgspec.convert(tables_in(path), Studies)
+        return msgspec.convert(read_toml(path), Studies)
     except OSError as error:
         raise CommandError(f"{path}: cannot read it: {error.strerror}") from None
     except Malformed as error:
@@ -111,21 +111,21 @@ def what_if(studies: Studies) -> Iterator[str]:
         yield from map(plain, _table(list(report_of(it))))
         yield ""
     yield (
-        f"Reckoned, not measured: the check also refuses {100 * REFUSED:.0f} % of right answers, and a hard task is as "
+        f"Reckoned, not measured: the check also refuses {100 * FALSE_REJECTION_RATE:.0f} % of right answers, and a hard task is as "
         "hard for one model as for the other. What yours saves stands in: main.py models"
     )
 
 
-def _run_at(folder: Path | None) -> RunPaths:
+def _data_paths(folder: Path | None) -> DataPaths:
     if folder is not None:
-        return RunPaths(folder)
-    live = live_runs()
-    return live[0].paths if live else RunPaths(newest_run())
+        return DataPaths(folder)
+    live = live_instances()
+    return live[0].paths if live else DataPaths(default_data_dir())
 
 
-def report(accounts: Accounts, since_ms: int, now_ms: int) -> Iterator[str]:
+def report(accounts: LlmCostStore, since_ms: int, now_ms: int) -> Iterator[str]:
     """Yield the lines of the usage report."""
-    day_ms, month_ms = begin_of(now_ms)
+    day_ms, month_ms = day_and_month_start_ms(now_ms)
     today, month = accounts.spent_usd(day_ms), accounts.spent_usd(month_ms)
     yield f"spent today {today:.4f} dollars, this month {month:.4f} (by UTC)"
     lines = accounts.lines(since_ms)
@@ -137,9 +137,9 @@ def report(accounts: Accounts, since_ms: int, now_ms: int) -> Iterator[str]:
     yield ""
     cost, strong = sum(it.cost_usd for it in lines), sum(it.strong_usd for it in lines)
     judged, helped = sum(it.judged for it in lines), sum(it.helped for it in lines)
-    if judged < ENOUGH:
+    if judged < MIN_RATINGS:
         yield (
-            f"whether they helped is {UNKNOWN}: readers have judged {judged}, and {ENOUGH} are enough. "
+            f"whether they helped is {UNKNOWN}: readers have judged {judged}, and {MIN_RATINGS} are enough. "
             "After an answer: main.py models --helped, or --did-not-help"
         )
     else:
@@ -156,9 +156,9 @@ def report(accounts: Accounts, since_ms: int, now_ms: int) -> Iterator[str]:
         yield f"not shown {often} times: {why}"
 
 
-def _row(it: Line) -> tuple[str, ...]:
+def _row(it: LlmTaskUsage) -> tuple[str, ...]:
     helped = each = UNKNOWN
-    if it.judged >= ENOUGH:
+    if it.judged >= MIN_RATINGS:
         helped = f"{it.helped} of {it.judged}"
         # Assume that unrated answers helped as often as rated ones.
         each = f"{it.cost_usd * it.judged / it.accepted / it.helped:.5f}" if it.helped else "-"

@@ -8,13 +8,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from engine.cli import CommandError
-from engine.cli.incident import add_place, newest_run
+from engine.cli.incident import add_ledger_arguments, default_data_dir
 from engine.core.codec import Malformed
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from engine.llm.mcp.settings import ForeignServer
+    from engine.llm.mcp.settings import ExternalMcpServerConfig
     from engine.stream.past_incidents import PastIncident
 
 __all__ = ["add_arguments", "run"]
@@ -36,7 +36,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--config", type=Path, metavar="FILE", help="settings with [mcp] (default: the run's)"
     )
-    add_place(parser)
+    add_ledger_arguments(parser)
 
 
 def run(args: argparse.Namespace) -> int:
@@ -59,7 +59,7 @@ def run(args: argparse.Namespace) -> int:
 def _ledger(args: argparse.Namespace) -> Path:
     from engine.incidents.postmortem.history import ledger_at
 
-    return Path(args.ledger or ledger_at(args.run_dir or newest_run()))
+    return Path(args.ledger or ledger_at(args.run_dir or default_data_dir()))
 
 
 # --- MCP server -----------------------------------------------------------------------------------
@@ -68,10 +68,10 @@ def _ledger(args: argparse.Namespace) -> Path:
 def _serve(args: argparse.Namespace) -> int:
     from engine.cli.program import VERSION
     from engine.core.clock import SystemClock
-    from engine.incidents.mcp_tools.backend import Looking
+    from engine.incidents.mcp_tools.backend import LedgerToolBackend
     from engine.incidents.mcp_tools.definitions import read, resources, tools
     from engine.llm.mcp.messages import MAX_BYTES
-    from engine.llm.mcp.server import Server
+    from engine.llm.mcp.server import McpServer
 
     if sys.stdin.isatty():
         hint = "an assistant starts this command and talks to it; how to name it there: docs/assistants.md"
@@ -83,9 +83,9 @@ def _serve(args: argparse.Namespace) -> int:
         except CommandError as error:
             raise Malformed(str(error)) from None
 
-    looking = Looking(ledger)
+    looking = LedgerToolBackend(ledger)
     offered = tools(looking, SystemClock().unix_ms)
-    server = Server(offered, lambda: resources(looking), lambda uri: read(looking, uri), VERSION)
+    server = McpServer(offered, lambda: resources(looking), lambda uri: read(looking, uri), VERSION)
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(encoding="utf-8", newline="\n")
     while line := sys.stdin.buffer.readline(MAX_BYTES + 2):
@@ -99,15 +99,15 @@ def _serve(args: argparse.Namespace) -> int:
 # --- MCP client -----------------------------------------------------------------------------------
 
 
-def _servers(args: argparse.Namespace) -> "Mapping[str, ForeignServer]":
+def _servers(args: argparse.Namespace) -> "Mapping[str, ExternalMcpServerConfig]":
     from engine.config.loader import read_settings, settings_of
-    from engine.core.paths import RunPaths
-    from engine.incidents.runbooks.instance_search import root_of
+    from engine.core.paths import DataPaths
+    from engine.incidents.runbooks.instance_search import data_dir_of_ledger
 
     if args.config is not None:
         settings = read_settings(args.config)[0]
     else:
-        found = settings_of(RunPaths(root_of(_ledger(args))))
+        found = settings_of(DataPaths(data_dir_of_ledger(_ledger(args))))
         if found is None:
             raise CommandError("this run has no settings; name a file: --config FILE", exit_code=2)
         settings = found
@@ -116,37 +116,37 @@ def _servers(args: argparse.Namespace) -> "Mapping[str, ForeignServer]":
     return settings.mcp
 
 
-async def _ask(servers: "Mapping[str, ForeignServer]", args: argparse.Namespace) -> int:
+async def _ask(servers: "Mapping[str, ExternalMcpServerConfig]", args: argparse.Namespace) -> int:
     from engine.core.clock import SystemClock
-    from engine.llm.mcp.external_tools import ask_all, case_of
+    from engine.llm.mcp.external_tools import call_configured_tools, tool_context_for
 
-    case = case_of(_incident(args), SystemClock().unix_ms())
+    case = tool_context_for(_incident(args), SystemClock().unix_ms())
     print(f"asking {', '.join(servers)} about {case.incident}", file=sys.stderr)
-    answers = await ask_all(servers, case)
+    answers = await call_configured_tools(servers, case)
     print("\n\n".join(it.fenced for it in answers))
     return 0 if any(not it.why_not for it in answers) else 1
 
 
 def _incident(args: argparse.Namespace) -> "PastIncident":
-    from engine.incidents.mcp_tools.backend import chosen
-    from engine.incidents.postmortem.history import Past
+    from engine.incidents.mcp_tools.backend import select_incident
+    from engine.incidents.postmortem.history import IncidentHistory
 
-    past = Past(_ledger(args))
+    past = IncidentHistory(_ledger(args))
     try:
-        return chosen(past.all(), args.incident)
+        return select_incident(past.all(), args.incident)
     finally:
         past.close()
 
 
-async def _list(servers: "Mapping[str, ForeignServer]") -> int:
+async def _list(servers: "Mapping[str, ExternalMcpServerConfig]") -> int:
     from engine.incidents.postmortem.escaping import plain
-    from engine.llm.mcp.external_tools import offered_by
+    from engine.llm.mcp.external_tools import list_server_tools
 
     code = 0
     for name, server in servers.items():
         print(name)
         try:
-            offered = await offered_by(server)
+            offered = await list_server_tools(server)
         except Malformed as error:
             print(f"  ✗ {plain(str(error))}")
             code = 1

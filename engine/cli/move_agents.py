@@ -4,51 +4,58 @@ from collections.abc import Mapping
 from functools import partial
 
 from engine.cli import CommandError
-from engine.cli.operator_client import Asking
-from engine.cli.replace import WITHIN_S, Replacement, Watch
-from engine.cli.submit import have_ordered, standing_of, until_next_epoch
-from engine.consensus.cluster.agent_generations import claimants
-from engine.consensus.cluster.epoch_config import claimed_from_afar
-from engine.consensus.cluster.operator_requests import LawStanding
-from engine.core.paths import RunPaths
+from engine.cli.operator_client import OperatorClient
+from engine.cli.replace import TIMEOUT_S, AgentReplacementRequest, SuccessorMonitor
+from engine.cli.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
+from engine.consensus.cluster.agent_generations import claimed_generations
+from engine.consensus.cluster.epoch_config import sign_key_claim
+from engine.consensus.cluster.operator_requests import ClusterConfigStatus
+from engine.core.paths import DataPaths
 from engine.core.process.cpu_time import cpu_seconds
 from engine.core.process.supervisor import read_states
-from engine.core.types import AgentId, AuthorId, CommandId, Enrolled, Moved, Post
-from engine.server.nodes.agent_placement import HERE, spread
-from engine.server.nodes.engine_reporter import ENGINE, own_key
-from engine.server.nodes.enrolment import host_at, hosted_at, reported_cpu_s
+from engine.core.types import (
+    AgentId,
+    AuthorId,
+    CommandId,
+    EnrolledRole,
+    MemberEnrolled,
+    MemberMoved,
+)
+from engine.server.nodes.agent_placement import ENGINE_HOST, plan_agent_moves
+from engine.server.nodes.engine_reporter import ENGINE, reporting_key
+from engine.server.nodes.enrolment import hosted_at, reported_cpu_s, set_hosted_agents
 
 __all__ = ["move_agents", "spread_agents"]
 
 
-async def spread_agents(paths: RunPaths) -> None:
+async def spread_agents(paths: DataPaths) -> None:
     """Distribute the agents over as many nodes as possible.
 
     Raises:
         CommandError: There is no other node, or a node does not start its agent in time.
     """
-    standing = await standing_of(Asking(paths))
+    standing = await fetch_config_status(OperatorClient(paths))
     places = [at for at in standing.posts.values() if at]
     if not places:
         raise CommandError("there is no other machine yet: main.py place add NAME")
-    moves = spread(standing.agents, places)
+    moves = plan_agent_moves(standing.agents, places)
     if not moves:
-        _say("the agents stand on as many machines as there are")
+        _print_line("the agents stand on as many machines as there are")
     await move_agents(paths, moves)
 
 
-async def move_agents(paths: RunPaths, moves: Mapping[AgentId, str]) -> None:
+async def move_agents(paths: DataPaths, moves: Mapping[AgentId, str]) -> None:
     """Move each agent to its node in ``moves``, one at a time so that the quorum is kept.
 
     Raises:
         CommandError: An agent does not start in time. The agents before it have already moved.
     """
-    asking = Asking(paths)
+    asking = OperatorClient(paths)
     if moves:
-        await _be_heard(paths, asking)
+        await _enrol_engine_reporter(paths, asking)
     for agent, place in moves.items():
-        _say(f"{agent} moves to {place or ENGINE}")
-        standing = await standing_of(asking)
+        _print_line(f"{agent} moves to {place or ENGINE}")
+        standing = await fetch_config_status(asking)
         start = partial(_start, paths, standing, agent, place) if place else None
         record = partial(_record_move, paths, asking, standing, agent, place)
         where = f"on {place}" if place else "on this host"
@@ -56,26 +63,30 @@ async def move_agents(paths: RunPaths, moves: Mapping[AgentId, str]) -> None:
             f"see agents/{agent}*.err in the data directory {where}. The agent keeps starting by itself; "
             "repeat this command to continue"
         )
-        watch = Watch(partial(_cpu_s, paths, agent, place), advice, record)
-        await Replacement(paths, agent, _say, start, watch).carry_out(WITHIN_S)
+        watch = SuccessorMonitor(partial(_cpu_s, paths, agent, place), advice, record)
+        await AgentReplacementRequest(paths, agent, _print_line, start, watch).carry_out(TIMEOUT_S)
 
 
 async def _record_move(
-    paths: RunPaths, asking: Asking, standing: LawStanding, agent: AgentId, place: str
+    paths: DataPaths,
+    asking: OperatorClient,
+    standing: ClusterConfigStatus,
+    agent: AgentId,
+    place: str,
 ) -> None:
     """Stop the agent's former process, and record in the ledger where the agent runs now."""
     for host, at in standing.posts.items():
         hosted = hosted_at(paths, host)
         if at != place and agent in hosted:
-            host_at(paths, host, _without(hosted, agent))
-    if standing.agents.get(agent, HERE) == place:
+            set_hosted_agents(paths, host, _without(hosted, agent))
+    if standing.agents.get(agent, ENGINE_HOST) == place:
         return  # An interrupted command has already recorded the move.
-    moved = partial(Moved, name=AuthorId(agent), place=place)
-    ordered = await have_ordered(asking, moved, WITHIN_S)
-    await until_next_epoch(asking, ordered, _say, WITHIN_S)
+    moved = partial(MemberMoved, name=AuthorId(agent), place=place)
+    ordered = await submit_and_wait(asking, moved, TIMEOUT_S)
+    await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
 
 
-def _cpu_s(paths: RunPaths, agent: AgentId, place: str, generation: int) -> int:
+def _cpu_s(paths: DataPaths, agent: AgentId, place: str, generation: int) -> int:
     """Return the CPU seconds that the successor of ``agent`` has used."""
     if place:
         return reported_cpu_s(paths, agent, generation)
@@ -84,21 +95,21 @@ def _cpu_s(paths: RunPaths, agent: AgentId, place: str, generation: int) -> int:
     return cpu_seconds(state.pid) if state is not None else 0
 
 
-def _say(line: str) -> None:
+def _print_line(line: str) -> None:
     print(line, flush=True)
 
 
-def _start(paths: RunPaths, standing: LawStanding, agent: AgentId, place: str) -> int:
+def _start(paths: DataPaths, standing: ClusterConfigStatus, agent: AgentId, place: str) -> int:
     """Ask the node ``place`` to start a successor of ``agent``, and return its generation number."""
     host = _host_of(standing, place)
     hosted = hosted_at(paths, host)
     if agent not in hosted:
-        hosted[agent] = max([0, *claimants(paths, agent)]) + 1
-        host_at(paths, host, hosted)
+        hosted[agent] = max([0, *claimed_generations(paths, agent)]) + 1
+        set_hosted_agents(paths, host, hosted)
     return hosted[agent]
 
 
-def _host_of(standing: LawStanding, place: str) -> AuthorId:
+def _host_of(standing: ClusterConfigStatus, place: str) -> AuthorId:
     """Return the author ID of the node process at ``place``, or "" for the engine's host."""
     return next((name for name, at in standing.posts.items() if at and at == place), AuthorId(""))
 
@@ -107,16 +118,16 @@ def _without(hosted: Mapping[AgentId, int], agent: AgentId) -> dict[AgentId, int
     return {name: generation for name, generation in hosted.items() if name != agent}
 
 
-async def _be_heard(paths: RunPaths, asking: Asking) -> None:
+async def _enrol_engine_reporter(paths: DataPaths, asking: OperatorClient) -> None:
     """Register the engine's reporting key, so that remote agents accept its reports about its host."""
-    standing = await standing_of(asking)
+    standing = await fetch_config_status(asking)
     if ENGINE in standing.posts:
         return
-    signer, cluster = own_key(paths), asking.operator.cluster
+    signer, cluster = reporting_key(paths), asking.operator.cluster
 
-    def enrolled(command: CommandId) -> Enrolled:
-        claim = claimed_from_afar(ENGINE, cluster, asking.operator.epoch, signer)
-        return Enrolled(command, ENGINE, Post.WATCHER, signer.public_key, claim)
+    def enrolled(command: CommandId) -> MemberEnrolled:
+        claim = sign_key_claim(ENGINE, cluster, asking.operator.epoch, signer)
+        return MemberEnrolled(command, ENGINE, EnrolledRole.WATCHER, signer.public_key, claim)
 
-    ordered = await have_ordered(asking, enrolled, WITHIN_S)
-    await until_next_epoch(asking, ordered, _say, WITHIN_S)
+    ordered = await submit_and_wait(asking, enrolled, TIMEOUT_S)
+    await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator, Mapping
 
-from engine.cli.finding import Finding, Status
+from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.notify.summary.formatting import span
+from engine.notify.summary.formatting import format_time_span
 from engine.stream.state import NodeRole, NodeRow, ScreenState
 
 __all__ = ["move_warnings", "node_findings", "node_table", "paging_finding"]
@@ -48,7 +48,7 @@ def _last_contact(row: NodeRow, now_ms: int) -> str:
     if not row.last_contact_ms:
         return "never" if row.role is NodeRole.MONITOR else "none since the engine started"
     age_ms = now_ms - row.last_contact_ms
-    return "now" if age_ms < RECENT_MS else f"{span(age_ms)} ago"
+    return "now" if age_ms < RECENT_MS else f"{format_time_span(age_ms)} ago"
 
 
 def _duplicate(service: str, row: NodeRow) -> str:
@@ -56,42 +56,44 @@ def _duplicate(service: str, row: NodeRow) -> str:
     return f"{service} was moved, but a second copy {runs} on {row.name}"
 
 
-def node_findings(state: ScreenState) -> Iterator[Finding]:
+def node_findings(state: ScreenState) -> Iterator[DoctorFinding]:
     """Report duplicate services, nodes whose freeze state differs from the fleet's, and external monitors."""
     frozen = state.swarm is not None and state.swarm.frozen
     for row in state.nodes.values():
         for service in row.duplicates:
             fix = f"on {row.name}: stop and disable {service}"
-            yield Finding("node", Status.WARN, _duplicate(service, row), fix)
+            yield DoctorFinding("node", DoctorStatus.WARN, _duplicate(service, row), fix)
         if row.role is NodeRole.MONITOR:
             yield _monitor(row, state.at_ms)
         elif row.frozen and not frozen:
             detail = f"{row.name} is still frozen, but the fleet is not: nothing is fixed there"
             fix = "main.py thaw" if row.reachable else f"reconnect {row.name}; it then unfreezes"
-            yield Finding("node", Status.MISSING, detail, fix)
+            yield DoctorFinding("node", DoctorStatus.MISSING, detail, fix)
         elif frozen and row.frozen is None and row.reachable and not row.version:
             detail = (
                 f"{row.name} runs an older release: it cannot confirm the freeze, "
                 "and applies only an operator's"
             )
-            yield Finding("node", Status.WARN, detail, f"main.py freeze here; upgrade {row.name}")
+            yield DoctorFinding(
+                "node", DoctorStatus.WARN, detail, f"main.py freeze here; upgrade {row.name}"
+            )
         elif frozen and not row.frozen:
             detail = f"the fleet is frozen, but {row.name} has not confirmed that and may still act"
-            yield Finding("node", Status.WARN, detail, f"on {row.name}: main.py freeze")
+            yield DoctorFinding("node", DoctorStatus.WARN, detail, f"on {row.name}: main.py freeze")
 
 
-def _monitor(row: NodeRow, now_ms: int) -> Finding:
+def _monitor(row: NodeRow, now_ms: int) -> DoctorFinding:
     name = f"external monitor {row.name}"
     if row.reachable:
-        return Finding("monitor", Status.OK, f"{name} is running")
+        return DoctorFinding("monitor", DoctorStatus.OK, f"{name} is running")
     if row.last_contact_ms:
         detail = f"{name} is silent; last contact {_last_contact(row, now_ms)}"
-        return Finding("monitor", Status.WARN, detail, f"on {row.name}: main.py join")
+        return DoctorFinding("monitor", DoctorStatus.WARN, detail, f"on {row.name}: main.py join")
     fix = f"on {row.name}: main.py join --outside --config FILE (docs/outside.md)"
-    return Finding("monitor", Status.WARN, f"{name} is enrolled but has never run", fix)
+    return DoctorFinding("monitor", DoctorStatus.WARN, f"{name} is enrolled but has never run", fix)
 
 
-def paging_finding(state: ScreenState, *, has_heartbeat: bool) -> Finding:
+def paging_finding(state: ScreenState, *, has_heartbeat: bool) -> DoctorFinding:
     """Report whether anybody is paged while the engine's host, and so the notifier, is down."""
     monitors = (it for it in state.nodes.values() if it.role is NodeRole.MONITOR and it.reachable)
     pagers = [f"external monitor {it.name}" for it in monitors]
@@ -99,10 +101,10 @@ def paging_finding(state: ScreenState, *, has_heartbeat: bool) -> Finding:
         pagers.append("the service that receives the heartbeat")
     if pagers:
         detail = f"if the engine's host goes down, you are notified by {' and '.join(pagers)}"
-        return Finding("paging", Status.OK, detail)
-    return Finding(
+        return DoctorFinding("paging", DoctorStatus.OK, detail)
+    return DoctorFinding(
         "paging",
-        Status.WARN,
+        DoctorStatus.WARN,
         "nobody would be paged while the engine's host is down",
         "set [tell] heartbeat = true (docs/telling.md), or run an external monitor (docs/outside.md)",
     )
@@ -127,6 +129,6 @@ def move_warnings(
     if until_ms > now_ms:
         yield (
             f"{old} holds a permit to restart {service} while it is cut off, for another "
-            f"{span(until_ms - now_ms)}. Until {old} learns of the move, it restarts a copy that you kill. "
+            f"{format_time_span(until_ms - now_ms)}. Until {old} learns of the move, it restarts a copy that you kill. "
             f"Stop and disable {service} there with its service manager."
         )

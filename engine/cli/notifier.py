@@ -2,19 +2,19 @@
 
 import argparse
 
-from engine.cli.component import add_private_dir, add_run_dir, run_part
-from engine.core.paths import RunPaths
-from engine.notify.process import run_teller, until_replaced
+from engine.cli.component import add_private_dir, add_required_data_dir, run_component
+from engine.core.paths import DataPaths
+from engine.notify.process import run_notifier, until_replaced
 
 __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    add_run_dir(parser)
+    add_required_data_dir(parser)
     add_private_dir(parser, "the engine")
 
 
 def run(args: argparse.Namespace) -> int:
     """Run the notifier until it is asked to stop or a new engine starts its own notifier."""
-    paths = RunPaths(args.run_dir, args.private_dir)
-    return run_part(run_teller(paths), outlast=lambda: until_replaced(paths))
+    paths = DataPaths(args.run_dir, args.private_dir)
+    return run_component(run_notifier(paths), outlast=lambda: until_replaced(paths))

@@ -10,39 +10,45 @@ import aiohttp
 import msgspec
 
 from engine.cli import CommandError
-from engine.cli.component import run_named
-from engine.cli.operator_client import Asking, run_errand
-from engine.cli.submit import have_ordered, standing_of, until_next_epoch
+from engine.cli.component import find_instance
+from engine.cli.operator_client import OperatorClient, run_engine_request
+from engine.cli.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
 from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.cluster.epoch_config import amendments_of, claim
-from engine.consensus.cluster.policy import Handover
-from engine.consensus.ledger.epoch_file import read_charters
+from engine.consensus.cluster.policy import EscalationConfig
+from engine.consensus.ledger.epoch_file import read_epoch_configs
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
-from engine.core.io.toml_files import tables_in
-from engine.core.paths import RunPaths
+from engine.core.io.toml_files import read_toml
+from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, Ed25519Verifier
-from engine.core.types import AgentId, Appointed, CommandId
+from engine.core.types import AgentId, CommandId, RoleGranted
 from engine.incidents.postmortem.escaping import plain
-from engine.notify.channel_check import check_reach, try_way
-from engine.notify.channel_setup import crew_of
+from engine.notify.channel_check import check_channel, check_channel_extras
+from engine.notify.channel_setup import build_channels
 from engine.notify.channels.handover import ABOUT, COMMAND, WEBHOOK
-from engine.notify.dispatcher import Memory
-from engine.notify.journal import Journal
-from engine.notify.message import clock
-from engine.notify.message import plain as message_plain
-from engine.notify.process import read_orders
-from engine.notify.responses import TELLER
+from engine.notify.dispatcher import DispatcherState
+from engine.notify.journal import DeliveryJournal
+from engine.notify.message import format_time_of_day
+from engine.notify.message import to_plain_line as message_plain
+from engine.notify.process import read_notifier_config
+from engine.notify.responses import NOTIFIER_AUTHOR
 from engine.notify.secrets import Secrets
-from engine.notify.settings import HANDOVER, WAYS, Orders, Tell, read_tell
-from engine.notify.web.key import key_at
-from engine.notify.web.links import ALL, MOST_PERSON, Links
-from engine.server.external_monitor.notifier import read_ways
-from engine.stream.local_instances import live_runs
+from engine.notify.settings import (
+    CHANNELS,
+    HANDOVER,
+    NotifierProcessConfig,
+    NotifyConfig,
+    read_notify_config,
+)
+from engine.notify.web.key import load_or_create_link_key
+from engine.notify.web.links import ALL, MAX_PERSON_LENGTH, PageLinkSigner
+from engine.server.external_monitor.notifier import read_notify_settings
+from engine.stream.local_instances import live_instances
 
 __all__ = ["add_arguments", "run"]
 
-WITHIN_S = 30.0
+TIMEOUT_S = 30.0
 DAY_MS = 86_400_000
 
 
@@ -53,7 +59,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="?",
         const="",
         metavar="WAY",
-        help=f"send one marked message, change it and end it; by every way, or by one: {', '.join((*WAYS, HANDOVER))}",
+        help=f"send one marked message, change it and end it; by every way, or by one: {', '.join((*CHANNELS, HANDOVER))}",
     )
     what.add_argument(
         "--appoint",
@@ -90,61 +96,65 @@ def run(args: argparse.Namespace) -> int:
     try:
         if args.test is not None:
             return asyncio.run(_test(_settings(args), args.test))
-        paths = run_named(args.run_dir)
+        paths = find_instance(args.run_dir)
         if args.link is not None:
             print(personal_link(paths, args.link, SystemClock().unix_ms() + args.days * DAY_MS))
             return 0
         if args.appoint:
-            run_errand(lambda: _appoint(paths))
+            run_engine_request(lambda: _authorize_notifier(paths))
             return 0
-        print("\n".join(map(plain, standing(paths))))
+        print("\n".join(map(plain, open_notification_lines(paths))))
     except Malformed as error:
         raise CommandError(str(error)) from None
     return 0
 
 
-def _settings(args: argparse.Namespace) -> Orders:
+def _settings(args: argparse.Namespace) -> NotifierProcessConfig:
     """Return the ``[tell]`` and ``[handover]`` settings from ``--config``, or else from the instance."""
     files = [args.config] if args.config is not None else []
     if args.config is not None and not args.config.exists():
         raise CommandError(f"{args.config}: no such file", exit_code=2)
     policy = args.config
     if not files:
-        runs = [RunPaths(args.run_dir)] if args.run_dir else [it.paths for it in live_runs()]
+        runs = [DataPaths(args.run_dir)] if args.run_dir else [it.paths for it in live_instances()]
         files = [file for paths in runs[:1] for file in (paths.settings, paths.tell)]
         policy = runs[0].policy if runs and runs[0].policy.exists() else None
-    tell = next(filter(None, map(read_tell, files)), None)
-    orders = Orders(tell, _handover_in(policy) if policy is not None else Handover())
+    tell = next(filter(None, map(read_notify_config, files)), None)
+    orders = NotifierProcessConfig(
+        tell, _handover_in(policy) if policy is not None else EscalationConfig()
+    )
     if tell is not None or orders.ways:
         return orders
     where = str(args.config) if args.config else "--config FILE names none, and no live run has any"
     raise CommandError(f'{where}: no [tell]; add for instance: [tell] slack = "#incidents"')
 
 
-def _handover_in(file: Path) -> Handover:
+def _handover_in(file: Path) -> EscalationConfig:
     """Return the ``[handover]`` section of ``file``, or of the policy file that it refers to."""
-    named = tables_in(file).get("policy")
-    return read_ways(file.parent / named if named and isinstance(named, str) else file).handover
+    named = read_toml(file).get("policy")
+    return read_notify_settings(
+        file.parent / named if named and isinstance(named, str) else file
+    ).handover
 
 
 # --- Channel tests --------------------------------------------------------------------------------
 
 
-async def _test(orders: Orders, only: str) -> int:
-    tell = orders.tell or Tell()
+async def _test(orders: NotifierProcessConfig, only: str) -> int:
+    tell = orders.tell or NotifyConfig()
     # A [handover] alert is never resolved, so it is tested only on explicit request.
-    handover = orders.handover if only == HANDOVER else Handover()
+    handover = orders.handover if only == HANDOVER else EscalationConfig()
     system, good, tried = SystemClock(), True, False
     async with aiohttp.ClientSession() as session:
-        for crew in crew_of(tell, Secrets(tell.secrets), session, system, handover=handover):
+        for crew in build_channels(tell, Secrets(tell.secrets), session, system, handover=handover):
             if only and crew.member.name.split()[0] != only:
                 continue
             tried = True
             is_delivered = True
-            async for result in try_way(crew, "test", system.unix_ms()):
+            async for result in check_channel(crew, "test", system.unix_ms()):
                 print(f"{result.way:<12} {plain(result.said)}", flush=True)
                 is_delivered = is_delivered and result.is_good
-            reach = await check_reach(crew) if is_delivered else None
+            reach = await check_channel_extras(crew) if is_delivered else None
             if reach is not None:
                 print(f"{reach.way:<12} {plain(reach.said)}", flush=True)
             good = good and is_delivered and (reach is None or reach.is_good)
@@ -159,7 +169,7 @@ async def _test(orders: Orders, only: str) -> int:
 # --- Open notifications ---------------------------------------------------------------------------
 
 
-def standing(paths: RunPaths) -> Iterator[str]:
+def open_notification_lines(paths: DataPaths) -> Iterator[str]:
     """Yield one line for each open notification, with its channels and who acknowledged it.
 
     Raises:
@@ -168,8 +178,8 @@ def standing(paths: RunPaths) -> Iterator[str]:
     if not paths.teller_journal.exists():
         yield "nobody is told of anything: the settings have no [tell] (docs/telling.md)"
         return
-    with closing(Journal(paths.teller_journal)) as journal:
-        memory = msgspec.json.decode(journal.state or b"{}", type=Memory)
+    with closing(DeliveryJournal(paths.teller_journal)) as journal:
+        memory = msgspec.json.decode(journal.state or b"{}", type=DispatcherState)
         open_ones = [case for case in memory.board.cases if case.open]
         for name in dict.fromkeys(case.home for case in open_ones):
             cases = [case for case in open_ones if case.home == name]
@@ -180,7 +190,7 @@ def standing(paths: RunPaths) -> Iterator[str]:
                 if any(it.get(ABOUT) in keys for it in journal.standing_at(way).values())
             ]
             titles = ", ".join(case.last.title for case in cases)
-            since = clock(min(case.since_ms for case in cases), None)
+            since = format_time_of_day(min(case.since_ms for case in cases), None)
             told = memory.board.acknowledged
             said = [told[key].person for case in cases for key in case.open if key in told]
             said += [it.acknowledged for case in cases for it in case.open.values()]
@@ -194,22 +204,24 @@ def standing(paths: RunPaths) -> Iterator[str]:
 # --- Personal links -------------------------------------------------------------------------------
 
 
-def personal_link(paths: RunPaths, person: str, until_ms: int) -> str:
+def personal_link(paths: DataPaths, person: str, until_ms: int) -> str:
     """Return a URL at which ``person`` can see and acknowledge all open incidents.
 
     Raises:
         Malformed: The name is empty, or ``public_url`` is not configured.
     """
-    name = message_plain(person, MOST_PERSON)
+    name = message_plain(person, MAX_PERSON_LENGTH)
     if not name:
         raise Malformed("--link: say whose it is: --link ana")
-    tell = read_orders(paths).tell if paths.teller_orders.exists() else None
+    tell = read_notifier_config(paths).tell if paths.teller_orders.exists() else None
     if tell is None or not tell.public_url:
         raise Malformed(
             'messages have no pages: [tell] needs public_url = "https://…" (docs/telling.md); then start '
             "the engine anew"
         )
-    link = Links(tell.public_url, lambda: key_at(paths.links_key)).personal(ALL, name, until_ms)
+    link = PageLinkSigner(
+        tell.public_url, lambda: load_or_create_link_key(paths.links_key)
+    ).personal(ALL, name, until_ms)
     if not link:
         raise Malformed(f"{paths.links_key}: cannot be read; ask as the engine's user")
     return link
@@ -218,24 +230,29 @@ def personal_link(paths: RunPaths, person: str, until_ms: int) -> str:
 # --- Authorizing the notifier ---------------------------------------------------------------------
 
 
-async def _appoint(paths: RunPaths) -> None:
+async def _authorize_notifier(paths: DataPaths) -> None:
     """Register the notifier's key, so that it can record acknowledgements and notes in the log."""
     genesis = genesis_file.read(paths.genesis)
-    now = read_charters(paths.charters, genesis, Ed25519Verifier())[-1]
+    now = read_epoch_configs(paths.charters, genesis, Ed25519Verifier())[-1]
     if not (paths.teller / "key").exists():
         raise CommandError(f"{paths.root}: no teller was ever started: the settings have no [tell]")
     signer = Ed25519Signer.load(paths.teller / "key")
-    if amendments_of(now).speakers.get(TELLER) == signer.public_key:
+    if amendments_of(now).speakers.get(NOTIFIER_AUTHOR) == signer.public_key:
         print("it speaks for people already")
         return
-    asking = Asking(paths)
-    await standing_of(asking)
+    asking = OperatorClient(paths)
+    await fetch_config_status(asking)
 
-    def order(command: CommandId) -> Appointed:
-        return Appointed(command, TELLER, signer.public_key, claim(AgentId(TELLER), now, signer))
+    def order(command: CommandId) -> RoleGranted:
+        return RoleGranted(
+            command,
+            NOTIFIER_AUTHOR,
+            signer.public_key,
+            claim(AgentId(NOTIFIER_AUTHOR), now, signer),
+        )
 
-    ordered = await have_ordered(asking, order, WITHIN_S)
-    await until_next_epoch(asking, ordered, lambda line: print(line, flush=True), WITHIN_S)
+    ordered = await submit_and_wait(asking, order, TIMEOUT_S)
+    await wait_for_next_epoch(asking, ordered, lambda line: print(line, flush=True), TIMEOUT_S)
     print(
         "who acknowledges or notes in Slack or PagerDuty stands in the log now, by his name there"
     )

@@ -13,32 +13,39 @@ from datetime import datetime
 
 from engine.cli import CommandError
 from engine.cli.accept_invitation import accept, forget
-from engine.cli.engine_selection import add_which_engine, engine_named
-from engine.cli.extras import install_elsewhere
+from engine.cli.engine_selection import add_engine_arguments, select_engine
+from engine.cli.extras import remote_install_hint
 from engine.cli.first_operator import enrol_first
-from engine.cli.operator_client import Asking, run_errand
+from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.program import PACKAGE
-from engine.cli.remote_address import way_in
+from engine.cli.remote_address import resolve_remote_address
 from engine.cli.revocation import UNRECORDED, local_time, revoke_operator
-from engine.cli.submit import have_ordered, standing_of, until_next_epoch
-from engine.consensus.cluster.epoch_config import claimed_from_afar
-from engine.consensus.cluster.operator_requests import LawStanding
-from engine.core.paths import RunPaths
+from engine.cli.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
+from engine.consensus.cluster.epoch_config import sign_key_claim
+from engine.consensus.cluster.operator_requests import ClusterConfigStatus
+from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer
-from engine.core.types import AuthorId, CommandId, Dismissed, Duty, Invited, Operation
-from engine.stream.invitation import Invitation
-from engine.stream.remote import Afar
-from engine.stream.saved_engines import NO_NAME, is_name
+from engine.core.types import (
+    AuthorId,
+    CommandId,
+    KeyRevoked,
+    Operation,
+    OperatorInvited,
+    OperatorRole,
+)
+from engine.stream.invitation import OperatorInvitation
+from engine.stream.remote import RemoteEngine
+from engine.stream.saved_engines import NAME_RULE, is_name
 
 __all__ = ["add_arguments", "run"]
 
-HOLDS_MS = 3_600_000
+INVITATION_TTL_MS = 3_600_000
 """An unused invitation expires after this time."""
-WITHIN_S = 90.0
-MAY = {
-    Duty.ANSWER: "look, acknowledge and note",
-    Duty.RESPOND: "look, approve, refuse, undo, take over, pause, freeze and thaw",
-    Duty.GOVERN: "do everything: approve, undo, freeze, trust, change the policy, invite and dismiss",
+TIMEOUT_S = 90.0
+ROLE_DESCRIPTIONS = {
+    OperatorRole.ANSWER: "look, acknowledge and note",
+    OperatorRole.RESPOND: "look, approve, refuse, undo, take over, pause, freeze and thaw",
+    OperatorRole.GOVERN: "do everything: approve, undo, freeze, trust, change the policy, invite and dismiss",
 }
 
 
@@ -50,9 +57,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     invite.add_argument("name", help="by which the log knows him: ana")
     invite.add_argument(
         "--duty",
-        type=Duty,
-        choices=list(Duty),
-        default=Duty.RESPOND,
+        type=OperatorRole,
+        choices=list(OperatorRole),
+        default=OperatorRole.RESPOND,
         help="answer: acknowledge and note; respond (default): approve, undo and freeze too; govern: all, including invitations",
     )
     invite.add_argument(
@@ -66,7 +73,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="how he reaches the engine, where that is another address than it listens at; a tunnel: "
         "ws://127.0.0.1:8700",
     )
-    add_which_engine(invite)
+    add_engine_arguments(invite)
     accept = actions.add_parser(
         "accept", help="on your own machine: make your key, and have it count"
     )
@@ -77,10 +84,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="as operator invite has printed it, also if a mail program has wrapped it",
     )
     accept.add_argument("--as", dest="engine", metavar="NAME", help="what to call the engine here")
-    add_which_engine(
+    add_engine_arguments(
         actions.add_parser("enrol", help="become the first operator of a deployment that has none")
     )
-    add_which_engine(
+    add_engine_arguments(
         actions.add_parser("list", help="who may order what, who is invited, and whom you command")
     )
     dismiss = actions.add_parser(
@@ -88,7 +95,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="revoke an operator's key with their open invitations and join tokens, or an invitation",
     )
     dismiss.add_argument("name")
-    add_which_engine(dismiss)
+    add_engine_arguments(dismiss)
     forget = actions.add_parser(
         "forget", help="remove your own key for an engine from this machine"
     )
@@ -103,70 +110,70 @@ def run(args: argparse.Namespace) -> int:
     """
     match args.action:
         case "accept":
-            run_errand(lambda: accept(" ".join(args.invitation), args.engine))
+            run_engine_request(lambda: accept(" ".join(args.invitation), args.engine))
         case "forget":
             forget(args.engine)
         case "enrol":
-            where = engine_named(args)
-            run_errand(lambda: enrol_first(where))
+            where = select_engine(args)
+            run_engine_request(lambda: enrol_first(where))
         case "list":
-            where = engine_named(args)
-            run_errand(lambda: _list(where))
+            where = select_engine(args)
+            run_engine_request(lambda: _list(where))
         case "dismiss":
-            where = engine_named(args)
-            run_errand(lambda: revoke_operator(Asking(where), AuthorId(args.name)))
+            where = select_engine(args)
+            run_engine_request(lambda: revoke_operator(OperatorClient(where), AuthorId(args.name)))
         case _:
             if not is_name(args.name):
-                raise CommandError(f"{args.name!r} is no name: {NO_NAME}", exit_code=2)
-            where = engine_named(args)
-            run_errand(lambda: _invite(where, args))
+                raise CommandError(f"{args.name!r} is no name: {NAME_RULE}", exit_code=2)
+            where = select_engine(args)
+            run_engine_request(lambda: _invite(where, args))
     return 0
 
 
-def _say(line: str) -> None:
+def _print_line(line: str) -> None:
     print(line, flush=True)
 
 
 # --- Inviting and listing -------------------------------------------------------------------------
 
 
-async def _invite(where: RunPaths | Afar, args: argparse.Namespace) -> None:
+async def _invite(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> None:
     name, duty = AuthorId(args.name), args.duty
-    asking, once = Asking(where), _OneTime()
-    standing = await standing_of(asking)
-    if standing.fold < Invited.SINCE or not standing.people:  # Older log or engine.
+    asking, once = OperatorClient(where), _OneTimeKey()
+    standing = await fetch_config_status(asking)
+    if standing.fold < OperatorInvited.SINCE or not standing.people:  # Older log or engine.
         raise CommandError(
             "this run is of an older release, to which nobody can be invited; first: main.py upgrade"
         )
     if name in standing.people:
         raise CommandError(
-            f"{name} has a key here and may {MAY[standing.people[name]]}; to give him another one, first: "
+            f"{name} has a key here and may {ROLE_DESCRIPTIONS[standing.people[name]]}; to give him another one, first: "
             f"main.py operator dismiss {name}"
         )
-    at, fingerprint = await way_in(
+    at, fingerprint = await resolve_remote_address(
         where, args.listen, args.at, name, f"main.py operator invite {name}"
     )
     if name in standing.invited:
-        await have_ordered(asking, lambda command: Dismissed(command, name), WITHIN_S)
-    until_ms = asking.now_ms + HOLDS_MS
+        await submit_and_wait(asking, lambda command: KeyRevoked(command, name), TIMEOUT_S)
+    until_ms = asking.now_ms + INVITATION_TTL_MS
 
     def invited(command: CommandId) -> Operation:
-        claim = claimed_from_afar(name, asking.operator.cluster, asking.operator.epoch, once.signer)
-        return Invited(command, name, once.signer.public_key, claim, duty, until_ms)
+        claim = sign_key_claim(name, asking.operator.cluster, asking.operator.epoch, once.signer)
+        return OperatorInvited(command, name, once.signer.public_key, claim, duty, until_ms)
 
-    ordered = await have_ordered(asking, invited, WITHIN_S)
-    await until_next_epoch(asking, ordered, _say, WITHIN_S)
-    invitation = Invitation(
+    ordered = await submit_and_wait(asking, invited, TIMEOUT_S)
+    await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
+    invitation = OperatorInvitation(
         name, at, asking.operator.cluster, standing.fleet.name, once.seed, until_ms, fingerprint
     )
-    _say(f"To be run on {name}'s machine, until {_clock(until_ms)}:")
-    _say(f"\n  {PACKAGE} operator accept {shlex.quote(invitation.word)}\n")
-    _say(f"If {PACKAGE} is not installed there: {install_elsewhere()}")
-    _say(f"From then on {name} may {MAY[duty]}.")
-    _say(f"It works once, for whoever has it first: send it where only {name} reads it.")
+    _print_line(f"To be run on {name}'s machine, until {_clock(until_ms)}:")
+    _print_line(f"\n  {PACKAGE} operator accept {shlex.quote(invitation.word)}\n")
+    _print_line(f"If {PACKAGE} is not installed there: {remote_install_hint()}")
+    _print_line(f"From then on {name} may {ROLE_DESCRIPTIONS[duty]}.")
+    _print_line(f"It works once, for whoever has it first: send it where only {name} reads it.")
 
 
-class _OneTime:
+class _OneTimeKey:
     """A one-time key. It leaves this process only inside the invitation."""
 
     def __init__(self) -> None:
@@ -174,18 +181,20 @@ class _OneTime:
         self.signer = Ed25519Signer.from_seed(self.seed)
 
 
-async def _list(where: RunPaths | Afar) -> None:
-    asking = Asking(where)
-    _say("\n".join(in_words(await standing_of(asking), asking.operator.name)))
-    if isinstance(where, Afar):
-        _say(f"from here you command {where.known.url}")
+async def _list(where: DataPaths | RemoteEngine) -> None:
+    asking = OperatorClient(where)
+    _print_line(
+        "\n".join(format_operators(await fetch_config_status(asking), asking.operator.name))
+    )
+    if isinstance(where, RemoteEngine):
+        _print_line(f"from here you command {where.known.url}")
 
 
-def in_words(standing: LawStanding, me: AuthorId) -> Iterator[str]:
+def format_operators(standing: ClusterConfigStatus, me: AuthorId) -> Iterator[str]:
     """Yield one line for each operator, open invitation and join token."""
     for name, duty in sorted(standing.people.items()):
         by = f"; invited by {standing.issuers[name]}" if name in standing.issuers else ""
-        yield f"{name:<16} {duty:<8} {MAY[duty]}{by}{' (you)' if name == me else ''}"
+        yield f"{name:<16} {duty:<8} {ROLE_DESCRIPTIONS[duty]}{by}{' (you)' if name == me else ''}"
     for name, until_ms in sorted(standing.invited.items()):
         yield f"{name:<16} invited until {_clock(until_ms)} by {standing.issuers.get(name, UNRECORDED)}"
     for name, token in sorted(standing.join_tokens.items()):

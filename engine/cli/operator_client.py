@@ -7,32 +7,32 @@ import time
 from collections.abc import Callable, Coroutine
 
 from engine.cli import CommandError
-from engine.consensus.cluster.operator_requests import Wish, signed_wish
+from engine.consensus.cluster.operator_requests import OperatorRequest, sign_operator_request
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import KeyFileError
 from engine.core.types import AuthorId, CommandId, Digest, Operation
-from engine.remediation.actuator.freeze_socket import knock
-from engine.remediation.actuator.socket_reply import read_answer
+from engine.remediation.actuator.freeze_socket import send_freeze_command
+from engine.remediation.actuator.socket_reply import parse_reply
 from engine.stream.commands import Operator
-from engine.stream.link import NotFound
-from engine.stream.remote import Afar
-from engine.stream.wire import WISH, Command
+from engine.stream.link import EngineUnavailable
+from engine.stream.remote import RemoteEngine
+from engine.stream.wire import ABOUT_REQUEST, SignedCommand
 
-__all__ = ["LOOK_EVERY_S", "SAY_AGAIN_S", "Asking", "run_errand"]
+__all__ = ["POLL_INTERVAL_S", "RESUBMIT_AFTER_S", "OperatorClient", "run_engine_request"]
 
-LOOK_EVERY_S = 0.25
-_OBEYED = re.compile(r"\\(?:[bfr]|u00(?:[01]\w|7f|[89]\w))|(\\.)", re.IGNORECASE)
+POLL_INTERVAL_S = 0.25
+_CONTROL_ESCAPES = re.compile(r"\\(?:[bfr]|u00(?:[01]\w|7f|[89]\w))|(\\.)", re.IGNORECASE)
 """Matches a JSON-escaped terminal control character. Group 1 matches any other escape."""
-SAY_AGAIN_S = 5.0
+RESUBMIT_AFTER_S = 5.0
 """A command that is not in the log after this time is signed again, since the epoch may have changed."""
 
 
-class Asking:
+class OperatorClient:
     """An operator's connection to an engine, over its local socket or remotely with a personal key."""
 
-    def __init__(self, paths: RunPaths | Afar) -> None:
+    def __init__(self, paths: DataPaths | RemoteEngine) -> None:
         """Load the operator key of the local instance, or use the personal key for a remote engine.
 
         Raises:
@@ -43,7 +43,7 @@ class Asking:
         self._clock = SystemClock()
         self.operator = (
             paths.operator()
-            if isinstance(paths, Afar)
+            if isinstance(paths, RemoteEngine)
             else Operator.load(paths.operator_key, paths.genesis)
         )
 
@@ -56,13 +56,13 @@ class Asking:
         """Return the fields that every request starts with: cluster ID, operator name and time."""
         return self.operator.cluster, self.operator.name, self.now_ms
 
-    def sign(self, make: Callable[[CommandId], Operation]) -> Command:
+    def sign(self, make: Callable[[CommandId], Operation]) -> SignedCommand:
         """Return the signed command for what ``make`` returns.
 
         A command's id is the millisecond in which it was signed. Commands that run at once on the
         engine's host share one key, so each holds a lock until its millisecond has passed.
         """
-        if isinstance(self._where, Afar):
+        if isinstance(self._where, RemoteEngine):
             return self.operator.order(make, self.now_ms)
         import fcntl  # Not available on Windows, where no engine runs.
 
@@ -72,17 +72,17 @@ class Asking:
             time.sleep(0.002)
         return command
 
-    async def ask(self, wish: Wish) -> str:
+    async def ask(self, wish: OperatorRequest) -> str:
         """Sign and send the request, and return the engine's reply.
 
         Raises:
             CommandError: The engine rejects the request, has stopped, or does not respond.
         """
-        signed = signed_wish(wish, self.operator.signer)
-        if isinstance(self._where, Afar):
-            return await _asked_afar(self._where, signed)
+        signed = sign_operator_request(wish, self.operator.signer)
+        if isinstance(self._where, RemoteEngine):
+            return await _ask_remote_engine(self._where, signed)
         try:
-            answer = read_answer(await knock(self._where.swarm_socket, signed))
+            answer = parse_reply(await send_freeze_command(self._where.swarm_socket, signed))
         except (OSError, TimeoutError):
             root = self._where.swarm_socket.parent
             raise CommandError(f"the engine of {root} does not answer; is it up?") from None
@@ -91,16 +91,16 @@ class Asking:
         return answer.words
 
 
-async def _asked_afar(afar: Afar, signed: bytes) -> str:
+async def _ask_remote_engine(afar: RemoteEngine, signed: bytes) -> str:
     """Send a signed request to a remote engine and return the reply without control characters."""
     name = secrets.token_hex(8)
-    reply = await afar.say(lambda: Command(name, signed, about=WISH))
+    reply = await afar.say(lambda: SignedCommand(name, signed, about=ABOUT_REQUEST))
     if not reply.accepted:
         raise CommandError(reply.reason)
-    return _OBEYED.sub(lambda found: found[1] or " ", reply.reason)
+    return _CONTROL_ESCAPES.sub(lambda found: found[1] or " ", reply.reason)
 
 
-def run_errand(errand: Callable[[], Coroutine[None, None, object]]) -> None:
+def run_engine_request(errand: Callable[[], Coroutine[None, None, object]]) -> None:
     """Run a coroutine that sends requests to an engine, and convert its errors for the CLI.
 
     Raises:
@@ -108,5 +108,5 @@ def run_errand(errand: Callable[[], Coroutine[None, None, object]]) -> None:
     """
     try:
         asyncio.run(errand())
-    except (Malformed, KeyFileError, NotFound) as error:
+    except (Malformed, KeyFileError, EngineUnavailable) as error:
         raise CommandError(str(error)) from None

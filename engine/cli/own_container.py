@@ -7,18 +7,25 @@ from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple
 
 from engine.cli import CommandError
-from engine.remediation.orchestrators.docker.inventory import OWN
-from engine.remediation.orchestrators.tool_query import Silent, ask
+from engine.remediation.orchestrators.docker.inventory import OWN_LABEL
+from engine.remediation.orchestrators.tool_query import ToolQueryError, query_tool
 
-__all__ = ["HOW", "ON_THE_MACHINE", "Seat", "own_id", "seat_here", "seat_of"]
+__all__ = [
+    "DOCKER_RUN_OPTIONS",
+    "NO_CONTAINER",
+    "HostView",
+    "current_host_view",
+    "host_view_of",
+    "own_container_id",
+]
 
 MOUNTS = Path("/proc/self/mountinfo")
 _OWN_ID = re.compile(r"/([0-9a-f]{64})/(?:userdata/)?hostname /etc/hostname ")
 """Finds the container ID in the /etc/hostname mount, which Docker and Podman add even with the host's name."""
-HOW = '--network host --volume /var/run/docker.sock:/var/run/docker.sock --volume "$PWD:/here" --workdir /here'
+DOCKER_RUN_OPTIONS = '--network host --volume /var/run/docker.sock:/var/run/docker.sock --volume "$PWD:/here" --workdir /here'
 
 
-class Seat(NamedTuple):
+class HostView(NamedTuple):
     """The image and the bind mounts of the container that this process runs in."""
 
     image: str
@@ -35,40 +42,42 @@ class Seat(NamedTuple):
         return ""
 
 
-ON_THE_MACHINE = Seat("", {"/": "/"})
+NO_CONTAINER = HostView("", {"/": "/"})
 
 
-def own_id(mounts: str) -> str:
+def own_container_id(mounts: str) -> str:
     """Return the container ID found in the mountinfo text ``mounts``, or "" outside a container."""
     found = _OWN_ID.search(mounts)
     return found[1] if found else ""
 
 
-def seat_of(container: Mapping[str, Any]) -> Seat | None:
+def host_view_of(container: Mapping[str, Any]) -> HostView | None:
     """Build the view from ``docker inspect`` output. Return None if the container is not of our image."""
     config = container.get("Config") or {}
-    if OWN not in (config.get("Labels") or {}):
+    if OWN_LABEL not in (config.get("Labels") or {}):
         return None
     # Ignore volumes, which Docker manages and may delete with the container.
     mounts = [it for it in container.get("Mounts") or () if it.get("Type") == "bind"]
     lent = {str(it["Destination"]): str(it["Source"]) for it in mounts}
-    return Seat(str(config["Image"]), lent)
+    return HostView(str(config["Image"]), lent)
 
 
-async def seat_here() -> Seat:
+async def current_host_view() -> HostView:
     """Return the image and bind mounts of this process's container, or the identity mapping on a host.
 
     Raises:
         CommandError: This process is in a container that Docker cannot inspect.
     """
-    name = own_id(MOUNTS.read_text(errors="replace"))
+    name = own_container_id(MOUNTS.read_text(errors="replace"))
     if not name:
-        return ON_THE_MACHINE
+        return NO_CONTAINER
     try:
-        answer = await ask("docker", "inspect", "--type", "container", name)
-        seat = seat_of(json.loads(answer.text)[0])
-    except (OSError, Silent, ValueError, LookupError):
+        answer = await query_tool("docker", "inspect", "--type", "container", name)
+        seat = host_view_of(json.loads(answer.text)[0])
+    except (OSError, ToolQueryError, ValueError, LookupError):
         seat = None
     if seat is None:
-        raise CommandError(f"Docker does not know this container; start it with {HOW}", exit_code=2)
+        raise CommandError(
+            f"Docker does not know this container; start it with {DOCKER_RUN_OPTIONS}", exit_code=2
+        )
     return seat

@@ -13,7 +13,7 @@ Piece = TypeVar("Piece")
 Result = TypeVar("Result")
 
 
-def spread(
+def parallel_map(
     work: Callable[[Piece], Result],
     pieces: Iterable[Piece],
     workers: int | None = None,
@@ -29,7 +29,7 @@ def spread(
     workers = workers or os.cpu_count() or 1
     waiting = iter(pieces)
     context = multiprocessing.get_context("spawn" if fresh else None)
-    pool = ProcessPoolExecutor(workers, context, initializer=_belong_to_parent)
+    pool = ProcessPoolExecutor(workers, context, initializer=_init_worker)
     try:
         running = {pool.submit(work, piece) for piece in islice(waiting, 2 * workers)}
         while running:
@@ -41,7 +41,7 @@ def spread(
         pool.shutdown(wait=True, cancel_futures=True)
 
 
-def _belong_to_parent() -> None:
+def _init_worker() -> None:
     """Make a new worker ignore interrupts and exit when its parent exits for any reason."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     threading.Thread(target=_end_with_parent, daemon=True).start()

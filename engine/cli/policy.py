@@ -15,29 +15,38 @@ from pathlib import Path
 import msgspec
 
 from engine.cli import CommandError
-from engine.cli.engine_selection import add_which_engine, engine_named
-from engine.cli.operator_client import LOOK_EVERY_S, SAY_AGAIN_S, Asking, run_errand
-from engine.cli.prompts import Questions
-from engine.cli.submit import require_duty, standing_of
+from engine.cli.engine_selection import add_engine_arguments, select_engine
+from engine.cli.operator_client import (
+    POLL_INTERVAL_S,
+    RESUBMIT_AFTER_S,
+    OperatorClient,
+    run_engine_request,
+)
+from engine.cli.prompts import TerminalPrompter
+from engine.cli.submit import fetch_config_status, require_role
 from engine.config.loader import read_policy
-from engine.consensus.cluster.operator_requests import OrderGiven, PolicyStanding, PolicyWanted
+from engine.consensus.cluster.operator_requests import (
+    PolicyStatus,
+    PolicyStatusRequest,
+    SubmitChangeRequest,
+)
 from engine.consensus.cluster.policy import (
-    Handover,
+    EscalationConfig,
     Rules,
-    changes_in_words,
+    describe_policy_changes,
     read_rules,
 )
 from engine.core.codec import Malformed
-from engine.core.io.toml_files import tables_in
-from engine.core.paths import RunPaths
-from engine.core.types import Duty, Risk
-from engine.stream.remote import Afar
+from engine.core.io.toml_files import read_toml
+from engine.core.paths import DataPaths
+from engine.core.types import OperatorRole, RiskLevel
+from engine.stream.remote import RemoteEngine
 
-__all__ = ["Ordering", "add_arguments", "run"]
+__all__ = ["PolicyChangeRequest", "add_arguments", "run"]
 
-WITHIN_S = 90.0
+TIMEOUT_S = 90.0
 """Default timeout. Ending an epoch takes about 130 to 190 batches, which is seconds on an idle machine."""
-TELL_EVERY_S = 2.0
+PROGRESS_INTERVAL_S = 2.0
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -51,13 +60,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="FILE",
         help="with set: a policy, or settings that hold one",
     )
-    add_which_engine(parser)
+    add_engine_arguments(parser)
     parser.add_argument(
         "--within",
         type=float,
-        default=WITHIN_S,
+        default=TIMEOUT_S,
         metavar="S",
-        help=f"with set: seconds to wait for the new epoch (default {WITHIN_S:.0f})",
+        help=f"with set: seconds to wait for the new epoch (default {TIMEOUT_S:.0f})",
     )
 
 
@@ -68,92 +77,97 @@ def run(args: argparse.Namespace) -> int:
         CommandError: The file is invalid, the engine does not respond, or the change is rejected.
     """
     if args.word is None:
-        where = engine_named(args)
-        run_errand(lambda: _show(where))
+        where = select_engine(args)
+        run_engine_request(lambda: _show(where))
         return 0
     if args.file is None:
         raise CommandError("set which policy? name a file, as in: set policy.toml", exit_code=2)
     try:
         wanted = read_policy(args.file)
-        where = engine_named(args)
+        where = select_engine(args)
         _check_handover(args.file, wanted, where)
     except Malformed as error:
         raise CommandError(str(error)) from None
-    run_errand(lambda: _order(where, wanted, args.within, _left_out(args.file)))
+    run_engine_request(lambda: _apply_policy(where, wanted, args.within, _omitted_risks(args.file)))
     return 0
 
 
-def _left_out(file: Path) -> list[Risk]:
+def _omitted_risks(file: Path) -> list[RiskLevel]:
     """Return the risk levels that a policy file omits. Return none for a full settings file."""
-    tables = tables_in(file)
+    tables = read_toml(file)
     if tables.keys() & {"fleet", "service"}:
         return []
-    return [it for it in Risk if it not in tables.get("automation", {})]
+    return [it for it in RiskLevel if it not in tables.get("automation", {})]
 
 
-def _check_looser(before: Rules, wanted: Rules, left_out: Iterable[Risk]) -> None:
+def _confirm_looser_defaults(before: Rules, wanted: Rules, left_out: Iterable[RiskLevel]) -> None:
     """Ask for confirmation if an omitted risk level would fall back to a more permissive default."""
     for risk in left_out:
         old, new = before.automation.mode(risk), wanted.automation.mode(risk)
         if new.stricter(old) is new:
             continue
-        _say(
+        _print_line(
             f'the file does not name automation.{risk}, so "{old}" becomes the default "{new}"; '
             f'to keep it, write {risk} = "{old}" under [automation]'
         )
         # Without a terminal, continue as before, so that scripts keep working.
         default = not (sys.stdin.isatty() and sys.stdout.isatty())
-        if not Questions(take_defaults=False).agreed("Let the swarm do more?", default=default):
+        if not TerminalPrompter(take_defaults=False).agreed(
+            "Let the swarm do more?", default=default
+        ):
             raise CommandError("nothing was ordered")
 
 
-async def _order(
-    where: RunPaths | Afar, wanted: Rules, within_s: float, left_out: Iterable[Risk] = ()
+async def _apply_policy(
+    where: DataPaths | RemoteEngine,
+    wanted: Rules,
+    within_s: float,
+    left_out: Iterable[RiskLevel] = (),
 ) -> None:
-    asking = Asking(where)
-    require_duty(await standing_of(asking), asking.operator.name, Duty.GOVERN)
-    _check_looser((await _standing(asking)).rules, wanted, left_out)
-    await Ordering(where, wanted, _say).carry_out(within_s)
-    await _show_own_words(where)
+    asking = OperatorClient(where)
+    require_role(await fetch_config_status(asking), asking.operator.name, OperatorRole.GOVERN)
+    _confirm_looser_defaults((await _fetch_policy_status(asking)).rules, wanted, left_out)
+    await PolicyChangeRequest(where, wanted, _print_line).carry_out(within_s)
+    await _show_overrides(where)
 
 
-def _check_handover(file: Path, wanted: Rules, where: RunPaths | Afar) -> None:
-    founding = None if isinstance(where, Afar) else where.policy
-    known = Handover() if founding is None else read_rules(founding).handover
-    if wanted.handover not in (Handover(), known):
+def _check_handover(file: Path, wanted: Rules, where: DataPaths | RemoteEngine) -> None:
+    founding = None if isinstance(where, RemoteEngine) else where.policy
+    known = EscalationConfig() if founding is None else read_rules(founding).handover
+    if wanted.handover not in (EscalationConfig(), known):
         raise CommandError(
             f"{file}: [handover]: it stays what {founding or 'the engine has'} says as long as the cluster lives, since "
             "an order stands in the log for ever; remove the section"
         )
 
 
-def _say(line: str) -> None:
+def _print_line(line: str) -> None:
     print(line, flush=True)
 
 
 # --- Showing the policy ---------------------------------------------------------------------------
 
 
-async def _show(where: RunPaths | Afar) -> None:
-    for line in in_words(await _standing(Asking(where))):
-        _say(line)
-    await _show_own_words(where)
+async def _show(where: DataPaths | RemoteEngine) -> None:
+    for line in format_policy_status(await _fetch_policy_status(OperatorClient(where))):
+        _print_line(line)
+    await _show_overrides(where)
 
 
-async def _show_own_words(where: RunPaths | Afar) -> None:
+async def _show_overrides(where: DataPaths | RemoteEngine) -> None:
     """Print the services whose own trust settings override the policy."""
-    fleet = (await standing_of(Asking(where))).fleet
+    fleet = (await fetch_config_status(OperatorClient(where))).fleet
     own = [spec.name for spec in fleet.service if spec.may] if fleet.earns_trust else []
     if own:
-        _say(f"elsewhere   {', '.join(own)}: main.py trust says what counts there")
+        _print_line(f"elsewhere   {', '.join(own)}: main.py trust says what counts there")
 
 
-async def _standing(asking: Asking) -> PolicyStanding:
-    answer = await asking.ask(PolicyWanted(*asking.wished()))
-    return msgspec.json.decode(answer, type=PolicyStanding)
+async def _fetch_policy_status(asking: OperatorClient) -> PolicyStatus:
+    answer = await asking.ask(PolicyStatusRequest(*asking.wished()))
+    return msgspec.json.decode(answer, type=PolicyStatus)
 
 
-def in_words(standing: PolicyStanding) -> Iterator[str]:
+def format_policy_status(standing: PolicyStatus) -> Iterator[str]:
     """Yield lines that describe the effective policy, when it took effect, and any pending change."""
     yield f"in force    {standing.policy.hex()[:12]}: {standing.rules.in_words()}"
     yield f"since       epoch {standing.since_epoch}, from entry {standing.since_entry} on"
@@ -165,45 +179,49 @@ def in_words(standing: PolicyStanding) -> Iterator[str]:
     if standing.pending is None:
         yield "ordered     nothing else"
         return
-    changes = ", ".join(changes_in_words(standing.rules, standing.pending)) or "what is in force"
+    changes = (
+        ", ".join(describe_policy_changes(standing.rules, standing.pending)) or "what is in force"
+    )
     yield f"ordered     {standing.pending.digest.hex()[:12]}: {changes}"
-    yield f"from        epoch {standing.epoch + 1} on, after entry {_still(standing)}"
+    yield f"from        epoch {standing.epoch + 1} on, after entry {_boundary_progress(standing)}"
 
 
-def _still(standing: PolicyStanding) -> str:
+def _boundary_progress(standing: PolicyStatus) -> str:
     return f"{standing.boundary} (now {standing.executed})"
 
 
 # --- Changing the policy --------------------------------------------------------------------------
 
 
-class Ordering:
+class PolicyChangeRequest:
     """Submits one policy change and follows it until it takes effect."""
 
-    def __init__(self, paths: RunPaths | Afar, wanted: Rules, tell: Callable[[str], None]) -> None:
+    def __init__(
+        self, paths: DataPaths | RemoteEngine, wanted: Rules, tell: Callable[[str], None]
+    ) -> None:
         """Prepare a change to ``wanted``. ``tell`` receives one progress line per step.
 
         Raises:
             Malformed: The genesis cannot be read.
             KeyFileError: The operator key cannot be used.
         """
-        self._asking = Asking(paths)
+        self._asking = OperatorClient(paths)
         self._wanted = wanted.ordered
         self._tell = tell
         self._started = time.monotonic()
 
-    async def carry_out(self, within_s: float) -> PolicyStanding:
+    async def carry_out(self, within_s: float) -> PolicyStatus:
         """Submit the change, wait until it takes effect, and return the new policy status.
 
         Raises:
             CommandError: The change was rejected or timed out. The message gives its state and the next step.
         """
         deadline = self._started + within_s
-        before = await _standing(self._asking)
+        before = await _fetch_policy_status(self._asking)
         if before.pending is None and before.rules == self._wanted:
             self._tell(f"this is the policy in force, since epoch {before.since_epoch}")
             return before
-        changes = ", ".join(changes_in_words(before.rules, self._wanted))
+        changes = ", ".join(describe_policy_changes(before.rules, self._wanted))
         self._tell(f"asks for {changes or 'what is in force, instead of what is ordered'}")
         await self._order(before.epoch, deadline)
         after = await self._until_in_force(before.epoch, deadline)
@@ -215,9 +233,9 @@ class Ordering:
 
     async def _order(self, epoch: int, deadline: float) -> None:
         """Submit the change until it is in the log. Raise ``CommandError`` if it is rejected."""
-        said, commands = -SAY_AGAIN_S, set[str]()
+        said, commands = -RESUBMIT_AFTER_S, set[str]()
         while True:
-            standing = await _standing(self._asking)
+            standing = await _fetch_policy_status(self._asking)
             if standing.pending == self._wanted or self._counts(standing, epoch):
                 self._tell(
                     f"ordered by entry {standing.executed}; epoch {standing.epoch} ends with entry "
@@ -226,31 +244,31 @@ class Ordering:
                 return
             if standing.objection and standing.answered in commands:
                 raise CommandError(f"the council does not count the order: {standing.objection}")
-            if time.monotonic() - said >= SAY_AGAIN_S:
+            if time.monotonic() - said >= RESUBMIT_AFTER_S:
                 said = time.monotonic()
                 command = self._asking.operator.configure(self._wanted.encoded, self._asking.now_ms)
                 commands.add(command.id)
-                await self._asking.ask(OrderGiven(*self._asking.wished(), command.payload))
+                await self._asking.ask(SubmitChangeRequest(*self._asking.wished(), command.payload))
             self._check_time(deadline, "the order is not in the log yet; is there a quorum?")
-            await asyncio.sleep(LOOK_EVERY_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
 
-    async def _until_in_force(self, epoch: int, deadline: float) -> PolicyStanding:
+    async def _until_in_force(self, epoch: int, deadline: float) -> PolicyStatus:
         told = time.monotonic()
         while True:
-            standing = await _standing(self._asking)
+            standing = await _fetch_policy_status(self._asking)
             if self._counts(standing, epoch):
                 return standing
             if standing.pending != self._wanted:
                 raise CommandError("another policy was ordered after it; look: main.py policy")
-            if time.monotonic() - told >= TELL_EVERY_S:
+            if time.monotonic() - told >= PROGRESS_INTERVAL_S:
                 told = time.monotonic()
                 self._tell(
                     f"epoch {standing.epoch} is at entry {standing.executed} of {standing.boundary}"
                 )
             self._check_time(deadline, "it is ordered and takes its course; look: main.py policy")
-            await asyncio.sleep(LOOK_EVERY_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
 
-    def _counts(self, standing: PolicyStanding, before: int) -> bool:
+    def _counts(self, standing: PolicyStatus, before: int) -> bool:
         """Check whether an epoch later than ``before`` has begun with the wanted policy."""
         return standing.epoch > before and standing.rules == self._wanted
 

@@ -13,9 +13,17 @@ from typing import TextIO
 from engine import VERSION
 from engine.core.installation import INSTALLED, NAME, PACKAGE
 
-__all__ = ["INSTALLED", "NAME", "PACKAGE", "VERSION", "Renaming", "rename_output", "unsuitable"]
+__all__ = [
+    "INSTALLED",
+    "NAME",
+    "PACKAGE",
+    "VERSION",
+    "ProgramNameRewriter",
+    "platform_error",
+    "rename_output",
+]
 
-ANYWHERE = frozenset(
+PORTABLE_COMMANDS = frozenset(
     {
         *("ask", "console", "doctor", "freeze", "incident", "models", "operator", "pause"),
         *("policy", "report", "resume", "runbook", "thaw", "trust", "verify", "window"),
@@ -24,7 +32,7 @@ ANYWHERE = frozenset(
 """Client commands that also work on macOS and Windows. All others need Linux."""
 
 
-class Renaming(io.TextIOWrapper):
+class ProgramNameRewriter(io.TextIOWrapper):
     """A text stream that replaces ``main.py`` in ``main.py COMMAND`` with the installed name."""
 
     def __init__(self, stream: TextIO, name: str, commands: Iterable[str]) -> None:
@@ -55,13 +63,13 @@ def rename_output(commands: Iterable[str]) -> None:
     if not INSTALLED:
         return
     names = tuple(commands)
-    sys.stdout = Renaming(sys.stdout, NAME, names)
-    sys.stderr = Renaming(sys.stderr, NAME, names)
+    sys.stdout = ProgramNameRewriter(sys.stdout, NAME, names)
+    sys.stderr = ProgramNameRewriter(sys.stderr, NAME, names)
 
 
-def unsuitable(platform: str, version: tuple[int, int], command: str | None = "up") -> str:
+def platform_error(platform: str, version: tuple[int, int], command: str | None = "up") -> str:
     """Return why ``command`` cannot run on this platform and Python version, or "" if it can."""
-    if platform != "linux" and command is not None and command not in ANYWHERE:
+    if platform != "linux" and command is not None and command not in PORTABLE_COMMANDS:
         here = {"darwin": "macOS", "win32": "Windows"}.get(platform, platform)
         return (
             f"this needs Linux, and here is {here}: run it on a server or in a container, "

@@ -3,10 +3,10 @@
 import sys
 from collections.abc import Sequence
 
-__all__ = ["Questions"]
+__all__ = ["TerminalPrompter"]
 
 
-class Questions:
+class TerminalPrompter:
     """Prompts the user, unless there is no terminal or ``take_defaults`` is set."""
 
     def __init__(self, *, take_defaults: bool) -> None:

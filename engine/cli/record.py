@@ -8,13 +8,13 @@ from pathlib import Path
 from engine.cli import CommandError
 from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.core.codec import Malformed
-from engine.core.paths import TAPE, RunPaths
-from engine.stream.link import NotFound
-from engine.stream.local_instances import Place
-from engine.telemetry.buffer import reach
-from engine.telemetry.recorder import cut
+from engine.core.paths import TELEMETRY_BUFFER_FILE_NAME, DataPaths
+from engine.stream.link import EngineUnavailable
+from engine.stream.local_instances import EngineLocator
+from engine.telemetry.buffer import buffer_time_range
+from engine.telemetry.recorder import export_recording
 
-__all__ = ["add_arguments", "moment", "run", "seconds"]
+__all__ = ["add_arguments", "parse_seconds", "parse_timestamp", "run"]
 
 _UNITS = {"s": 1.0, "m": 60.0, "h": 3_600.0}
 
@@ -35,17 +35,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="a kept ledger, for instance a drill's, whose tape lies beside it",
     )
     parser.add_argument(
-        "--last", type=seconds, metavar="SPAN", help="only the end of it: 90s, 10m, 2h"
+        "--last", type=parse_seconds, metavar="SPAN", help="only the end of it: 90s, 10m, 2h"
     )
     parser.add_argument(
-        "--from", dest="since", type=moment, metavar="TIME", help="ISO 8601 or Unix"
+        "--from", dest="since", type=parse_timestamp, metavar="TIME", help="ISO 8601 or Unix"
     )
-    parser.add_argument("--to", type=moment, metavar="TIME", help="likewise")
+    parser.add_argument("--to", type=parse_timestamp, metavar="TIME", help="likewise")
     parser.add_argument("--id", default="", help="the recording's id (default: the folder's name)")
     parser.add_argument("--licence", default="", help="what others may do with it")
 
 
-def seconds(text: str) -> float:
+def parse_seconds(text: str) -> float:
     """Parse a duration such as ``90s`` into seconds.
 
     Raises:
@@ -57,7 +57,7 @@ def seconds(text: str) -> float:
     return float(match[1]) * _UNITS[match[2]]
 
 
-def moment(text: str) -> float:
+def parse_timestamp(text: str) -> float:
     """Parse a Unix or ISO 8601 time into Unix seconds. A time without a zone is local time.
 
     Raises:
@@ -84,9 +84,9 @@ def run(args: argparse.Namespace) -> int:
     try:
         tape, manifest_file = _sources(args)
         manifest = read_manifest(manifest_file)
-        first, last = reach(tape)
+        first, last = buffer_time_range(tape)
         since = last - args.last if args.last is not None else args.since
-        found = cut(
+        found = export_recording(
             tape,
             manifest,
             first if since is None else since,
@@ -95,7 +95,7 @@ def run(args: argparse.Namespace) -> int:
             identity=args.id,
             licence=args.licence,
         )
-    except (Malformed, NotFound) as error:
+    except (Malformed, EngineUnavailable) as error:
         raise CommandError(str(error)) from None
     print(f"{found.folder}: {found.points} samples, {found.logs} log lines, {found.spans} spans")
     if found.unknown:
@@ -108,6 +108,6 @@ def _sources(args: argparse.Namespace) -> tuple[Path, Path]:
     """Return the paths of the telemetry buffer and the fleet manifest to record from."""
     if args.ledger is not None:
         folder: Path = args.ledger.parent
-        return folder / TAPE, folder / RunPaths(folder).manifest.name
-    paths = Place(root=args.run_dir).paths()
+        return folder / TELEMETRY_BUFFER_FILE_NAME, folder / DataPaths(folder).manifest.name
+    paths = EngineLocator(root=args.run_dir).paths()
     return paths.tape, paths.manifest

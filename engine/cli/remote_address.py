@@ -4,25 +4,29 @@ import asyncio
 import time
 
 from engine.cli import CommandError
-from engine.cli.operator_client import LOOK_EVERY_S
+from engine.cli.operator_client import POLL_INTERVAL_S
 from engine.cli.program import PACKAGE
-from engine.consensus.bus.remote import far_of
+from engine.consensus.bus.remote import read_remote_bus
 from engine.core.net.certificates import fingerprint_of
 from engine.core.net.local_addresses import own_addresses
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.stream.invitation import address_of
-from engine.stream.remote import Afar
-from engine.stream.remote_listener import Outside, listen_at, outside_of
+from engine.stream.remote import RemoteEngine
+from engine.stream.remote_listener import (
+    RemoteListenerStatus,
+    read_remote_listener_status,
+    request_remote_listener,
+)
 
-__all__ = ["way_in"]
+__all__ = ["resolve_remote_address"]
 
-OPENS_WITHIN_S = 5.0
+OPEN_TIMEOUT_S = 5.0
 PORT = 8700
-ANYWHERE = ("0.0.0.0", "::")  # noqa: S104 -- recognised, not listened at
+WILDCARD_HOSTS = ("0.0.0.0", "::")  # noqa: S104 -- recognised, not listened at
 
 
-async def way_in(
-    where: RunPaths | Afar, listen: str | None, at: str | None, name: str, command: str
+async def resolve_remote_address(
+    where: DataPaths | RemoteEngine, listen: str | None, at: str | None, name: str, command: str
 ) -> tuple[str, bytes]:
     """Return the address at which ``name`` reaches the engine, and the certificate's fingerprint.
 
@@ -32,14 +36,14 @@ async def way_in(
     """
     if at is not None and at.startswith("ws://"):
         return address_of(at), b""  # A tunnel that ends on the client's own machine.
-    if isinstance(where, Afar):
+    if isinstance(where, RemoteEngine):
         if listen is not None:
             raise CommandError("--listen works on the engine's own machine only", exit_code=2)
         pem = where.known.certificate
         return address_of(at or where.known.url), fingerprint_of(pem) if pem else b""
-    outside = outside_of(where)
+    outside = read_remote_listener_status(where)
     if listen is not None:
-        outside = await _opened(where, address_of(listen))
+        outside = await _open_listener(where, address_of(listen))
     if not outside.url:
         here = next(iter(own_addresses()), "ADDRESS")
         raise CommandError(
@@ -47,7 +51,7 @@ async def way_in(
             f"say where it shall: {command} --listen {here}:{PORT}"
         )
     host, _, port = address_of(at or outside.url).rpartition(":")
-    if host.strip("[]") in ANYWHERE:
+    if host.strip("[]") in WILDCARD_HOSTS:
         known = own_addresses()
         if len(known) != 1:
             among = f", one of {', '.join(known)}" if known else ""
@@ -59,9 +63,9 @@ async def way_in(
     return f"{host}:{port}", outside.fingerprint
 
 
-async def _opened(paths: RunPaths, wanted: str) -> Outside:
+async def _open_listener(paths: DataPaths, wanted: str) -> RemoteListenerStatus:
     """Make the engine accept remote connections at the address ``wanted``."""
-    if (now := outside_of(paths)).url and not now.asked:
+    if (now := read_remote_listener_status(paths)).url and not now.asked:
         raise CommandError(
             f"the engine was started with --listen and lets others in at {now.url}; leave --listen out"
         )
@@ -71,15 +75,17 @@ async def _opened(paths: RunPaths, wanted: str) -> Outside:
             f"name the new address, as in: {PACKAGE} console --connect NAME@wss://{wanted}",
             flush=True,
         )
-        places = [name for name, it in far_of(paths).members.items() if it.post is not None]
+        places = [
+            name for name, it in read_remote_bus(paths).members.items() if it.post is not None
+        ]
         if places:
             print(f"on {', '.join(places)}: {PACKAGE} join --at {wanted}", flush=True)
-    listen_at(paths, wanted)
-    deadline = time.monotonic() + OPENS_WITHIN_S
-    while (now := outside_of(paths)).asked != wanted:
+    request_remote_listener(paths, wanted)
+    deadline = time.monotonic() + OPEN_TIMEOUT_S
+    while (now := read_remote_listener_status(paths)).asked != wanted:
         if time.monotonic() > deadline:
             raise CommandError(f"the engine of {paths.root} does not open its door; is it up?")
-        await asyncio.sleep(LOOK_EVERY_S)
+        await asyncio.sleep(POLL_INTERVAL_S)
     if not now.url:
         raise CommandError(f"{wanted}: nobody can be let in there: {now.why}; name another address")
     return now

@@ -16,39 +16,44 @@ from typing import NamedTuple
 import msgspec
 
 from engine.cli import CommandError
-from engine.cli.operator_client import LOOK_EVERY_S, SAY_AGAIN_S, Asking, run_errand
-from engine.consensus.cluster.agent_generations import Claimed, read_claim
-from engine.consensus.cluster.operator_requests import (
-    OrderGiven,
-    Standing,
-    StandingWanted,
-    SuccessorWanted,
+from engine.cli.operator_client import (
+    POLL_INTERVAL_S,
+    RESUBMIT_AFTER_S,
+    OperatorClient,
+    run_engine_request,
 )
-from engine.core.paths import RunPaths
+from engine.consensus.cluster.agent_generations import SuccessorClaim, read_claim
+from engine.consensus.cluster.operator_requests import (
+    ReplacementStatus,
+    ReplacementStatusRequest,
+    StartSuccessorRequest,
+    SubmitChangeRequest,
+)
+from engine.core.paths import DataPaths
 from engine.core.types import AgentId
 from engine.stream.commands import fingerprint
 
-__all__ = ["WITHIN_S", "Replacement", "Watch", "replace_agent"]
+__all__ = ["TIMEOUT_S", "AgentReplacementRequest", "SuccessorMonitor", "replace_agent"]
 
-WITHIN_S = 90.0
+TIMEOUT_S = 90.0
 """Default timeout. Ending an epoch takes about 130 to 190 batches, which is seconds on an idle machine."""
-LONGEST_WAIT_S = 1_800.0
+MAX_WAIT_S = 1_800.0
 """Upper limit on the wait for one agent, however much progress it makes."""
 CPU_STEP_S = 5
-"""CPU seconds that count as progress. An idle agent uses less within ``WITHIN_S``."""
+"""CPU seconds that count as progress. An idle agent uses less within ``TIMEOUT_S``."""
 
 
-def replace_agent(paths: RunPaths, agent: AgentId, within_s: float) -> int:
+def replace_agent(paths: DataPaths, agent: AgentId, within_s: float) -> int:
     """Replace ``agent`` in the instance at ``paths``, printing each step. Return the exit code."""
 
     def tell(line: str) -> None:
         print(line, flush=True)
 
-    run_errand(lambda: Replacement(paths, agent, tell).carry_out(within_s))
+    run_engine_request(lambda: AgentReplacementRequest(paths, agent, tell).carry_out(within_s))
     return 0
 
 
-class Watch(NamedTuple):
+class SuccessorMonitor(NamedTuple):
     """Callbacks for following a successor that may need minutes to replay the ledger."""
 
     cpu_s: Callable[[int], int]
@@ -59,16 +64,16 @@ class Watch(NamedTuple):
     """Called when the successor's key takes effect, which may be long before it is healthy."""
 
 
-class Replacement:
+class AgentReplacementRequest:
     """Replaces one agent and follows the replacement until the successor is healthy."""
 
     def __init__(
         self,
-        paths: RunPaths,
+        paths: DataPaths,
         agent: AgentId,
         tell: Callable[[str], None],
         start: Callable[[], int] | None = None,
-        watch: Watch | None = None,
+        watch: SuccessorMonitor | None = None,
     ) -> None:
         """Prepare to replace ``agent``. ``tell`` receives one progress line per step.
 
@@ -83,13 +88,13 @@ class Replacement:
         self._agent = agent
         self._tell = tell
         self._start = start
-        self._asking = Asking(paths)
+        self._asking = OperatorClient(paths)
         self._watch = watch
         self._started = self._progressed = time.monotonic()
-        self._within_s = WITHIN_S
+        self._within_s = TIMEOUT_S
         self._generation = self._cpu_s = self._executed = 0
 
-    async def carry_out(self, within_s: float) -> Standing:
+    async def carry_out(self, within_s: float) -> ReplacementStatus:
         """Perform the replacement and return the swarm's status afterwards.
 
         Raises:
@@ -115,10 +120,10 @@ class Replacement:
     async def _start_successor(self) -> int:
         if self._start is not None:
             return self._start()
-        answer = await self._asking.ask(SuccessorWanted(*self._asking.wished(), self._agent))
+        answer = await self._asking.ask(StartSuccessorRequest(*self._asking.wished(), self._agent))
         return int(msgspec.json.decode(answer, type=dict[str, int])["generation"])
 
-    async def _claim(self, generation: int) -> Claimed:
+    async def _claim(self, generation: int) -> SuccessorClaim:
         """Wait for the successor's signed claim for the current epoch, and return it."""
         while True:
             standing = await self._standing()
@@ -128,11 +133,11 @@ class Replacement:
             if found is not None and found.public_key == standing.public_key:
                 return found
             self._check_time(standing, "its successor has not made its key")
-            await asyncio.sleep(LOOK_EVERY_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
 
-    async def _order(self, claimed: Claimed) -> None:
+    async def _order(self, claimed: SuccessorClaim) -> None:
         """Submit the replacement until it is in the log. Raise ``CommandError`` if it is rejected."""
-        said = -SAY_AGAIN_S
+        said = -RESUBMIT_AFTER_S
         while True:
             standing = await self._standing()
             if claimed.public_key in (standing.pending_key, standing.public_key):
@@ -143,16 +148,16 @@ class Replacement:
                 return
             if standing.objection:
                 raise CommandError(f"the council does not count the order: {standing.objection}")
-            if time.monotonic() - said >= SAY_AGAIN_S:
+            if time.monotonic() - said >= RESUBMIT_AFTER_S:
                 said = time.monotonic()
                 command = self._asking.operator.replace(
                     self._agent, claimed.public_key, claimed.signature, self._asking.now_ms
                 )
-                await self._asking.ask(OrderGiven(*self._asking.wished(), command.payload))
+                await self._asking.ask(SubmitChangeRequest(*self._asking.wished(), command.payload))
             self._check_time(standing, "the order is not in the log yet; is there a quorum?")
-            await asyncio.sleep(LOOK_EVERY_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
 
-    async def _until_in_office(self, claimed: Claimed) -> Standing:
+    async def _until_in_office(self, claimed: SuccessorClaim) -> ReplacementStatus:
         told = False
         while True:
             standing = await self._standing()
@@ -171,21 +176,23 @@ class Replacement:
                 if not told
                 else "its key counts, and its process is not well yet",
             )
-            await asyncio.sleep(LOOK_EVERY_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
 
-    async def _standing(self) -> Standing:
-        answer = await self._asking.ask(StandingWanted(*self._asking.wished(), self._agent))
-        return msgspec.json.decode(answer, type=Standing)
+    async def _standing(self) -> ReplacementStatus:
+        answer = await self._asking.ask(
+            ReplacementStatusRequest(*self._asking.wished(), self._agent)
+        )
+        return msgspec.json.decode(answer, type=ReplacementStatus)
 
-    def _check_time(self, standing: Standing, state: str) -> None:
+    def _check_time(self, standing: ReplacementStatus, state: str) -> None:
         now = time.monotonic()
-        if self._has_progressed(standing) and now < self._started + LONGEST_WAIT_S:
+        if self._has_progressed(standing) and now < self._started + MAX_WAIT_S:
             self._progressed = now
         if now >= self._progressed + self._within_s:
             advice = self._watch.advice if self._watch is not None else "see its log in agents/"
             raise CommandError(f"not replaced in time: {state}; {advice}")
 
-    def _has_progressed(self, standing: Standing) -> bool:
+    def _has_progressed(self, standing: ReplacementStatus) -> bool:
         """Check whether the successor has used more CPU time, or the epoch is closer to its end."""
         if self._watch is None:
             return False

@@ -9,22 +9,22 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from engine.cli import CommandError
-from engine.cli.component import run_named
-from engine.cli.engine_selection import add_which_engine, read_there
-from engine.cli.pause import seconds_in
+from engine.cli.component import find_instance
+from engine.cli.engine_selection import add_engine_arguments, run_remotely
+from engine.cli.pause import parse_duration_argument
 from engine.core.codec import Malformed
 from engine.core.durations import UNITS_S
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 
 if TYPE_CHECKING:
-    from engine.incidents.views.report import Account, Fit, Instead
+    from engine.incidents.views.report import ActualOutcome, IncidentReportRow, PlanAccuracy
 
 __all__ = ["add_arguments", "run"]
 
 DAY_S = UNITS_S["d"]
 _SPECIAL = re.compile(r"([\\`*_{}\[\]<>#|~&!])")
 """Matches the characters that are special in Markdown."""
-Told = Sequence[tuple["Account", "Instead"]]
+ReportRows = Sequence[tuple["IncidentReportRow", "ActualOutcome"]]
 
 
 def since_ms(text: str) -> int:
@@ -38,7 +38,7 @@ def since_ms(text: str) -> int:
     except (ValueError, OverflowError, OSError):
         pass
     try:
-        return int(time.time() - seconds_in(text)) * 1_000
+        return int(time.time() - parse_duration_argument(text)) * 1_000
     except argparse.ArgumentTypeError:
         raise argparse.ArgumentTypeError(
             f"{text!r} is no time; write 2026-05-01, 2026-05-01T03:00 or 36h"
@@ -55,7 +55,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--format", choices=["text", "md"], default="text", help="md: Markdown, to pass on"
     )
-    add_which_engine(parser)
+    add_engine_arguments(parser)
 
 
 def run(args: argparse.Namespace) -> int:
@@ -64,23 +64,23 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: There is no instance, or its ledger cannot be read.
     """
-    if (code := read_there(args)) is not None:
+    if (code := run_remotely(args)) is not None:
         return code
-    paths = run_named(args.run_dir)
+    paths = find_instance(args.run_dir)
     now_ms = int(time.time() * 1_000)
     start_ms = args.since
     if start_ms is None:
         start_ms = now_ms - 1_000 * DAY_S * (7 if args.week else 1)
     try:
-        told = read(paths, start_ms, now_ms)
+        told = read_report_rows(paths, start_ms, now_ms)
     except Malformed as error:
         raise CommandError(str(error)) from None
-    lines = in_markdown if args.format == "md" else in_text
+    lines = format_markdown if args.format == "md" else format_text
     print("\n".join(lines(told, start_ms)))
     return 0
 
 
-def read(paths: RunPaths, start_ms: int, now_ms: int) -> Told:
+def read_report_rows(paths: DataPaths, start_ms: int, now_ms: int) -> ReportRows:
     """Return each incident since ``start_ms``, paired with what actually happened to the service.
 
     Raises:
@@ -88,38 +88,42 @@ def read(paths: RunPaths, start_ms: int, now_ms: int) -> Told:
     """
     # These imports take half a second, which would slow down --help.
     from engine.config.loader import settings_of
-    from engine.consensus.ledger.byzantine_evidence import convicts
+    from engine.consensus.ledger.byzantine_evidence import make_evidence_checker
     from engine.consensus.ledger.replay import Replay
-    from engine.consensus.state_machine import Council
-    from engine.consensus.state_machine.entry_times import RECEIPT_NOTE, dated
+    from engine.consensus.state_machine import IncidentStateMachine
+    from engine.consensus.state_machine.entry_times import RECEIPT_NOTE, with_timestamps
     from engine.core.signing import Ed25519Verifier
-    from engine.incidents.replay import founding_beside, read_stamped
-    from engine.incidents.state_history import read_runs
-    from engine.incidents.views.report import Accounts, instead
+    from engine.incidents.replay import read_bootstrap_files, read_stamped
+    from engine.incidents.state_history import read_process_changes
+    from engine.incidents.views.report import IncidentReportBuilder, actual_outcome
 
     genesis, entries = read_stamped(paths.engine_ledger)
-    rules, manifest, doubts = founding_beside(paths.engine_ledger, genesis)
+    rules, manifest, doubts = read_bootstrap_files(paths.engine_ledger, genesis)
     for doubt in doubts:
         print(f"report: {doubt}", file=sys.stderr)
     verifier = Ed25519Verifier()
-    replay = Replay(Council(genesis, rules, manifest, verifier, convicts(verifier)))
+    replay = Replay(
+        IncidentStateMachine(genesis, rules, manifest, verifier, make_evidence_checker(verifier))
+    )
     settings = settings_of(paths)
-    accounts = Accounts(replay.council, settings.resources if settings is not None else {})
-    for entry, timestamp, _ in dated(
+    accounts = IncidentReportBuilder(
+        replay.council, settings.resources if settings is not None else {}
+    )
+    for entry, timestamp, _ in with_timestamps(
         ((entry, at_ms, None) for entry, _, at_ms in entries), genesis
     ):
         accounts.take(replay.apply(entry), timestamp)
     if not all(it.times_observed for it in accounts.since(start_ms)):
         print(f"report: some {RECEIPT_NOTE}", file=sys.stderr)
-    runs = read_runs(paths.sightings)
+    runs = read_process_changes(paths.sightings)
     ours = frozenset[int]().union(*(it.own_pids for it in accounts.found.values()))
-    return [(it, instead(it, runs, now_ms, ours)) for it in accounts.since(start_ms)]
+    return [(it, actual_outcome(it, runs, now_ms, ours)) for it in accounts.since(start_ms)]
 
 
 # --- Formatting -----------------------------------------------------------------------------------
 
 
-def in_text(told: Told, start_ms: int) -> Iterator[str]:
+def format_text(told: ReportRows, start_ms: int) -> Iterator[str]:
     """Yield the lines of the report as plain text."""
     yield _summary(told, start_ms)
     for account, other in told:
@@ -136,7 +140,7 @@ def in_text(told: Told, start_ms: int) -> Iterator[str]:
             yield f"{name:<{width}}  {fit.fits:>5}  {fit.fails:>5}  {fit.unknown:>7}"
 
 
-def in_markdown(told: Told, start_ms: int) -> Iterator[str]:
+def format_markdown(told: ReportRows, start_ms: int) -> Iterator[str]:
     """Yield the lines of the report as Markdown."""
     yield f"# {_summary(told, start_ms)}"
     for account, other in told:
@@ -151,12 +155,12 @@ def in_markdown(told: Told, start_ms: int) -> Iterator[str]:
             yield f"| {_escaped(name)} | {fit.fits} | {fit.fails} | {fit.unknown} |"
 
 
-def _summary(told: Told, start_ms: int) -> str:
+def _summary(told: ReportRows, start_ms: int) -> str:
     count = f"{len(told) or 'no'} incident{'' if len(told) == 1 else 's'}"
     return f"{count} since {_clock(start_ms, '%a %d %b %H:%M')}"
 
 
-def _facts(account: "Account", other: "Instead") -> Iterator[tuple[str, str]]:
+def _facts(account: "IncidentReportRow", other: "ActualOutcome") -> Iterator[tuple[str, str]]:
     if account.plan:
         yield "the swarm", f"{account.plan}, known at {_clock(account.planned_ms)}"
     else:
@@ -172,13 +176,15 @@ def _facts(account: "Account", other: "Instead") -> Iterator[tuple[str, str]]:
     yield "ended" if account.closed_ms else "now", str(account.status)
 
 
-def _fits(told: Told) -> list[tuple[str, "Fit"]]:
-    from engine.incidents.views.report import tally
+def _fits(told: ReportRows) -> list[tuple[str, "PlanAccuracy"]]:
+    from engine.incidents.views.report import tally_plan_accuracy
 
-    return [(f"{service} {repair}", fit) for (service, repair), fit in tally(told).items()]
+    return [
+        (f"{service} {repair}", fit) for (service, repair), fit in tally_plan_accuracy(told).items()
+    ]
 
 
-def _span(account: "Account") -> str:
+def _span(account: "IncidentReportRow") -> str:
     end = _clock(account.closed_ms) if account.closed_ms else "now"
     return f"{_clock(account.opened_ms, '%a %d %b %H:%M:%S')} to {end}"
 

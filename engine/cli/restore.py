@@ -8,12 +8,12 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.transfer import Progress
+from engine.cli.transfer import TransferProgress
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
-from engine.core.process.instance_lock import is_taken
+from engine.core.paths import DataPaths
+from engine.core.process.instance_lock import is_locked
 from engine.incidents.postmortem.escaping import plain
-from engine.server.data_dir.restore import Restored, restore
+from engine.server.data_dir.restore import RestoreResult, restore
 
 __all__ = ["add_arguments", "run"]
 
@@ -31,18 +31,18 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(args: argparse.Namespace) -> int:
     """Restore the backup and print the next steps."""
     try:
-        with Progress("restored") as told:
+        with TransferProgress("restored") as told:
             found = restore(
                 args.file, args.folder, time.time_ns() // 1_000_000, told, force=args.force
             )
     except Malformed as error:
         raise CommandError(str(error)) from None
-    for line in _in_words(found, args.folder):
+    for line in _summary_lines(found, args.folder):
         print(plain(line))
     return 0
 
 
-def _in_words(found: Restored, run: Path) -> Iterator[str]:
+def _summary_lines(found: RestoreResult, run: Path) -> Iterator[str]:
     heading = found.heading
     made = datetime.fromtimestamp(heading.made_ms / 1000, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
     open_ = f"{found.open_incidents} incident{'s' * (found.open_incidents != 1)} open"
@@ -58,12 +58,12 @@ def _in_words(found: Restored, run: Path) -> Iterator[str]:
     if found.frozen:
         yield f"automation is frozen, as it was then; let it go on: main.py thaw --run-dir {shlex.quote(str(run))}"
     named = shlex.quote(str(run))
-    old = RunPaths(Path(heading.run))
-    if is_taken(old.actuator):
+    old = DataPaths(Path(heading.run))
+    if is_locked(old.actuator):
         yield f"STILL ALIVE: {heading.run}; end it first, or two swarms repair one fleet"
-    if not RunPaths(run).settings.exists():
+    if not DataPaths(run).settings.exists():
         yield "its shop was a demonstration, and has ended; look at what happened:"
-        yield f"next: main.py console --replay {shlex.quote(str(RunPaths(run).engine_ledger))}"
+        yield f"next: main.py console --replay {shlex.quote(str(DataPaths(run).engine_ledger))}"
         return
     size = "" if heading.agents == 5 else f" --agents {heading.agents}"
     yield f"next: main.py engine --run-dir {named}{size}"

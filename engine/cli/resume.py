@@ -2,8 +2,8 @@
 
 import argparse
 
-from engine.cli.engine_selection import add_which_engine, engine_named
-from engine.cli.operator_client import Asking, run_errand
+from engine.cli.engine_selection import add_engine_arguments, select_engine
+from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.pause import resume
 
 __all__ = ["add_arguments", "run"]
@@ -11,7 +11,7 @@ __all__ = ["add_arguments", "run"]
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("service", nargs="*", help="where the work is over (without: everywhere)")
-    add_which_engine(parser)
+    add_engine_arguments(parser)
 
 
 def run(args: argparse.Namespace) -> int:
@@ -20,6 +20,6 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: The engine does not respond, or the state machine rejects the command.
     """
-    where = engine_named(args)
-    run_errand(lambda: resume(Asking(where), args.service))
+    where = select_engine(args)
+    run_engine_request(lambda: resume(OperatorClient(where), args.service))
     return 0

@@ -5,15 +5,15 @@ from datetime import datetime
 from functools import partial
 
 from engine.cli import CommandError
-from engine.cli.operator_client import Asking
-from engine.cli.submit import have_ordered, standing_of, until_next_epoch
+from engine.cli.operator_client import OperatorClient
+from engine.cli.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
 from engine.consensus.cluster.key_holders import KeyIssuer
-from engine.consensus.cluster.operator_requests import LawStanding
-from engine.core.types import AuthorId, Dismissed, Duty
+from engine.consensus.cluster.operator_requests import ClusterConfigStatus
+from engine.core.types import AuthorId, KeyRevoked, OperatorRole
 
 __all__ = ["UNRECORDED", "local_time", "revoke_operator"]
 
-WITHIN_S = 90.0
+TIMEOUT_S = 90.0
 UNRECORDED = "an operator whom the ledger does not name (before format 4)"
 
 
@@ -22,11 +22,11 @@ def local_time(unix_ms: int) -> str:
     return datetime.fromtimestamp(unix_ms / 1_000).astimezone().strftime("%Y-%m-%d %H:%M %Z")
 
 
-def _say(line: str) -> None:
+def _print_line(line: str) -> None:
     print(line, flush=True)
 
 
-async def revoke_operator(asking: Asking, name: AuthorId) -> None:
+async def revoke_operator(asking: OperatorClient, name: AuthorId) -> None:
     """Revoke the key or invitation of ``name``, and report whose access granted by ``name`` remains.
 
     From ledger format 4 on, the ledger itself voids the operator's invitations and join tokens.
@@ -35,7 +35,7 @@ async def revoke_operator(asking: Asking, name: AuthorId) -> None:
     Raises:
         CommandError: There is no such operator, or the change was not committed.
     """
-    before = await standing_of(asking)
+    before = await fetch_config_status(asking)
     if name in before.join_tokens:
         raise CommandError(
             f"{name} is a join token: main.py place token revoke {name}", exit_code=2
@@ -43,23 +43,23 @@ async def revoke_operator(asking: Asking, name: AuthorId) -> None:
     if name not in {*before.people, *before.invited}:
         known = ", ".join([*before.people, *before.invited])
         raise CommandError(f"nobody is called {name!r} here; there are {known}", exit_code=2)
-    was_admin = before.people.get(name) is Duty.GOVERN
-    ordered = await have_ordered(asking, partial(Dismissed, name=name), WITHIN_S)
+    was_admin = before.people.get(name) is OperatorRole.GOVERN
+    ordered = await submit_and_wait(asking, partial(KeyRevoked, name=name), TIMEOUT_S)
     unattributed: set[AuthorId] = set()
     if was_admin:
         ordered = await _void_unattributed(asking, before, unattributed) or ordered
-    after = await until_next_epoch(asking, ordered, _say, WITHIN_S)
+    after = await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
     # Before format 4, the revoked key could invite until its epoch ended.
     if was_admin and (ordered_late := await _void_unattributed(asking, after, unattributed)):
-        after = await until_next_epoch(asking, ordered_late, _say, WITHIN_S)
-    _say(f"{name}: what that key signs is refused from now on, and its screens are closed")
+        after = await wait_for_next_epoch(asking, ordered_late, _print_line, TIMEOUT_S)
+    _print_line(f"{name}: what that key signs is refused from now on, and its screens are closed")
     for line in _report(name, asking.operator.name, before, after, unattributed):
-        _say(line)
+        _print_line(line)
 
 
 async def _void_unattributed(
-    asking: Asking, standing: LawStanding, voided: set[AuthorId]
-) -> LawStanding | None:
+    asking: OperatorClient, standing: ClusterConfigStatus, voided: set[AuthorId]
+) -> ClusterConfigStatus | None:
     """Revoke each invitation that has no recorded issuer, and add its name to ``voided``.
 
     Return the status after the last revocation, or None if there was none.
@@ -68,7 +68,7 @@ async def _void_unattributed(
     for name in sorted(standing.invited.keys() - standing.issuers.keys()):
         try:
             # This also revokes the key of a guest who has accepted in the meantime.
-            ordered = await have_ordered(asking, partial(Dismissed, name=name), WITHIN_S)
+            ordered = await submit_and_wait(asking, partial(KeyRevoked, name=name), TIMEOUT_S)
         except CommandError as error:
             if "no such operator" not in str(error):  # Else it has expired, or is revoked already.
                 raise CommandError(
@@ -81,8 +81,8 @@ async def _void_unattributed(
 def _report(
     name: AuthorId,
     me: AuthorId,
-    before: LawStanding,
-    after: LawStanding,
+    before: ClusterConfigStatus,
+    after: ClusterConfigStatus,
     unattributed: set[AuthorId],
 ) -> Iterator[str]:
     issued = {it for it, issuer in (before.issuers | after.issuers).items() if issuer == name}
@@ -103,15 +103,15 @@ def _report(
     # The ledger forgets a token's issuer when the token ends, but its nodes stay.
     known = {name, *before.people, *before.join_tokens, *after.people, *after.join_tokens}
     orphans = sorted(it for it in after.posts if after.issuers.get(it, name) not in known)
-    if before.people.get(name) is Duty.GOVERN and orphans:
+    if before.people.get(name) is OperatorRole.GOVERN and orphans:
         listed = ", ".join(f"{it} (by {after.issuers[it]})" for it in orphans)
         yield (
             "these nodes were let in by a token or an operator that is gone, "
             f"so check that you know them: {listed}"
         )
     unknown = sorted(after.people.keys() - after.issuers.keys() - {me})
-    if before.people.get(name) is Duty.GOVERN and unknown:
+    if before.people.get(name) is OperatorRole.GOVERN and unknown:
         listed = ", ".join(f"{it} ({after.people[it]})" for it in unknown)
         yield f"no inviter is recorded for these operators, so check that you know them: {listed}"
-    if before.people.get(name) is Duty.GOVERN and after.fold < KeyIssuer.SINCE:
+    if before.people.get(name) is OperatorRole.GOVERN and after.fold < KeyIssuer.SINCE:
         yield "to record the issuer of each invitation from now on: main.py upgrade"

@@ -9,22 +9,28 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from engine.cli import CommandError
-from engine.cli.engine_selection import read_there
-from engine.cli.incident import LEAST_WIDTH, WIDEST, add_place, newest_run, terminal_width
+from engine.cli.engine_selection import run_remotely
+from engine.cli.incident import (
+    LEAST_WIDTH,
+    WIDEST,
+    add_ledger_arguments,
+    default_data_dir,
+    terminal_width,
+)
 from engine.core.codec import Malformed
 from engine.core.types import FaultKind
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from engine.incidents.runbooks.entry import Found, Question
-    from engine.incidents.runbooks.instance_search import RunLibrary
+    from engine.incidents.runbooks.entry import RunbookQuery, SearchMatch
+    from engine.incidents.runbooks.instance_search import InstanceRunbookSearch
     from engine.stream.past_incidents import PastIncident
 
 __all__ = ["add_arguments", "run"]
 
-MOST = 5
-MAX_MOST = 100
+DEFAULT_LIMIT = 5
+MAX_LIMIT = 100
 MAX_LEFT_OUT = 3
 PIPED_WIDTH = 100
 
@@ -56,15 +62,19 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--kind", choices=[str(kind) for kind in FaultKind], default="", help="of fault"
     )
     parser.add_argument(
-        "--most", type=_most, default=MOST, metavar="N", help=f"how many of each (default {MOST})"
+        "--most",
+        type=_parse_limit,
+        default=DEFAULT_LIMIT,
+        metavar="N",
+        help=f"how many of each (default {DEFAULT_LIMIT})",
     )
     parser.add_argument("--json", action="store_true", help="write them as JSON")
-    add_place(parser, elsewhere=True)
+    add_ledger_arguments(parser, elsewhere=True)
 
 
-def _most(text: str) -> int:
-    if not text.isdecimal() or not 0 < int(text) <= MAX_MOST:
-        raise argparse.ArgumentTypeError(f"{text!r} is no number from 1 to {MAX_MOST}")
+def _parse_limit(text: str) -> int:
+    if not text.isdecimal() or not 0 < int(text) <= MAX_LIMIT:
+        raise argparse.ArgumentTypeError(f"{text!r} is no number from 1 to {MAX_LIMIT}")
     return int(text)
 
 
@@ -74,21 +84,23 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: There is neither an instance nor a runbook directory, or one cannot be read.
     """
-    if args.folder is None and (code := read_there(args)) is not None:
+    if args.folder is None and (code := run_remotely(args)) is not None:
         return code
-    from engine.incidents.runbooks.instance_search import RunLibrary
+    from engine.incidents.runbooks.instance_search import InstanceRunbookSearch
 
     ledger = _ledger(args)
     try:
         incidents = _incidents(ledger)
-        library = RunLibrary(ledger, args.folder, _progress, args.model)
+        library = InstanceRunbookSearch(ledger, args.folder, _progress, args.model)
         library.take_incidents(incidents)
     except Malformed as error:
         raise CommandError(str(error)) from None
     _progress("")
     try:
         question, newest = _question(args, incidents)
-        found = [it for it in _found(library, question, args.most) if it.entry.key != newest]
+        found = [
+            it for it in _search_each_source(library, question, args.most) if it.entry.key != newest
+        ]
         if args.json:
             print(msgspec.json.format(msgspec.json.encode(found)).decode())
         else:
@@ -99,11 +111,11 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _incidents(ledger: Path | None) -> "Sequence[PastIncident]":
-    from engine.incidents.postmortem.history import Past
+    from engine.incidents.postmortem.history import IncidentHistory
 
     if ledger is None:
         return ()
-    past = Past(ledger)
+    past = IncidentHistory(ledger)
     try:
         return past.all(_progress)
     finally:
@@ -117,7 +129,7 @@ def _ledger(args: argparse.Namespace) -> Path | None:
     if args.ledger is not None:
         return Path(args.ledger)
     try:
-        return ledger_at(args.run_dir or newest_run())
+        return ledger_at(args.run_dir or default_data_dir())
     except CommandError:
         if args.folder is None:
             raise
@@ -126,32 +138,34 @@ def _ledger(args: argparse.Namespace) -> Path | None:
 
 def _question(
     args: argparse.Namespace, incidents: "Sequence[PastIncident]"
-) -> "tuple[Question, str]":
+) -> "tuple[RunbookQuery, str]":
     """Return the search query and the key of the incident it is for. The key is "" for a typed query."""
-    from engine.incidents.runbooks.entry import Question
-    from engine.incidents.runbooks.incident_entries import is_real
-    from engine.incidents.runbooks.keyword_search import question_for
+    from engine.incidents.runbooks.entry import RunbookQuery
+    from engine.incidents.runbooks.incident_entries import is_confirmed_incident
+    from engine.incidents.runbooks.keyword_search import query_for_incident
 
     if args.words:
-        return Question(" ".join(args.words), args.service, args.kind), ""
+        return RunbookQuery(" ".join(args.words), args.service, args.kind), ""
     if args.service or args.kind:
-        return Question(f"{args.service} {args.kind}".strip(), args.service, args.kind), ""
-    newest = next(filter(is_real, incidents), None)
+        return RunbookQuery(f"{args.service} {args.kind}".strip(), args.service, args.kind), ""
+    newest = next(filter(is_confirmed_incident, incidents), None)
     if newest is None:
         raise CommandError(
             'no incident yet; say what is wrong: main.py runbook "checkout slow"', exit_code=2
         )
     print(f"for {newest.key}, {newest.title}:\n", file=sys.stderr)
-    return question_for(newest), newest.key
+    return query_for_incident(newest), newest.key
 
 
-def _found(library: "RunLibrary", question: "Question", most: int) -> "list[Found]":
+def _search_each_source(
+    library: "InstanceRunbookSearch", question: "RunbookQuery", most: int
+) -> "list[SearchMatch]":
     """Return the best matches of each source, so that many incidents cannot crowd out a runbook."""
-    from engine.incidents.runbooks.entry import Source
+    from engine.incidents.runbooks.entry import SearchEntrySource
 
     return [
         it
-        for source in Source
+        for source in SearchEntrySource
         for it in library.find(msgspec.structs.replace(question, source=source), most)
     ]
 
@@ -166,17 +180,20 @@ def _progress(line: str) -> None:
 
 
 def _show(
-    found: "Sequence[Found]", question: "Question", library: "RunLibrary", where: str
+    found: "Sequence[SearchMatch]",
+    question: "RunbookQuery",
+    library: "InstanceRunbookSearch",
+    where: str,
 ) -> None:
     from engine.incidents.postmortem.escaping import plain
-    from engine.incidents.runbooks.entry import Source
+    from engine.incidents.runbooks.entry import SearchEntrySource
 
     width = terminal_width(PIPED_WIDTH)
     width = min(max(width, LEAST_WIDTH), WIDEST)
     titles = {
-        Source.RUNBOOK: "RUNBOOKS",
-        Source.INCIDENT: "IT HAPPENED BEFORE",
-        Source.PATTERN: "AGAIN AND AGAIN",
+        SearchEntrySource.RUNBOOK: "RUNBOOKS",
+        SearchEntrySource.INCIDENT: "IT HAPPENED BEFORE",
+        SearchEntrySource.PATTERN: "AGAIN AND AGAIN",
     }
     for source, title in titles.items():
         them = [it for it in found if it.entry.source is source]
@@ -184,7 +201,7 @@ def _show(
             print(f"{title}\n")
         for it in them:
             print(textwrap.shorten(plain(it.entry.title), width))
-            command = where if source is not Source.RUNBOOK else ""
+            command = where if source is not SearchEntrySource.RUNBOOK else ""
             print(f"  {plain(library.place_of(it.entry))}{command}")
             print(textwrap.indent(textwrap.fill(plain(it.excerpt), width - 2), "  "), end="\n\n")
     if not found:

@@ -11,10 +11,10 @@ from pathlib import Path
 
 from engine.cli import CommandError
 from engine.core.codec import Malformed
-from engine.core.net.access import Grant, Scope
-from engine.stream.issued_tokens import Issued
-from engine.stream.link import NotFound
-from engine.stream.local_instances import Place
+from engine.core.net.access import AccessScope, Grant
+from engine.stream.issued_tokens import IssuedTokens
+from engine.stream.link import EngineUnavailable
+from engine.stream.local_instances import EngineLocator
 
 MAX_HOURS = 24 * 366
 DEFAULT_HOURS = 12.0
@@ -31,8 +31,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     issue.add_argument("name", help="whose it is: letters, digits, - and _")
     issue.add_argument(
         "--scope",
-        choices=[scope.name.lower() for scope in Scope if scope],
-        default=Scope.VIEWER.name.lower(),
+        choices=[scope.name.lower() for scope in AccessScope if scope],
+        default=AccessScope.VIEWER.name.lower(),
         help="viewer looks; operator also passes on commands signed with a key of his own (default viewer)",
     )
     issue.add_argument(
@@ -59,10 +59,10 @@ def _hours(text: str) -> float:
 def run(args: argparse.Namespace) -> int:
     """Issue, list or revoke tokens."""
     try:
-        paths = Place(root=args.run_dir).paths()
-    except NotFound as error:
+        paths = EngineLocator(root=args.run_dir).paths()
+    except EngineUnavailable as error:
         raise CommandError(str(error)) from None
-    issued = Issued(paths.stream_token, paths.issued_tokens, paths.revoked_tokens)
+    issued = IssuedTokens(paths.stream_token, paths.issued_tokens, paths.revoked_tokens)
     now_ms = time.time_ns() // 1_000_000
     try:
         match args.action:
@@ -78,14 +78,14 @@ def run(args: argparse.Namespace) -> int:
     return 0
 
 
-def _issue(issued: Issued, args: argparse.Namespace, now_ms: int) -> None:
-    scope = Scope[args.scope.upper()]
+def _issue(issued: IssuedTokens, args: argparse.Namespace, now_ms: int) -> None:
+    scope = AccessScope[args.scope.upper()]
     grant = Grant(scope, args.name, now_ms + int(args.hours * 3_600_000))
     file = issued.issue(grant, args.out)
     print(f"{args.name}: {args.scope} until {_date(grant.expires_ms)}; the token is in {file}")
 
 
-def _list(issued: Issued, now_ms: int) -> None:
+def _list(issued: IssuedTokens, now_ms: int) -> None:
     grants = issued.all()
     if not grants:
         print("no token was issued for this run")

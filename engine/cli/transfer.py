@@ -10,7 +10,7 @@ PLAIN_EVERY_S = 10.0
 """Time between progress updates when standard error is not a terminal."""
 
 
-class Progress:
+class TransferProgress:
     """A progress line on standard error, rewritten in place on a terminal and otherwise printed periodically."""
 
     def __init__(self, word: str) -> None:
@@ -18,7 +18,7 @@ class Progress:
         self._live = sys.stderr.isatty()
         self._began_s = self._told_s = time.monotonic()
 
-    def __enter__(self) -> "Progress":
+    def __enter__(self) -> "TransferProgress":
         return self
 
     def __call__(self, done: int, total: int) -> None:

@@ -6,20 +6,25 @@ from collections.abc import Iterator
 import msgspec
 
 from engine.cli import CommandError
-from engine.cli.engine_selection import add_which_engine, engine_named
-from engine.cli.fleet import in_words
-from engine.cli.operator_client import Asking, run_errand
-from engine.cli.submit import fleet_order, have_ordered, standing_of, until_next_epoch
+from engine.cli.engine_selection import add_engine_arguments, select_engine
+from engine.cli.fleet import format_fleet
+from engine.cli.operator_client import OperatorClient, run_engine_request
+from engine.cli.submit import (
+    fetch_config_status,
+    fleet_change,
+    submit_and_wait,
+    wait_for_next_epoch,
+)
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.consensus.cluster.fleet_manifest import EVERY_REPAIR, Manifest
-from engine.consensus.cluster.trust import Results, missing
-from engine.consensus.cluster.trust import in_words as result_in_words
+from engine.consensus.cluster.trust import Results, missing_track_record
+from engine.consensus.cluster.trust import describe_track_record as result_in_words
 from engine.core.types import Policy
 
-__all__ = ["add_arguments", "run", "trusting"]
+__all__ = ["add_arguments", "run", "with_service_mode"]
 
-WITHIN_S = 90.0
-MEANS = {
+TIMEOUT_S = 90.0
+MODE_DESCRIPTIONS = {
     Policy.OBSERVE: "it says what it would do",
     Policy.ASK: "it asks before it does anything",
     Policy.AUTO: "it repairs alone",
@@ -38,7 +43,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="auto although it has not held there yet: you take that on yourself",
     )
-    add_which_engine(parser)
+    add_engine_arguments(parser)
 
 
 def run(args: argparse.Namespace) -> int:
@@ -49,13 +54,15 @@ def run(args: argparse.Namespace) -> int:
     """
     if args.service is not None and args.mode is None:
         raise CommandError("how far? name a mode: observe, ask or auto", exit_code=2)
-    where = engine_named(args)
+    where = select_engine(args)
     repair = args.repair or EVERY_REPAIR
-    run_errand(lambda: _trust(Asking(where), args.service, repair, args.mode, anyway=args.anyway))
+    run_engine_request(
+        lambda: _trust(OperatorClient(where), args.service, repair, args.mode, anyway=args.anyway)
+    )
     return 0
 
 
-def trusting(fleet: Manifest, service: str, repair: str, mode: Policy) -> Manifest:
+def with_service_mode(fleet: Manifest, service: str, repair: str, mode: Policy) -> Manifest:
     """Return ``fleet`` with ``mode`` as the most permissive mode for ``repair`` on ``service``.
 
     Raises:
@@ -75,9 +82,9 @@ def trusting(fleet: Manifest, service: str, repair: str, mode: Policy) -> Manife
     return msgspec.structs.replace(fleet, service=services)
 
 
-def standing_in_words(fleet: Manifest, results: Results, policy: str) -> Iterator[str]:
+def format_trust(fleet: Manifest, results: Results, policy: str) -> Iterator[str]:
     """Yield lines with each service's automation mode and the results of past fixes."""
-    yield from in_words(fleet)
+    yield from format_fleet(fleet)
     yield f"the policy says: {policy}"
     for key, found in sorted(results.items()):
         service, _, repair = key.partition(" ")
@@ -85,13 +92,13 @@ def standing_in_words(fleet: Manifest, results: Results, policy: str) -> Iterato
             yield f"{service}: {repair} {result_in_words(found)}"
 
 
-def require_held(fleet: Manifest, results: Results, service: str, repair: str) -> None:
+def require_track_record(fleet: Manifest, results: Results, service: str, repair: str) -> None:
     """Reject ``auto`` for a fix that has not yet worked on this service, if the fleet requires that.
 
     Raises:
         CommandError: The fix lacks a track record. The message explains how to proceed.
     """
-    why = missing(results, service, repair) if fleet.earns_trust else ""
+    why = missing_track_record(results, service, repair) if fleet.earns_trust else ""
     if why:
         only = "" if repair == EVERY_REPAIR else f" --repair {repair}"
         raise CommandError(
@@ -101,28 +108,30 @@ def require_held(fleet: Manifest, results: Results, service: str, repair: str) -
 
 
 async def _trust(
-    asking: Asking, service: str | None, repair: str, mode: Policy, *, anyway: bool
+    asking: OperatorClient, service: str | None, repair: str, mode: Policy, *, anyway: bool
 ) -> None:
-    before = await standing_of(asking)
+    before = await fetch_config_status(asking)
     if service is None:
-        print("\n".join(standing_in_words(before.fleet, before.results, before.policy)))
+        print("\n".join(format_trust(before.fleet, before.results, before.policy)))
         return
-    wanted = trusting(before.fleet, service, repair, mode)
+    wanted = with_service_mode(before.fleet, service, repair, mode)
     if wanted == before.fleet:
         print(f"{service}: so it is already")
         return
     if mode is Policy.AUTO and not anyway:
-        require_held(before.fleet, before.results, service, repair)
+        require_track_record(before.fleet, before.results, service, repair)
     what = "all repairs" if repair == EVERY_REPAIR else repair
     old = before.fleet.spec(service)
     assert old is not None
     earned = before.fleet.earns_trust
     was = old.word(repair) or ("as the policy says" if earned else Policy.AUTO)
-    means = MEANS[mode]
+    means = MODE_DESCRIPTIONS[mode]
     if earned and mode is Policy.AUTO:
         means += " what has helped there; the rest asks you first, unless the fleet has earns_trust = false"
-    ordered = await have_ordered(asking, fleet_order(before, wanted), WITHIN_S)
+    ordered = await submit_and_wait(asking, fleet_change(before, wanted), TIMEOUT_S)
     print(f"{service}: {what} {mode} (was {was}): {means}", flush=True)
-    after = await until_next_epoch(asking, ordered, lambda line: print(line, flush=True), WITHIN_S)
+    after = await wait_for_next_epoch(
+        asking, ordered, lambda line: print(line, flush=True), TIMEOUT_S
+    )
     policy = "" if earned else "; the policy's word for each risk still holds"
     print(f"counts from epoch {after.epoch} on{policy}")

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import msgspec
 
-__all__ = ["USER", "Seen", "actuator_text", "engine_text", "seen_of", "unit_text"]
+__all__ = ["USER", "UnitMounts", "actuator_text", "engine_text", "mounts_for", "unit_text"]
 
 USER = "incident-commander"
 """The system user that runs the engine and the agents in an installation by root."""
@@ -18,7 +18,7 @@ GROUPS = ("systemd-journal", "adm")
 """Groups that give read access to logs and nothing else."""
 
 
-class Seen(msgspec.Struct, frozen=True):
+class UnitMounts(msgspec.Struct, frozen=True):
     """The mounts that give ``USER`` access to paths below directories it cannot enter, such as /root."""
 
     closed: tuple[str, ...] = ()
@@ -29,12 +29,12 @@ class Seen(msgspec.Struct, frozen=True):
     @property
     def lines(self) -> Iterable[str]:
         """The mount directives for the unit file."""
-        yield from (f"TemporaryFileSystem={quoted(it)}:ro" for it in self.closed)
-        yield from (f"BindReadOnlyPaths={quoted(f'-{it}')}" for it in self.read)
-        yield from (f"BindPaths={quoted(it)}" for it in self.write)
+        yield from (f"TemporaryFileSystem={systemd_quote(it)}:ro" for it in self.closed)
+        yield from (f"BindReadOnlyPaths={systemd_quote(f'-{it}')}" for it in self.read)
+        yield from (f"BindPaths={systemd_quote(it)}" for it in self.write)
 
 
-def seen_of(read: Iterable[Path], write: Iterable[Path]) -> Seen:
+def mounts_for(read: Iterable[Path], write: Iterable[Path]) -> UnitMounts:
     """Return the mounts that let another user read the paths in ``read`` and write those in ``write``."""
     closed: set[Path] = set()
     shown: tuple[set[Path], set[Path]] = set(), set()
@@ -45,7 +45,7 @@ def seen_of(read: Iterable[Path], write: Iterable[Path]) -> Seen:
             if (first := next(filter(_is_closed, reversed(path.parents)), None)) is not None:
                 closed.add(first)
                 found.add(path)
-    return Seen(*(tuple(sorted(map(str, it))) for it in (closed, *shown)))
+    return UnitMounts(*(tuple(sorted(map(str, it))) for it in (closed, *shown)))
 
 
 def _is_closed(folder: Path) -> bool:
@@ -75,7 +75,7 @@ def engine_text(
     argv: Sequence[str],
     actuator: str,
     groups: Iterable[str],
-    seen: Seen,
+    seen: UnitMounts,
     places: Mapping[str, str],
 ) -> str:
     """Return the unit that runs the engine and the agents as an unprivileged user."""
@@ -124,14 +124,14 @@ def _text(does: str, order: Iterable[str], service: Iterable[str], target: str) 
 
 
 def _environment(places: Mapping[str, str]) -> Iterable[str]:
-    return (f"Environment={quoted(f'{name}={value}')}" for name, value in places.items())
+    return (f"Environment={systemd_quote(f'{name}={value}')}" for name, value in places.items())
 
 
 def _line(argv: Sequence[str]) -> str:
-    return " ".join(map(quoted, argv))
+    return " ".join(map(systemd_quote, argv))
 
 
-def quoted(word: str) -> str:
+def systemd_quote(word: str) -> str:
     """Quote ``word`` for a unit file, escaping systemd's specifiers and variables."""
     escaped = word.replace("\\", "\\\\").replace('"', '\\"').replace("%", "%%").replace("$", "$$")
     return f'"{escaped}"' if set(escaped) & set(" \t;'\"\\") else escaped

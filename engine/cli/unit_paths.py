@@ -5,26 +5,26 @@ from pathlib import Path
 
 from engine.cli.program import PACKAGE
 
-__all__ = ["SYSTEM", "folder_of_user", "restart", "unit_of"]
+__all__ = ["SYSTEM", "engine_unit_path", "restart_command", "user_unit_dir"]
 
 SYSTEM = Path("/etc/systemd/system")
 
 
-def unit_of(config: Path, folder: Path) -> Path:
+def engine_unit_path(config: Path, folder: Path) -> Path:
     """Return the path, in ``folder``, of the unit that runs the engine for ``config``."""
     stem = "".join(it if it.isalnum() or it in "-_." else "-" for it in config.stem)
     return folder / f"{'' if stem.startswith(PACKAGE) else f'{PACKAGE}-'}{stem}.service"
 
 
-def folder_of_user() -> Path:
+def user_unit_dir() -> Path:
     """Return the directory of the current user's systemd units."""
     configured = os.environ.get("XDG_CONFIG_HOME")
     return (Path(configured) if configured else Path.home() / ".config") / "systemd" / "user"
 
 
-def restart(config: Path) -> str:
+def restart_command(config: Path) -> str:
     """Return the command that restarts the engine for ``config``, or "" if it has no systemd unit."""
-    if unit_of(config, SYSTEM).exists():
-        return f"sudo systemctl restart {unit_of(config, SYSTEM).name}"
-    unit = unit_of(config, folder_of_user())
+    if engine_unit_path(config, SYSTEM).exists():
+        return f"sudo systemctl restart {engine_unit_path(config, SYSTEM).name}"
+    unit = engine_unit_path(config, user_unit_dir())
     return f"systemctl --user restart {unit.name}" if unit.exists() else ""

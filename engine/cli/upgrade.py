@@ -11,23 +11,23 @@ from collections.abc import Set
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.component import run_named
+from engine.cli.component import find_instance
 from engine.cli.engine_state import read_state
-from engine.cli.operator_client import LOOK_EVERY_S, Asking, run_errand
-from engine.cli.submit import have_ordered, standing_of, until_next_epoch
-from engine.consensus.cluster.catalogues import NEWEST, RELEASED, ordered_catalogue
-from engine.consensus.cluster.operator_requests import ReleaseWanted
+from engine.cli.operator_client import POLL_INTERVAL_S, OperatorClient, run_engine_request
+from engine.cli.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
+from engine.consensus.cluster.catalogues import NEWEST, RELEASED, decode_catalogue
+from engine.consensus.cluster.operator_requests import SwitchReleaseRequest
 from engine.core.codec import encode
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.process.release import release_on_disk
-from engine.core.types import AuthorId, CommandId, Upgraded
+from engine.core.types import AuthorId, CatalogueUpgraded, CommandId
 from engine.server.nodes.reports import ENGINE
-from engine.stream.local_instances import Place
+from engine.stream.local_instances import EngineLocator
 
 __all__ = ["add_arguments", "run"]
 
-WITHIN_S = 90.0
-KNOWN_WITHIN_S = 20.0
+TIMEOUT_S = 90.0
+VERSION_REPORT_TIMEOUT_S = 20.0
 """Time to wait for version reports. Agents report their supported formats every few seconds."""
 
 
@@ -48,9 +48,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--within",
         type=float,
-        default=WITHIN_S,
+        default=TIMEOUT_S,
         metavar="S",
-        help=f"seconds to wait until it counts (default {WITHIN_S:.0f})",
+        help=f"seconds to wait until it counts (default {TIMEOUT_S:.0f})",
     )
 
 
@@ -60,19 +60,21 @@ def run(args: argparse.Namespace) -> int:
     Raises:
         CommandError: The engine does not respond, or the state machine rejects the upgrade.
     """
-    paths = run_named(args.folder)
-    run_errand(lambda: _upgrade(paths, back=args.back, force=args.force, within_s=args.within))
+    paths = find_instance(args.folder)
+    run_engine_request(
+        lambda: _upgrade(paths, back=args.back, force=args.force, within_s=args.within)
+    )
     return 0
 
 
-async def _upgrade(paths: RunPaths, *, back: bool, force: bool, within_s: float) -> None:
-    asking = Asking(paths)
+async def _upgrade(paths: DataPaths, *, back: bool, force: bool, within_s: float) -> None:
+    asking = OperatorClient(paths)
     if not back:
-        await _run_this_release(asking, within_s)
-    before = await standing_of(asking)
+        await _restart_with_this_release(asking, within_s)
+    before = await fetch_config_status(asking)
     # An engine of an older release does not report its action catalogue.
     named = [before.catalogue] if before.catalogue else []
-    now = [ordered_catalogue(it) for it in named] or [
+    now = [decode_catalogue(it) for it in named] or [
         it for it in RELEASED if it.fold == before.fold
     ]
     wanted = now[-1] if back else NEWEST
@@ -81,14 +83,14 @@ async def _upgrade(paths: RunPaths, *, back: bool, force: bool, within_s: float)
         return
 
     if not back:
-        await _until_all_know(asking, within_s)
+        await _require_current_agents(asking, within_s)
     if not back and not force:
         await _require_current_nodes(paths, before.posts.keys() - {ENGINE}, within_s)
 
-    def order(command: CommandId) -> Upgraded:
-        return Upgraded(command, encode(wanted))
+    def order(command: CommandId) -> CatalogueUpgraded:
+        return CatalogueUpgraded(command, encode(wanted))
 
-    ordered = await have_ordered(asking, order, within_s)
+    ordered = await submit_and_wait(asking, order, within_s)
     if back:
         print(f"taken back: this run stays what it is, of format {before.fold}")
         return
@@ -97,15 +99,17 @@ async def _upgrade(paths: RunPaths, *, back: bool, force: bool, within_s: float)
         "until then, upgrade --back takes it back",
         flush=True,
     )
-    after = await until_next_epoch(asking, ordered, lambda line: print(line, flush=True), within_s)
+    after = await wait_for_next_epoch(
+        asking, ordered, lambda line: print(line, flush=True), within_s
+    )
     print(f"format {after.fold} counts from epoch {after.epoch} on")
 
 
-async def _run_this_release(asking: Asking, within_s: float) -> None:
+async def _restart_with_this_release(asking: OperatorClient, within_s: float) -> None:
     """Restart the engine and agents with this command's release. Open incidents continue afterwards."""
     release = release_on_disk()
     try:
-        answer = await asking.ask(ReleaseWanted(*asking.wished(), release))
+        answer = await asking.ask(SwitchReleaseRequest(*asking.wished(), release))
     except CommandError as error:
         if "tag" not in str(error):
             raise
@@ -118,32 +122,32 @@ async def _run_this_release(asking: Asking, within_s: float) -> None:
     print("engine and agents start anew with this release", flush=True)
     deadline = time.monotonic() + within_s
     while True:
-        await asyncio.sleep(LOOK_EVERY_S)
+        await asyncio.sleep(POLL_INTERVAL_S)
         try:
-            if '"anew":false' in await asking.ask(ReleaseWanted(*asking.wished(), release)):
+            if '"anew":false' in await asking.ask(SwitchReleaseRequest(*asking.wished(), release)):
                 return
         except CommandError as error:
             if time.monotonic() >= deadline:
                 raise CommandError(f"not back in time: {error}") from None
 
 
-async def _until_all_know(asking: Asking, within_s: float) -> None:
+async def _require_current_agents(asking: OperatorClient, within_s: float) -> None:
     """Wait until every agent reports that it supports the newest format."""
-    deadline = time.monotonic() + min(within_s, KNOWN_WITHIN_S)
-    while older := (await standing_of(asking)).older:
+    deadline = time.monotonic() + min(within_s, VERSION_REPORT_TIMEOUT_S)
+    while older := (await fetch_config_status(asking)).older:
         if time.monotonic() >= deadline:
             raise CommandError(
                 f"{', '.join(older)}: down, or of an older release, which could not follow; start "
                 "them with this release first"
             )
-        await asyncio.sleep(LOOK_EVERY_S)
+        await asyncio.sleep(POLL_INTERVAL_S)
 
 
-async def _require_current_nodes(paths: RunPaths, nodes: Set[AuthorId], within_s: float) -> None:
+async def _require_current_nodes(paths: DataPaths, nodes: Set[AuthorId], within_s: float) -> None:
     """Wait until every node has reported its version. Releases that do not know format 4 report none."""
-    deadline = time.monotonic() + min(within_s, KNOWN_WITHIN_S)
+    deadline = time.monotonic() + min(within_s, VERSION_REPORT_TIMEOUT_S)
     while nodes:
-        state, _ = await read_state(Place(paths.root))
+        state, _ = await read_state(EngineLocator(paths.root))
         rows = state.nodes.values() if state is not None else ()
         nodes = nodes - {AuthorId(it.name) for it in rows if it.version}
         if nodes and time.monotonic() >= deadline:
@@ -153,4 +157,4 @@ async def _require_current_nodes(paths: RunPaths, nodes: Set[AuthorId], within_s
                 "so the format is unchanged. Install this release there and restart join, then "
                 "repeat this command. To upgrade anyway, add --force"
             )
-        await asyncio.sleep(LOOK_EVERY_S)
+        await asyncio.sleep(POLL_INTERVAL_S)

@@ -9,20 +9,28 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.consensus.cluster.bootstrap import check_pins, trust_folder
-from engine.consensus.cluster.certificate import certificate_digest, objection_to, signers_of
-from engine.consensus.cluster.epoch_changes import difference_in_words
+from engine.consensus.cluster.bootstrap import check_pins, trust_directory
+from engine.consensus.cluster.certificate import (
+    certificate_digest,
+    certificate_rejection_reason,
+    signers_of,
+)
+from engine.consensus.cluster.epoch_changes import describe_epoch_changes
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
-from engine.consensus.commit_certificate import Seal, Unproven
-from engine.consensus.evidence import Evidence
+from engine.consensus.commit_certificate import InvalidProof, Seal
+from engine.consensus.evidence import ByzantineEvidence
 from engine.consensus.ledger.audit import Auditor
-from engine.consensus.ledger.byzantine_evidence import is_proof
-from engine.consensus.ledger.epoch_file import CHARTERS, read_beginnings, read_charters
-from engine.consensus.ledger.export import Written, export_to, written
+from engine.consensus.ledger.byzantine_evidence import is_valid_evidence
+from engine.consensus.ledger.epoch_file import (
+    EPOCHS_FILE_NAME,
+    read_epoch_configs,
+    read_unverified_epoch_proofs,
+)
+from engine.consensus.ledger.export import LedgerStream, export_to, stream_from_export
 from engine.consensus.ledger.reading import open_any, read_keys
-from engine.consensus.ledger.verify import Verification
+from engine.consensus.ledger.verify import LedgerVerifier
 from engine.core.codec import Malformed
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import Certificate
@@ -35,7 +43,7 @@ DYNAMODB = "dynamodb:"
 """Prefix of a path that names a DynamoDB table. policy.toml and fleet.toml are then read from the working directory."""
 
 
-class Failed(Exception):
+class VerificationFailed(Exception):
     """A verification check failed. The message describes the failure."""
 
 
@@ -74,7 +82,7 @@ def run(args: argparse.Namespace) -> int:
             print(f"ok    {plain(line)}")
         if args.export is not None:
             print(f"ok    {export(args.path, args.export)}")
-    except (Failed, Malformed) as error:
+    except (VerificationFailed, Malformed) as error:
         print(f"FALSE {plain(str(error))}")
         raise CommandError(f"{args.path} does not verify") from None
     return 0
@@ -99,16 +107,16 @@ def verify(path: Path, trust: Path | None, *, unsealed: bool = False) -> Iterato
     """Verify the file at ``path`` and yield a description of each check that passes.
 
     Raises:
-        Failed: A check failed, so the remaining checks would prove nothing.
+        VerificationFailed: A check failed, so the remaining checks would prove nothing.
         Malformed: A required file cannot be read.
     """
     found = _read(path)
     match found:
-        case Written():
+        case LedgerStream():
             yield from _verify_ledger(found, path, trust, unsealed=unsealed)
         case Certificate():
             yield from _verify_certificate(found, path, trust)
-        case Evidence():
+        case ByzantineEvidence():
             yield from _verify_evidence(found, path, trust)
 
 
@@ -116,28 +124,28 @@ def export(ledger: Path, target: Path) -> str:
     """Write ``ledger`` to ``target`` in canonical form, and return a confirmation message.
 
     Raises:
-        Failed: The file is not a ledger.
+        VerificationFailed: The file is not a ledger.
         Malformed: The file cannot be read.
     """
     found = _read(ledger)
-    if not isinstance(found, Written):
-        raise Failed("only a ledger can be exported")
+    if not isinstance(found, LedgerStream):
+        raise VerificationFailed("only a ledger can be exported")
     export_to(target, found)
     return f"exported to {target}"
 
 
-def _read(path: Path) -> Written | Certificate | Evidence:
+def _read(path: Path) -> LedgerStream | Certificate | ByzantineEvidence:
     """Read the ledger, certificate or evidence at ``path``, which is a file or a DynamoDB table.
 
     Raises:
-        Failed: The table cannot be read, or holds several ledgers.
+        VerificationFailed: The table cannot be read, or holds several ledgers.
         Malformed: The file is not of a kind that can be verified.
     """
     if not str(path).startswith(DYNAMODB):
         return open_any(path)
     # boto3 takes half a second to import.
     from engine.consensus.ledger.dynamodb import clusters_in, read_mirror
-    from engine.core.aws.clients import AWS_ERRORS, client, code_of
+    from engine.core.aws.clients import AWS_ERRORS, client, error_code
 
     table, _, cluster = str(path).removeprefix(DYNAMODB).partition("/")
     try:
@@ -145,10 +153,12 @@ def _read(path: Path) -> Written | Certificate | Evidence:
         found = [it for it in clusters_in(dynamodb, table) if it.hex().startswith(cluster)]
         if len(found) != 1:
             names = ", ".join(it.hex()[:12] for it in found) or "none"
-            raise Failed(f"{table}: name one ledger, dynamodb:{table}/CLUSTER; there are: {names}")
-        return written(read_mirror(dynamodb, table, found[0]))
+            raise VerificationFailed(
+                f"{table}: name one ledger, dynamodb:{table}/CLUSTER; there are: {names}"
+            )
+        return stream_from_export(read_mirror(dynamodb, table, found[0]))
     except AWS_ERRORS as error:
-        raise Failed(f"{table}: {code_of(error)}: {error}") from None
+        raise VerificationFailed(f"{table}: {error_code(error)}: {error}") from None
 
 
 # --- Trusted keys ---------------------------------------------------------------------------------
@@ -158,10 +168,12 @@ def _trusted(trust: Path | None) -> tuple[list[Genesis], str]:
     """Return the trusted geneses and a description of where they come from."""
     if trust is not None:
         return read_keys(trust), f"in {trust}"
-    folder = trust_folder()
+    folder = trust_directory()
     pinned = [genesis for path in sorted(folder.glob("*.json")) for genesis in read_keys(path)]
     if not pinned:
-        raise Failed(f"no keys are pinned in {folder}; name those to trust with --trust KEYS")
+        raise VerificationFailed(
+            f"no keys are pinned in {folder}; name those to trust with --trust KEYS"
+        )
     return pinned, f"pinned on this machine in {folder}"
 
 
@@ -174,62 +186,65 @@ def _trusted_genesis(cluster: bytes, trust: Path | None) -> tuple[Genesis, str]:
                 f"cluster {cluster.hex()[:12]} ({genesis.name}, {genesis.n} agents, "
                 f"quorum {genesis.quorum}): its keys are {source}"
             )
-    raise Failed(
+    raise VerificationFailed(
         f"cluster {cluster.hex()[:12]} is none of the {len(geneses)} whose keys are {source}: "
         "a key was replaced, or it is another cluster's"
     )
 
 
-def _constitutions(genesis: Genesis, path: Path) -> Sequence[Genesis]:
+def _epoch_configs(genesis: Genesis, path: Path) -> Sequence[Genesis]:
     """Return the genesis and each later epoch configuration that the files next to ``path`` prove."""
     for folder in (path.absolute().parent, path.absolute().parent.parent):
-        charters = folder / CHARTERS
+        charters = folder / EPOCHS_FILE_NAME
         # Skip the epoch configurations of another cluster, even a trusted one.
-        if any(began.charter.cluster == genesis.cluster for began in read_beginnings(charters)):
-            return read_charters(charters, genesis, Ed25519Verifier())
+        if any(
+            began.charter.cluster == genesis.cluster
+            for began in read_unverified_epoch_proofs(charters)
+        ):
+            return read_epoch_configs(charters, genesis, Ed25519Verifier())
     return [genesis]
 
 
-def _epoch_in_words(charter: Genesis, before: Genesis, founding: Rules) -> str:
+def _describe_epoch(charter: Genesis, before: Genesis, founding: Rules) -> str:
     return (
         f"epoch {charter.epoch} from entry {charter.base[0] + 1} on, ordered by an operator under "
-        f"the quorum of epoch {before.epoch}: {difference_in_words(charter, before, founding)}"
+        f"the quorum of epoch {before.epoch}: {describe_epoch_changes(charter, before, founding)}"
     )
 
 
 # --- Ledgers --------------------------------------------------------------------------------------
 
 
-def _seal_of(ledger: Written, *, unsealed: bool) -> Seal | None:
+def _seal_of(ledger: LedgerStream, *, unsealed: bool) -> Seal | None:
     """Return the seal that covers the ledger's last entry, or None if there is none.
 
     Raises:
-        Failed: The seal covers only earlier entries, and ``unsealed`` is not set.
+        VerificationFailed: The seal covers only earlier entries, and ``unsealed`` is not set.
     """
     seal = ledger.seal
     if seal is None or seal.sequence_number >= ledger.count:
         return seal
     if unsealed:
         return None
-    raise Failed(
+    raise VerificationFailed(
         f"entries {seal.sequence_number + 1} to {ledger.count} hold, but no quorum has sealed that the ledger ends "
         "there. While its swarm runs, that takes seconds: run this again. --unsealed lets it pass"
     )
 
 
 def _verify_ledger(
-    ledger: Written, path: Path, trust: Path | None, *, unsealed: bool
+    ledger: LedgerStream, path: Path, trust: Path | None, *, unsealed: bool
 ) -> Iterator[str]:
     genesis, trusted = _trusted_genesis(ledger.genesis.cluster, trust)
     yield trusted
     verifier = Ed25519Verifier()
     founding: tuple[Rules, Manifest] | Exception
     try:
-        founding = _constitution(path, genesis)
-    except (Failed, Malformed) as error:
+        founding = _bootstrap_config(path, genesis)
+    except (VerificationFailed, Malformed) as error:
         founding = error  # Raised later, after the ledger itself is verified.
     try:
-        checked = Verification(genesis, genesis.author_keys(), verifier)
+        checked = LedgerVerifier(genesis, genesis.author_keys(), verifier)
         auditor = None
         if not isinstance(founding, Exception):
             auditor = Auditor(genesis, *founding, verifier)
@@ -240,8 +255,8 @@ def _verify_ledger(
                 if auditor is not None:
                     auditor.take(entry.sequence_number, submission, checked.epochs.constitutions)
         report = checked.end(_seal_of(ledger, unsealed=unsealed), require_seal=not unsealed)
-    except Unproven as error:
-        raise Failed(str(error)) from None
+    except InvalidProof as error:
+        raise VerificationFailed(str(error)) from None
     end = "a quorum sealed its end" if report.sealed else "its end is NOT sealed"
     yield f"{report.entries} entries, each committed by a quorum; chain and signatures hold; {end}"
     if isinstance(founding, Exception):
@@ -250,17 +265,19 @@ def _verify_ledger(
     yield "policy, catalogue and fleet manifest are those that genesis pins"
     for charter in report.constitutions[1:]:
         before = report.constitutions[charter.epoch - 1]
-        yield _epoch_in_words(charter, before, founding[0])
+        yield _describe_epoch(charter, before, founding[0])
     audit = auditor.result()
     if audit.objections:
         more = len(audit.objections) - 1
-        raise Failed(audit.objections[0] + (f" (and {more} more like it)" if more else ""))
+        raise VerificationFailed(
+            audit.objections[0] + (f" (and {more} more like it)" if more else "")
+        )
     yield (
         f"{count} submissions folded again: {audit.incidents} incidents, "
         f"{len(audit.certificates)} certificates, each signed by a quorum"
     )
     for certificate in audit.certificates:
-        yield _in_words(certificate, report.constitutions[certificate.body.epoch])
+        yield _describe_certificate(certificate, report.constitutions[certificate.body.epoch])
     by_node = ", ".join(f"{count} from {node}" for node, count in audit.node_actions)
     nodes = f" and of other nodes ({by_node})" if by_node else ""
     yield f"{audit.actions} reports of the actuator{nodes}, each on a step of a complete certificate"
@@ -268,13 +285,13 @@ def _verify_ledger(
         yield f"{audit.offline_actions} reports of nodes that acted while disconnected, each under a permit"
 
 
-def _constitution(ledger: Path, genesis: Genesis) -> tuple[Rules, Manifest]:
+def _bootstrap_config(ledger: Path, genesis: Genesis) -> tuple[Rules, Manifest]:
     """Read the policy and the manifest from the ledger's directory or its parent."""
     for folder in (ledger.absolute().parent, ledger.absolute().parent.parent):
         policy, manifest = folder / "policy.toml", folder / "fleet.toml"
         if policy.is_file() and manifest.is_file():
             return check_pins(genesis, policy, manifest)
-    raise Failed(
+    raise VerificationFailed(
         f"{ledger.parent}: no policy.toml and fleet.toml beside the ledger; "
         "copy them there from its run, so that the council's fold can be run again"
     )
@@ -286,34 +303,36 @@ def _constitution(ledger: Path, genesis: Genesis) -> tuple[Rules, Manifest]:
 def _verify_certificate(certificate: Certificate, path: Path, trust: Path | None) -> Iterator[str]:
     genesis, trusted = _trusted_genesis(certificate.body.cluster, trust)
     yield trusted
-    epochs = _constitutions(genesis, path)
+    epochs = _epoch_configs(genesis, path)
     if not 0 <= certificate.body.epoch < len(epochs):
-        raise Failed(
+        raise VerificationFailed(
             f"the certificate is of epoch {certificate.body.epoch}; beside it only charters up to "
-            f"epoch {len(epochs) - 1} are proven: copy the run's {CHARTERS} there"
+            f"epoch {len(epochs) - 1} are proven: copy the run's {EPOCHS_FILE_NAME} there"
         )
     constitution = epochs[certificate.body.epoch]
-    objection = objection_to(certificate, constitution, Ed25519Verifier())
+    objection = certificate_rejection_reason(certificate, constitution, Ed25519Verifier())
     if objection:
-        raise Failed(f"the certificate {objection}")
-    yield _in_words(certificate, constitution)
+        raise VerificationFailed(f"the certificate {objection}")
+    yield _describe_certificate(certificate, constitution)
 
 
-def _verify_evidence(evidence: Evidence, path: Path, trust: Path | None) -> Iterator[str]:
+def _verify_evidence(evidence: ByzantineEvidence, path: Path, trust: Path | None) -> Iterator[str]:
     """Verify evidence against each trusted cluster in turn, since evidence has no cluster field."""
     geneses, source = _trusted(trust)
     for genesis in geneses:
-        constitutions = _constitutions(genesis, path)
-        if is_proof(evidence, constitutions, Ed25519Verifier()):
+        constitutions = _epoch_configs(genesis, path)
+        if is_valid_evidence(evidence, constitutions, Ed25519Verifier()):
             yield (
                 f"{evidence.culprit} of cluster {genesis.cluster.hex()[:12]} is convicted of "
                 f"{evidence.kind}; its keys are {source}"
             )
             return
-    raise Failed(f"the two messages convict nobody of the {len(geneses)} clusters {source}")
+    raise VerificationFailed(
+        f"the two messages convict nobody of the {len(geneses)} clusters {source}"
+    )
 
 
-def _in_words(certificate: Certificate, constitution: Genesis) -> str:
+def _describe_certificate(certificate: Certificate, constitution: Genesis) -> str:
     body = certificate.body
     signers = signers_of(certificate, constitution, Ed25519Verifier())
     return (

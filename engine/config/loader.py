@@ -13,29 +13,45 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from engine.config.services import Spellings, manifest_text, read_fleet, take_fleet
+from engine.config.services import ServiceNameMatcher, manifest_text, read_fleet, take_fleet
 from engine.consensus.cluster.fleet_manifest import Manifest, read_manifest
-from engine.consensus.cluster.policy import Automation, Handover, Rules, read_rules, write_rules
+from engine.consensus.cluster.policy import (
+    Automation,
+    EscalationConfig,
+    Rules,
+    read_rules,
+    write_rules,
+)
 from engine.core.codec import Malformed, digest_of, encode
-from engine.core.durations import seconds_of
+from engine.core.durations import parse_duration_s
 from engine.core.io.files import replace_file
-from engine.core.io.toml_files import tables_in
-from engine.core.paths import RunPaths
+from engine.core.io.toml_files import read_toml
+from engine.core.paths import DataPaths
 from engine.core.types import SignalKind
-from engine.llm.mcp.settings import ForeignServer
-from engine.llm.settings import Models
-from engine.notify.settings import Tell
+from engine.llm.mcp.settings import ExternalMcpServerConfig
+from engine.llm.settings import LlmConfig
+from engine.notify.settings import NotifyConfig
 from engine.remediation.orchestrators.command_safety import objection_to
-from engine.remediation.orchestrators.custom_parameters import Turnable
-from engine.remediation.resources.bindings import Binding, Command, fields_of, on_this_machine
+from engine.remediation.orchestrators.custom_parameters import ParameterizedBinding
+from engine.remediation.resources.bindings import (
+    Binding,
+    CommandBinding,
+    fields_of,
+    on_this_machine,
+)
 from engine.remediation.resources.validation import read_resources
 from engine.telemetry.adapters import cloudwatch_settings
-from engine.telemetry.adapters.log_lines import Format, objection_to_level
-from engine.telemetry.adapters.prometheus_settings import Asked, Server
+from engine.telemetry.adapters.log_lines import LogFormat, level_pattern_error
+from engine.telemetry.adapters.prometheus_settings import ProbeSource, PrometheusConfig
 
 T = TypeVar("T")
 R = TypeVar(
-    "R", "LogFile", "Bound", "Promise", cloudwatch_settings.Metric, cloudwatch_settings.LogGroup
+    "R",
+    "LogFile",
+    "MetricLimitConfig",
+    "ProbeConfig",
+    cloudwatch_settings.CloudWatchMetric,
+    cloudwatch_settings.LogGroup,
 )
 Port = Annotated[int, msgspec.Meta(ge=0, le=65_535)]
 
@@ -71,7 +87,7 @@ def _check_url(setting: str, url: str) -> None:
         raise ValueError(f"{setting}: {shown!r} must have the form tcp://HOST:PORT")
 
 
-class Doors(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class IngestConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Listen address for OTLP and Alertmanager webhooks.
 
     ``port`` feeds all agents, and each of the following ports feeds one agent.
@@ -93,7 +109,7 @@ class LogFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     service: str
     path: str = ""
-    format: Format = Format.JSON
+    format: LogFormat = LogFormat.JSON
     """The format of a log file. The formats of the other sources are known."""
     unit: str = ""
     """A systemd unit, read with ``journalctl``."""
@@ -108,12 +124,12 @@ class LogFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """Require exactly one log source and a valid level pattern."""
         if sum(map(bool, (self.path, self.unit, self.container, self.command))) != 1:
             raise ValueError("name one of path, unit, container and command")
-        objection = objection_to_level(self.level) if self.level else ""
+        objection = level_pattern_error(self.level) if self.level else ""
         if objection:
             raise ValueError(objection)
 
 
-class Bound(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class MetricLimitConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A metric with a limit. The swarm warns before the limit is reached."""
 
     service: str
@@ -129,7 +145,7 @@ class Bound(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             raise ValueError("kind is memory, disk, files, pool, queue or quota, limit a number")
 
 
-class Promise(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class ProbeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The probe that checks the SLO. Each agent runs it independently."""
 
     url: HealthUrl = ""
@@ -154,12 +170,14 @@ class Promise(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         if self.ca_file and not Path(self.ca_file).is_absolute():
             raise ValueError(f"ca_file {self.ca_file!r} is a relative path. Write the whole path")
 
-    def asked(self, server: Server | None) -> Asked:
+    def asked(self, server: PrometheusConfig | None) -> ProbeSource:
         """Return the probe's request. A query is sent to ``server``."""
-        return Asked(self.url, self.query, server, self.host or "", self.ca_file, self.verify_tls)
+        return ProbeSource(
+            self.url, self.query, server, self.host or "", self.ca_file, self.verify_tls
+        )
 
 
-class Alerts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class ExternalAlertsConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Settings for the alerts that other systems send."""
 
     repeat: str = "4h"
@@ -170,22 +188,22 @@ class Alerts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def __post_init__(self) -> None:
         """Require ``repeat`` to be a non-zero duration."""
-        if not seconds_of(self.repeat):
+        if not parse_duration_s(self.repeat):
             raise ValueError("repeat is a time, such as 4h")
 
     @property
     def last_ms(self) -> int:
         """The time after which an alert that is not resent counts as resolved."""
-        return 1_000 * seconds_of(self.repeat)
+        return 1_000 * parse_duration_s(self.repeat)
 
 
-class Mirror(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class LedgerMirrorConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A DynamoDB table that the ledger is copied to."""
 
     table: str
 
 
-class Runbooks(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class RunbooksConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The location of the user's runbooks, and the model that searches them."""
 
     folder: str
@@ -206,7 +224,7 @@ class Runbooks(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return str(folder) if self.model and folder.is_dir() else self.model
 
 
-class Changes(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class GitChangesConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The git repository that shows what each release changed."""
 
     repository: str
@@ -217,7 +235,7 @@ class Changes(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return (settings_file.parent / Path(self.repository).expanduser()).absolute()
 
 
-class Events(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class EventExportConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The AWS targets to which the ledger's operations are published as events."""
 
     stream: str = ""
@@ -226,7 +244,7 @@ class Events(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Name of an EventBridge bus."""
 
 
-class Settings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class EngineSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The contents of the settings file."""
 
     fleet: str = ""
@@ -235,32 +253,32 @@ class Settings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Path of the policy file. Without it, the cautious default policy applies."""
     automation: Automation | None = None
     """The swarm's autonomy for each risk level, if no policy file is given."""
-    handover: Handover | None = None
+    handover: EscalationConfig | None = None
     """The escalation command or webhook, if no policy file is given."""
-    tell: Tell | None = None
+    tell: NotifyConfig | None = None
     """The notification channels and recipients. Notifications are updated as an incident changes."""
-    models: Models | None = None
+    models: LlmConfig | None = None
     """The LLMs that write answers and drafts. Without this section, no LLM is used."""
     agents: int = 5
-    doors: Doors | None = None
-    prometheus: tuple[Server, ...] = ()
+    doors: IngestConfig | None = None
+    prometheus: tuple[PrometheusConfig, ...] = ()
     log: tuple[LogFile, ...] = ()
     health: dict[str, HealthUrl] = {}
     """By service: a URL that returns 200 while the service is healthy, or ``tcp://host:port``."""
-    promise: Promise | None = None
-    limit: tuple[Bound, ...] = ()
-    cloudwatch: cloudwatch_settings.Settings | None = None
+    promise: ProbeConfig | None = None
+    limit: tuple[MetricLimitConfig, ...] = ()
+    cloudwatch: cloudwatch_settings.CloudWatchConfig | None = None
     resources: dict[str, Binding] = {}
     """By service: the AWS or local resource that runs it. Services without one are only monitored."""
-    mirror: Mirror | None = None
-    events: Events | None = None
-    runbooks: Runbooks | None = None
-    mcp: dict[str, ForeignServer] = {}
+    mirror: LedgerMirrorConfig | None = None
+    events: EventExportConfig | None = None
+    runbooks: RunbooksConfig | None = None
+    mcp: dict[str, ExternalMcpServerConfig] = {}
     """External MCP servers, and which of their tools may be called about an incident."""
-    alerts: Alerts = Alerts()
+    alerts: ExternalAlertsConfig = ExternalAlertsConfig()
     host: dict[str, HostName] = {}
     """By service: the host name to send with its health check, if the URL has only an IP address."""
-    changes: Changes | None = None
+    changes: GitChangesConfig | None = None
     environment: str | tuple[str, ...] = ()
     """The environment that this instance monitors. Telemetry that names another one is left out."""
 
@@ -273,7 +291,7 @@ class Settings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             _check_url(f"health of {service!r}", url)
 
 
-def read_settings(path: Path) -> tuple[Settings, Manifest, Rules]:
+def read_settings(path: Path) -> tuple[EngineSettings, Manifest, Rules]:
     """Read a settings file, with the fleet and the policy that it contains or refers to.
 
     Raises:
@@ -284,14 +302,17 @@ def read_settings(path: Path) -> tuple[Settings, Manifest, Rules]:
         manifest = read_fleet(path.parent / settings.fleet)
     try:
         settings = _with_known_names(settings, manifest)
-        objection = _objection_to(settings, manifest)
+        objection = _settings_error(settings, manifest)
     except Malformed as error:
         objection = str(error)
     if objection:
         raise Malformed(f"{path}: {objection}")
     if settings.policy:
         return settings, manifest, read_rules(path.parent / settings.policy)
-    automation, handover = settings.automation or Automation(), settings.handover or Handover()
+    automation, handover = (
+        settings.automation or Automation(),
+        settings.handover or EscalationConfig(),
+    )
     return settings, manifest, Rules(automation=automation, handover=handover)
 
 
@@ -302,23 +323,23 @@ def read_policy(path: Path) -> Rules:
         Malformed: The file is missing or invalid.
     """
     try:
-        keys = set(tables_in(path))
+        keys = set(read_toml(path))
     except (OSError, Malformed):
         keys = set()
     return read_settings(path)[2] if keys & {"fleet", "service"} else read_rules(path)
 
 
-def _parse(path: Path) -> tuple[Settings, Manifest | None]:
+def _parse(path: Path) -> tuple[EngineSettings, Manifest | None]:
     """Parse the settings file. Also return the fleet if it is defined inline."""
     try:
-        found = tables_in(path)
+        found = read_toml(path)
     except OSError as error:
         raise Malformed(f"{path}: cannot read the settings: {error.strerror}") from None
     try:
         manifest, found = take_fleet(found, path.stem)
         # Decode resources first, so that an error can list the fields of the resource's kind.
         found["resources"] = read_resources(found.get("resources", {}))
-        return msgspec.convert(found, Settings), manifest
+        return msgspec.convert(found, EngineSettings), manifest
     except Malformed as error:
         raise Malformed(f"{path}: {error}") from None
     except msgspec.ValidationError as error:
@@ -326,13 +347,13 @@ def _parse(path: Path) -> tuple[Settings, Manifest | None]:
         raise Malformed(f"{path}: {error}; see docs/{page}.md for the form") from None
 
 
-def _with_known_names(settings: Settings, manifest: Manifest) -> Settings:
+def _with_known_names(settings: EngineSettings, manifest: Manifest) -> EngineSettings:
     """Return ``settings`` with all service names spelled as in ``manifest``.
 
     Raises:
         Malformed: One table has two spellings of the same service.
     """
-    names = Spellings((it.name, it.aliases) for it in manifest.service)
+    names = ServiceNameMatcher((it.name, it.aliases) for it in manifest.service)
 
     def known(text: str) -> str:
         return names.match(text) or text
@@ -349,7 +370,7 @@ def _with_known_names(settings: Settings, manifest: Manifest) -> Settings:
 
     def callers(binding: Binding) -> Binding:
         """Normalize the caller names in a binding's runtime parameters."""
-        if not isinstance(binding, Turnable) or not binding.dial:
+        if not isinstance(binding, ParameterizedBinding) or not binding.dial:
             return binding
         dials = (msgspec.structs.replace(it, caller=known(it.caller)) for it in binding.dial)
         return msgspec.structs.replace(binding, dial=tuple(dials))
@@ -377,7 +398,7 @@ def _with_known_names(settings: Settings, manifest: Manifest) -> Settings:
     )
 
 
-def _objection_to(settings: Settings, manifest: Manifest) -> str:
+def _settings_error(settings: EngineSettings, manifest: Manifest) -> str:
     named = [
         *settings.resources,
         *settings.health,
@@ -398,7 +419,7 @@ def _objection_to(settings: Settings, manifest: Manifest) -> str:
     if settings.promise is not None and settings.promise.query and not settings.prometheus:
         return "promise: a query needs a Prometheus server to ask; add [[prometheus]]"
     for service, binding in on_this_machine(settings.resources).items():
-        commands = dict(binding.commands) if isinstance(binding, Command) else {}
+        commands = dict(binding.commands) if isinstance(binding, CommandBinding) else {}
         for dial in binding.dial:
             commands |= {f"dial {dial.title}: {it}": argv for it, argv in dial.commands.items()}
             if dial.caller and dial.caller not in callers:
@@ -410,7 +431,7 @@ def _objection_to(settings: Settings, manifest: Manifest) -> str:
     return ""
 
 
-def prepare(settings_file: Path, paths: RunPaths) -> Settings:
+def prepare(settings_file: Path, paths: DataPaths) -> EngineSettings:
     """Copy the settings, manifest and policy into the data directory, where all processes read them.
 
     An existing instance keeps the manifest that its genesis pins and the policy that is in effect.
@@ -436,7 +457,7 @@ def prepare(settings_file: Path, paths: RunPaths) -> Settings:
     return settings
 
 
-def repository_of(settings: Settings | None, paths: RunPaths) -> Path | None:
+def repository_of(settings: EngineSettings | None, paths: DataPaths) -> Path | None:
     """Return the git checkout that the instance's settings refer to, or None if there is none."""
     if settings is None or settings.changes is None:
         return None
@@ -447,7 +468,7 @@ def repository_of(settings: Settings | None, paths: RunPaths) -> Path | None:
     return settings.changes.beside(Path(place))
 
 
-def bound_in(settings: Settings | None) -> dict[str, str]:
+def binding_digests(settings: EngineSettings | None) -> dict[str, str]:
     """Return the digest of each service's resource binding in ``settings``, including its commands."""
     found = settings.resources if settings is not None else {}
     return {name: _digest_of_binding(binding) for name, binding in found.items()}
@@ -459,23 +480,25 @@ def _digest_of_binding(binding: Binding) -> str:
     return digest_of("bound", encode(fields)).hex()[:32]
 
 
-def unordered(manifest: Manifest, settings: Settings | None) -> list[str]:
+def services_with_unapplied_bindings(
+    manifest: Manifest, settings: EngineSettings | None
+) -> list[str]:
     """Return the services whose binding in ``settings`` differs from the pinned one. No action runs on them."""
-    bound = bound_in(settings)
+    bound = binding_digests(settings)
     here = (it for it in manifest.service if it.bound and not it.place)
     return [it.name for it in here if it.bound != bound.get(it.name, "")]
 
 
-def with_bindings(manifest: Manifest, settings: Settings) -> Manifest:
+def with_bindings(manifest: Manifest, settings: EngineSettings) -> Manifest:
     """Return ``manifest`` with each service's binding digest pinned, so that only operators can change it."""
-    bound = bound_in(settings)
+    bound = binding_digests(settings)
     services = tuple(
         msgspec.structs.replace(spec, bound=bound.get(spec.name, "")) for spec in manifest.service
     )
     return msgspec.structs.replace(manifest, service=services)
 
 
-def settings_of(paths: RunPaths) -> Settings | None:
+def settings_of(paths: DataPaths) -> EngineSettings | None:
     """Read the settings in the data directory. Return None for the demo, which has none.
 
     Raises:

@@ -5,17 +5,17 @@ from collections.abc import Callable
 
 import structlog
 
-from engine.config.loader import Settings, settings_of
+from engine.config.loader import EngineSettings, settings_of
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 
-LOOK_EVERY_S = 2.0
+POLL_INTERVAL_S = 2.0
 
 log = structlog.get_logger()
 
 
-async def heed_settings(
-    paths: RunPaths, known: Callable[[], Settings | None], changed: asyncio.Event
+async def watch_settings(
+    paths: DataPaths, known: Callable[[], EngineSettings | None], changed: asyncio.Event
 ) -> None:
     """Set ``changed`` whenever the settings on disk differ from ``known``. Return at once for the demo.
 
@@ -24,7 +24,7 @@ async def heed_settings(
     """
     seen = (0, 0)  # Force a first check: the settings may have changed since they were read.
     while known() is not None:
-        await asyncio.sleep(LOOK_EVERY_S)
+        await asyncio.sleep(POLL_INTERVAL_S)
         stamp = _stamp(paths)
         if stamp == seen:
             continue
@@ -36,7 +36,7 @@ async def heed_settings(
             log.warning("settings_unreadable", why=str(error), remedy="main.py fleet set FILE")
 
 
-def _stamp(paths: RunPaths) -> tuple[int, int]:
+def _stamp(paths: DataPaths) -> tuple[int, int]:
     try:
         found = paths.settings_place.stat()
     except OSError:

@@ -19,17 +19,17 @@ from engine.consensus.cluster.fleet_manifest import (
     _PATTERN,
     MAX_SERVICES,
     Manifest,
-    _misnamed,
-    _name_for,
-    _objection_to,
+    _invalid_names_error,
+    _manifest_error,
+    _suggest_name,
     read_manifest,
 )
 from engine.core.codec import Malformed
-from engine.core.io.toml_files import tables_in
+from engine.core.io.toml_files import read_toml
 from engine.telemetry.service_names import ServiceNames
 
 __all__ = [
-    "Spellings",
+    "ServiceNameMatcher",
     "internal_name",
     "manifest_text",
     "read_fleet",
@@ -37,14 +37,14 @@ __all__ = [
     "toml",
 ]
 
-FLEET = ("name", "earns_trust", "objective", "service", "call")
+FLEET_KEYS = ("name", "earns_trust", "objective", "service", "call")
 """The manifest keys that a settings file may contain instead of referring to a manifest file."""
 SUBJECT = "customers"
-PROMISED_MS = 1_000
-OBJECTIVE = {
+DEFAULT_SLO_LATENCY_MS = 1_000
+DEFAULT_SLO = {
     "subject": SUBJECT,
     "availability_permille": 990,
-    "latency_ms": PROMISED_MS,
+    "latency_ms": DEFAULT_SLO_LATENCY_MS,
     "hold_ms": 5_000,
 }
 """The default SLO: 99 % of requests succeed within one second."""
@@ -60,7 +60,7 @@ def internal_name(written: str) -> str:
     if re.match(_PATTERN, written):
         return written
     digest = hashlib.sha256(written.encode("utf-8", "surrogatepass")).hexdigest()
-    return _name_for(written) or f"service-{digest[:6]}"
+    return _suggest_name(written) or f"service-{digest[:6]}"
 
 
 def take_fleet(found: Tables, default_name: str) -> tuple[Manifest | None, Tables]:
@@ -71,7 +71,7 @@ def take_fleet(found: Tables, default_name: str) -> tuple[Manifest | None, Table
     Raises:
         Malformed: The settings have both an inline fleet and a manifest file, neither, or an invalid fleet.
     """
-    here = [key for key in FLEET if key in found]
+    here = [key for key in FLEET_KEYS if key in found]
     if "fleet" in found:
         if here:
             raise Malformed(f"fleet names a file, and {here[0]!r} stands here too; remove one")
@@ -80,7 +80,7 @@ def take_fleet(found: Tables, default_name: str) -> tuple[Manifest | None, Table
         raise Malformed(
             "there is no service; write [[service]] with a name, or run: main.py connect"
         )
-    rest = {key: value for key, value in found.items() if key not in FLEET}
+    rest = {key: value for key, value in found.items() if key not in FLEET_KEYS}
     rows = [_table(f"service {place}", row) for place, row in enumerate(_list(found, "service"), 1)]
     if len(rows) > MAX_SERVICES:
         raise Malformed(f"{len(rows)} services are listed; a fleet has 1 to {MAX_SERVICES}")
@@ -90,7 +90,7 @@ def take_fleet(found: Tables, default_name: str) -> tuple[Manifest | None, Table
         if not isinstance(name, str) or not name.strip():
             raise Malformed(f'service {place} has no name; write name = "orders" as you call it')
         calls += _calls_of(name, row.pop("calls", []))
-        _put(rest, "resources", name, _with_dials(name, row))
+        _put(rest, "resources", name, _resource_with_parameters(name, row))
         _put(rest, "health", name, row.pop("health", None))
         _put(rest, "host", name, row.pop("host", None))
         log = row.pop("log", None)
@@ -100,7 +100,7 @@ def take_fleet(found: Tables, default_name: str) -> tuple[Manifest | None, Table
     return _manifest(found, rows, calls, default_name), rest
 
 
-def _with_dials(service: str, row: Tables) -> object:
+def _resource_with_parameters(service: str, row: Tables) -> object:
     """Remove a service's resource and runtime parameters from ``row``, and return them as one table."""
     resource, dials = row.pop("resource", None), row.pop("dial", None)
     if dials is None:
@@ -122,7 +122,7 @@ def _calls_of(caller: str, callees: object) -> list[Tables]:
     return [{"caller": caller, "callee": it} for it in callees]
 
 
-class Spellings(ServiceNames):
+class ServiceNameMatcher(ServiceNames):
     """Finds a fleet's services by any spelling of their names and aliases."""
 
     def __init__(self, services: Iterable[tuple[str, Iterable[str]]]) -> None:
@@ -139,8 +139,8 @@ def read_fleet(path: Path) -> Manifest:
     """
     found: Tables = {}
     with suppress(OSError, Malformed):
-        found = tables_in(path)
-    if not _misnamed(found):
+        found = read_toml(path)
+    if not _invalid_names_error(found):
         return read_manifest(path)
     try:
         manifest, rest = take_fleet(found, path.stem)
@@ -148,20 +148,20 @@ def read_fleet(path: Path) -> Manifest:
         raise Malformed(f"{path}: {error}") from None
     if manifest is None or rest:
         raise Malformed(
-            f"{path}: a manifest has {', '.join(FLEET)} alone; remove {next(iter(rest))!r}"
+            f"{path}: a manifest has {', '.join(FLEET_KEYS)} alone; remove {next(iter(rest))!r}"
         )
     return manifest
 
 
 def _manifest(found: Tables, rows: list[Tables], calls: list[Tables], name: str) -> Manifest:
     services = [{"kind": "http", "release": "1", **_named(row)} for row in rows]
-    spellings = Spellings((it["name"], it["aliases"]) for it in services)
+    spellings = ServiceNameMatcher((it["name"], it["aliases"]) for it in services)
 
     def known(text: object) -> object:
         return (isinstance(text, str) and spellings.match(text)) or _internal(text)
 
     edges = [{**it, **{end: known(it.get(end)) for end in ("caller", "callee")}} for it in calls]
-    objective = {**OBJECTIVE, **_table("objective", found.get("objective", {}))}
+    objective = {**DEFAULT_SLO, **_table("objective", found.get("objective", {}))}
     tables = {
         "name": _internal(found.get("name", name)),
         "earns_trust": found.get("earns_trust", False),
@@ -173,7 +173,7 @@ def _manifest(found: Tables, rows: list[Tables], calls: list[Tables], name: str)
         manifest = msgspec.convert(tables, Manifest)
     except msgspec.ValidationError as error:
         raise Malformed(f"{error}; see docs/operations.md for the form") from None
-    objection = _objection_to(manifest)
+    objection = _manifest_error(manifest)
     if objection:
         raise Malformed(objection)
     return manifest

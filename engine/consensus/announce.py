@@ -2,13 +2,13 @@
 
 import msgspec
 
-from engine.core.types import AgentId, Entry
+from engine.core.types import AgentId, LedgerEntry
 
 
-class Announced(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+class EntryAnnouncement(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """An entry that an agent executed. Its commit certificate proves that it is valid."""
 
-    entry: Entry
+    entry: LedgerEntry
     chain: bytes
     """The sender's chain digest after the entry. It is unverified and for display only."""
 

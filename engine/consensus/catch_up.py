@@ -5,8 +5,8 @@ the NEW-VIEW, the stable checkpoint, or entries with their commit certificates. 
 full history, so state transfer consists of entries only.
 """
 
-from engine.consensus.commit_certificate import Unproven, check_entry
-from engine.consensus.committee import Refused
+from engine.consensus.commit_certificate import InvalidProof, check_entry
+from engine.consensus.committee import FrameRejected
 from engine.consensus.effects import Broadcast, Serve
 from engine.consensus.execution import Execution
 from engine.consensus.messages import (
@@ -14,23 +14,23 @@ from engine.consensus.messages import (
     Entries,
     Fetch,
     FetchBatches,
-    Stable,
+    ReplicaStatusMessage,
     StableCheckpoint,
-    Status,
+    StableCheckpointPacket,
     Vote,
 )
-from engine.consensus.state import State
+from engine.consensus.state import ReplicaState
 from engine.consensus.view_change import check_stable
 
 
 class CatchUp:
     """Broadcasts this replica's status, fetches missing entries and helps lagging peers."""
 
-    def __init__(self, state: State, execution: Execution) -> None:
+    def __init__(self, state: ReplicaState, execution: Execution) -> None:
         """Operate on ``state``, and pass fetched entries to ``execution``."""
         self._state = state
         self._execution = execution
-        self._peers: dict[int, tuple[Status, bytes]] = {}
+        self._peers: dict[int, tuple[ReplicaStatusMessage, bytes]] = {}
         self._proved: dict[int, int] = {}
         """The newest stable checkpoint that each peer has proved."""
         self._further: set[int] = set()
@@ -102,7 +102,7 @@ class CatchUp:
             return
         self._said, self._said_ms = news, s.now_ms
         committee = s.committee
-        message = Status(
+        message = ReplicaStatusMessage(
             committee.cluster,
             committee.epoch,
             s.me,
@@ -124,15 +124,15 @@ class CatchUp:
 
     # --- receiving --------------------------------------------------------------------------------
 
-    def on_status(self, status: Status, frame: bytes) -> None:
+    def on_status(self, status: ReplicaStatusMessage, frame: bytes) -> None:
         """Record a peer's status, and send it the NEW-VIEW or stable checkpoint if it lacks one.
 
         Raises:
-            Refused: The signature is invalid.
+            FrameRejected: The signature is invalid.
         """
         s = self._state
         if not s.committee.signed(frame, status):
-            raise Refused("signature does not fit")
+            raise FrameRejected("signature does not fit")
         kept = self._peers.get(status.replica)
         if kept is not None and (
             kept[0].executed == status.executed and kept[0].chain != status.chain
@@ -146,18 +146,18 @@ class CatchUp:
         if older_view and s.entered and s.new_view_frame:
             self._help(status.replica, Vote(s.new_view_frame))
         elif status.stable < s.checkpoints.stable.sequence_number:
-            self._help(status.replica, Stable(s.checkpoints.stable))
+            self._help(status.replica, StableCheckpointPacket(s.checkpoints.stable))
 
-    def _help(self, peer: int, packet: Vote | Stable) -> None:
+    def _help(self, peer: int, packet: Vote | StableCheckpointPacket) -> None:
         s = self._state
         self._helped_ms[peer] = s.now_ms + s.settings.status_ms
         s.send(peer, packet)
 
-    def on_stable(self, peer: int, packet: Stable) -> None:
+    def on_stable(self, peer: int, packet: StableCheckpointPacket) -> None:
         """Accept a peer's newer stable checkpoint. It takes effect once this replica has reached it.
 
         Raises:
-            Refused: The checkpoint's proof is invalid.
+            FrameRejected: The checkpoint's proof is invalid.
         """
         s = self._state
         if packet.checkpoint.sequence_number <= s.checkpoints.stable.sequence_number:
@@ -174,7 +174,7 @@ class CatchUp:
             self._further.add(peer)
             self._said = ()
         elif handover is not None and s.now_ms >= self._helped_ms.get(peer, 0):
-            self._help(peer, Stable(handover))
+            self._help(peer, StableCheckpointPacket(handover))
 
     def on_fetch(self, peer: int, packet: Fetch) -> None:
         """Serve ledger entries to a peer, within the rate limit."""
@@ -189,7 +189,7 @@ class CatchUp:
         """Verify and execute the fetched entries that are next in sequence.
 
         Raises:
-            Refused: An entry's commit certificate is invalid.
+            FrameRejected: An entry's commit certificate is invalid.
         """
         s = self._state
         before = s.executed
@@ -200,8 +200,8 @@ class CatchUp:
                 continue
             try:
                 check_entry(entry, s.epochs.committee)
-            except Unproven as error:
-                raise Refused(str(error)) from None
+            except InvalidProof as error:
+                raise FrameRejected(str(error)) from None
             if s.is_at_end:
                 # A quorum of the next epoch committed it, so this epoch is over.
                 s.superseded = True

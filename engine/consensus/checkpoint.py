@@ -5,7 +5,7 @@ from engine.consensus.log import certificate_of
 from engine.consensus.messages import Ballot, StableCheckpoint
 
 
-class Diverged(RuntimeError):
+class ReplicaDiverged(RuntimeError):
     """This replica's history differs from a quorum's. It must stop so that an operator can investigate.
 
     Either more than f replicas are Byzantine, or this replica's state is corrupt.
@@ -46,14 +46,14 @@ class Checkpoints:
         """Adopt the offered checkpoint if this replica has reached it. Return True if it was adopted.
 
         Raises:
-            Diverged: This replica reached the checkpoint with a different chain digest.
+            ReplicaDiverged: This replica reached the checkpoint with a different chain digest.
         """
         offered = self._offered
         if offered is None or offered.sequence_number not in self._reached:
             return False
         own = self._reached[offered.sequence_number]
         if own != offered.chain:
-            raise Diverged(
+            raise ReplicaDiverged(
                 f"a quorum has chain {offered.chain.hex()[:12]} at {offered.sequence_number}, "
                 f"this replica has {own.hex()[:12]}; stop it and compare the ledgers"
             )

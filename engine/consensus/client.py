@@ -6,21 +6,21 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from engine.consensus.cluster.genesis import Genesis
-from engine.consensus.committee import Committee, Refused
-from engine.consensus.effects import Began
-from engine.consensus.epoch_proof import succeeding
-from engine.consensus.messages import Ordered
+from engine.consensus.committee import Committee, FrameRejected
+from engine.consensus.effects import EpochStartProof
+from engine.consensus.epoch_proof import next_committee
+from engine.consensus.messages import OrderedReply
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, decode, encode
 from engine.core.interfaces import Bus
 from engine.core.signing import Domain, Signer, Verifier
 from engine.core.types import AuthorId, Operation, Signed, Submission
 
-FIRST_PAUSE_S = 0.25
+FIRST_RETRY_DELAY_S = 0.25
 """A decision takes about 20 ms, so the client resends after about ten times that."""
-LAST_PAUSE_S = 2.0
-MOST_UNDER_WAY = 64
-MOST_WAITING = 256
+MAX_RETRY_DELAY_S = 2.0
+MAX_IN_FLIGHT = 64
+MAX_WAITING = 256
 
 
 class Overloaded(RuntimeError):
@@ -28,7 +28,7 @@ class Overloaded(RuntimeError):
 
 
 @dataclass
-class _UnderWay:
+class _InFlightSubmission:
     """A submission in flight, with the sequence number that each replica reported for it."""
 
     done: asyncio.Event = field(default_factory=asyncio.Event)
@@ -60,14 +60,14 @@ class Submitter:
         self._author = author
         self._committee = Committee(genesis, verifier)
         self._cluster = genesis.cluster
-        self.on_charter: Callable[[Began], None] = lambda _: None
+        self.on_charter: Callable[[EpochStartProof], None] = lambda _: None
         """Callback for each new epoch. It receives the proof that the epoch began."""
-        self.charters: Callable[[], Sequence[Began]] = tuple
+        self.charters: Callable[[], Sequence[EpochStartProof]] = tuple
         """Callback that returns all stored epoch proofs. It is used when one was missed on the bus."""
         self._clock = clock
         self._counter = after
-        self._under_way: dict[int, _UnderWay] = {}
-        self._room = asyncio.Semaphore(MOST_UNDER_WAY)
+        self._under_way: dict[int, _InFlightSubmission] = {}
+        self._room = asyncio.Semaphore(MAX_IN_FLIGHT)
         self._waiting = 0
         self._subscribed = False
 
@@ -85,7 +85,7 @@ class Submitter:
         Raises:
             Overloaded: Too many submissions are already waiting.
         """
-        if self._waiting >= MOST_WAITING:
+        if self._waiting >= MAX_WAITING:
             raise Overloaded(f"{self._author}: {self._waiting} submissions wait to be ordered")
         await self._subscribe()
         self._waiting += 1
@@ -96,8 +96,8 @@ class Submitter:
             self._waiting -= 1
 
     async def _insist(self, counter: int, operations: tuple[Operation, ...]) -> int:
-        waiting = self._under_way[counter] = _UnderWay()
-        pause_s = FIRST_PAUSE_S
+        waiting = self._under_way[counter] = _InFlightSubmission()
+        pause_s = FIRST_RETRY_DELAY_S
         epoch, frame = -1, b""
         try:
             while True:
@@ -110,7 +110,7 @@ class Submitter:
                     async with asyncio.timeout(pause_s):
                         await waiting.done.wait()
                 except TimeoutError:
-                    pause_s = min(2 * pause_s, LAST_PAUSE_S)
+                    pause_s = min(2 * pause_s, MAX_RETRY_DELAY_S)
                 else:
                     return waiting.number
         finally:
@@ -121,7 +121,7 @@ class Submitter:
         payload = encode(Submission(self._cluster, epoch, self._author, counter, operations))
         return encode(Signed(payload, self._signer.sign(Domain.SUBMISSION, payload)))
 
-    def follow(self, began: Began) -> None:
+    def follow(self, began: EpochStartProof) -> None:
         """Switch to the epoch that ``began`` proves, if it is the next one."""
         if began.charter.epoch > self._committee.epoch + 1:
             # An epoch was missed: catch up from the stored proofs.
@@ -130,10 +130,10 @@ class Submitter:
                     self._follow(earlier)
         self._follow(began)
 
-    def _follow(self, began: Began) -> None:
+    def _follow(self, began: EpochStartProof) -> None:
         try:
-            following = succeeding(began, self._committee)
-        except Refused:
+            following = next_committee(began, self._committee)
+        except FrameRejected:
             return
         self.speak_in(following.genesis)
         self.on_charter(began)
@@ -163,11 +163,11 @@ class Submitter:
     def _heard(self, _subject: str, payload: bytes) -> None:
         if b"began" in payload[:16]:
             with suppress(Malformed):
-                self.follow(decode(payload, Began))
+                self.follow(decode(payload, EpochStartProof))
             return
         try:
             notice = self._committee.read(payload)
-            if not isinstance(notice, Ordered):
+            if not isinstance(notice, OrderedReply):
                 return
             # Skip the signature check if no submission in the reply is still awaited.
             own = [
@@ -177,7 +177,7 @@ class Submitter:
             ]
             if not own or not self._committee.signed(payload, notice):
                 return
-        except Refused:
+        except FrameRejected:
             return
         for counter in own:
             waiting = self._under_way[counter]

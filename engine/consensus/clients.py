@@ -7,8 +7,8 @@ from heapq import heappop, heappush
 
 import msgspec
 
-from engine.core.codec import Malformed, opener_of
-from engine.core.types import AuthorId, Digest, Entry, Submission
+from engine.core.codec import Malformed, make_signed_decoder
+from engine.core.types import AuthorId, Digest, LedgerEntry, Submission
 
 Key = tuple[AuthorId, int]
 """The unique ID of a submission: (author, counter)."""
@@ -17,7 +17,9 @@ REMEMBERED_PER_AUTHOR = 1024
 """Number of counters kept per author. Older ones count as ordered; no author has this many in flight."""
 
 
-class Heading(msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True):
+class SubmissionHeader(
+    msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True
+):
     """A ``Submission`` whose operations are left undecoded, since consensus does not interpret them."""
 
     cluster: Digest
@@ -27,12 +29,12 @@ class Heading(msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unk
     operations: msgspec.Raw
 
 
-Known = Callable[[bytes], Key | None]
+SubmissionKeyLookup = Callable[[bytes], Key | None]
 """Cache lookup that returns the key of an already decoded frame, or None."""
 
-open_heading = opener_of(Heading)
+open_submission_header = make_signed_decoder(SubmissionHeader)
 """Decode the header of the submission in a frame. Raises ``Malformed`` if it is invalid."""
-_open_submission = opener_of(Submission)
+_open_submission = make_signed_decoder(Submission)
 
 
 def submission_in(frame: bytes) -> Submission:
@@ -44,11 +46,11 @@ def submission_in(frame: bytes) -> Submission:
     return _open_submission(frame)
 
 
-def _unread(_frame: bytes) -> None:
+def _no_cached_key(_frame: bytes) -> None:
     return None
 
 
-class Counted(msgspec.Struct, frozen=True):
+class AuthorCounters(msgspec.Struct, frozen=True):
     """One author's entry in a ``ClientTable``, in serializable form."""
 
     author: AuthorId
@@ -72,17 +74,17 @@ class ClientTable:
         """Each author's counters as a heap, so that the lowest is evicted first."""
         self._floor: dict[AuthorId, int] = {}
 
-    def kept(self) -> tuple[Counted, ...]:
+    def kept(self) -> tuple[AuthorCounters, ...]:
         """Return the table's contents in a deterministic order."""
         found = []
         for author in sorted(self._ordered):
             pairs = sorted(self._ordered[author].items())
             counters, numbers = zip(*pairs, strict=True)
-            found.append(Counted(author, self.floor(author), counters, numbers))
+            found.append(AuthorCounters(author, self.floor(author), counters, numbers))
         return tuple(found)
 
     @classmethod
-    def knowing(cls, kept: Iterable[Counted]) -> "ClientTable":
+    def knowing(cls, kept: Iterable[AuthorCounters]) -> "ClientTable":
         """Restore a table from the output of ``kept``."""
         table = cls()
         for it in kept:
@@ -112,19 +114,21 @@ class ClientTable:
         """Return the highest ordered counter of ``author``, or 0 if there is none."""
         return max(self._ordered.get(author, {}), default=0)
 
-    def note(self, entry: Entry, known: Known = _unread) -> tuple[Key, ...]:
+    def note(
+        self, entry: LedgerEntry, known: SubmissionKeyLookup = _no_cached_key
+    ) -> tuple[Key, ...]:
         """Record the next ``entry``, and return the keys of its submissions that were not ordered before.
 
         ``known`` is a cache that avoids decoding frames again.
         """
         return tuple(self._fresh(entry, known))
 
-    def fresh(self, entry: Entry) -> tuple[Submission, ...]:
+    def fresh(self, entry: LedgerEntry) -> tuple[Submission, ...]:
         """Record the next ``entry``, and return its new submissions, skipping malformed ones."""
         return tuple(submission for submission, _ in self.fresh_frames(entry))
 
     def fresh_frames(
-        self, entry: Entry, known: Known = _unread
+        self, entry: LedgerEntry, known: SubmissionKeyLookup = _no_cached_key
     ) -> tuple[tuple[Submission, bytes], ...]:
         """Record the next ``entry``, and return each new submission with its encoded ``Signed`` frame."""
         found = []
@@ -133,13 +137,13 @@ class ClientTable:
                 found.append((submission_in(frame), frame))
         return tuple(found)
 
-    def _fresh(self, entry: Entry, known: Known) -> dict[Key, bytes]:
+    def _fresh(self, entry: LedgerEntry, known: SubmissionKeyLookup) -> dict[Key, bytes]:
         found = {}
         for frame in entry.batch:
             key = known(frame)
             if key is None:
                 try:
-                    heading = open_heading(frame)
+                    heading = open_submission_header(frame)
                 except Malformed:
                     continue  # A quorum ordered this frame, but it has no readable author.
                 key = heading.author, heading.counter
@@ -160,7 +164,7 @@ class ClientTable:
             self._floor[author] = forgotten
 
 
-class Waiting(msgspec.Struct, gc=False):
+class PendingSubmission(msgspec.Struct, gc=False):
     """A submission that is not ordered yet."""
 
     frame: bytes
@@ -173,13 +177,13 @@ class Waiting(msgspec.Struct, gc=False):
 
 
 @dataclass
-class Pending:
+class SubmissionQueue:
     """The submissions that are not ordered yet, oldest first. Bounded in total and per author."""
 
     most: int
     most_per_author: int
     most_bytes_per_author: int
-    waiting: dict[Key, Waiting] = field(default_factory=dict)
+    waiting: dict[Key, PendingSubmission] = field(default_factory=dict)
     unproposed: int = 0
     """Number of submissions that are not in any batch of the current view."""
     _by_author: dict[AuthorId, int] = field(default_factory=dict)
@@ -195,7 +199,7 @@ class Pending:
             return False
         if size > self.most_bytes_per_author:
             return False
-        self.waiting[key] = Waiting(frame, now_ms)
+        self.waiting[key] = PendingSubmission(frame, now_ms)
         self.unproposed += 1
         self._by_author[author] = count + 1
         self._bytes[author] = size

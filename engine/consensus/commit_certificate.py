@@ -5,13 +5,13 @@ from collections.abc import Iterable
 import msgspec
 
 from engine.consensus.cluster.genesis import Genesis
-from engine.consensus.committee import Committee, Refused
-from engine.consensus.messages import Commit, Status
+from engine.consensus.committee import Committee, FrameRejected
+from engine.consensus.messages import Commit, ReplicaStatusMessage
 from engine.core.signing import Verifier
-from engine.core.types import Entry
+from engine.core.types import LedgerEntry
 
 
-class Unproven(ValueError):
+class InvalidProof(ValueError):
     """The proof of an entry or a seal is invalid. The message gives the reason."""
 
 
@@ -23,32 +23,32 @@ class Seal(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=T
     statuses: tuple[bytes, ...]
 
 
-def check_entry(entry: Entry, committee: Committee) -> None:
+def check_entry(entry: LedgerEntry, committee: Committee) -> None:
     """Check that exactly a quorum of ``committee`` signed COMMIT votes for ``entry``.
 
     Raises:
-        Unproven: The commit certificate is invalid.
+        InvalidProof: The commit certificate is invalid.
     """
     if entry.sequence_number < 1:
-        raise Unproven(f"entry {entry.sequence_number}: numbers begin at 1")
+        raise InvalidProof(f"entry {entry.sequence_number}: numbers begin at 1")
     digest = committee.digest_of(entry.batch)
     if len(entry.commits) > committee.quorum:
-        raise Unproven(f"entry {entry.sequence_number}: it holds more votes than a quorum")
+        raise InvalidProof(f"entry {entry.sequence_number}: it holds more votes than a quorum")
     voters: set[int] = set()
     for frame in entry.commits:
         try:
             vote = committee.read(frame)
             if not isinstance(vote, Commit) or vote.digest != digest:
-                raise Refused("is no COMMIT for this batch")
+                raise FrameRejected("is no COMMIT for this batch")
             if (vote.view, vote.sequence_number) != (entry.view, entry.sequence_number):
-                raise Refused("is for another place")
+                raise FrameRejected("is for another place")
             if not committee.signed(frame, vote):
-                raise Refused("is not signed by its sender")
-        except Refused as error:
-            raise Unproven(f"entry {entry.sequence_number}: a commit vote {error}") from None
+                raise FrameRejected("is not signed by its sender")
+        except FrameRejected as error:
+            raise InvalidProof(f"entry {entry.sequence_number}: a commit vote {error}") from None
         voters.add(vote.replica)
     if len(voters) < committee.quorum:
-        raise Unproven(
+        raise InvalidProof(
             f"entry {entry.sequence_number}: {len(voters)} replicas committed it, "
             f"{committee.quorum} are needed"
         )
@@ -58,17 +58,17 @@ def verify_seal(seal: Seal, head: int, chain: bytes, genesis: Genesis, verifier:
     """Check that a quorum attests that the ledger ends at ``head`` with the digest ``chain``.
 
     Raises:
-        Unproven: The seal is for another head, or a quorum did not sign it.
+        InvalidProof: The seal is for another head, or a quorum did not sign it.
     """
     if (seal.sequence_number, seal.chain) != (head, chain):
-        raise Unproven(
+        raise InvalidProof(
             f"the seal is for sequence number {seal.sequence_number}, the ledger ends at {head}: "
             "entries are missing, or were changed"
         )
     committee = Committee(genesis, verifier)
     sealed = seal_from(seal.statuses[: genesis.n], head, chain, committee)
     if sealed is None:
-        raise Unproven(f"no quorum of {genesis.quorum} signed the seal at {head}")
+        raise InvalidProof(f"no quorum of {genesis.quorum} signed the seal at {head}")
 
 
 def seal_from(
@@ -79,9 +79,12 @@ def seal_from(
     for frame in frames:
         try:
             status = committee.open(frame)
-        except Refused:
+        except FrameRejected:
             continue
-        if isinstance(status, Status) and (status.executed, status.chain) == (head, chain):
+        if isinstance(status, ReplicaStatusMessage) and (status.executed, status.chain) == (
+            head,
+            chain,
+        ):
             good.setdefault(status.replica, frame)
     if len(good) < committee.quorum:
         return None

@@ -3,27 +3,33 @@
 from collections.abc import Callable
 from functools import lru_cache
 
-from engine.consensus.clients import Key, open_heading
+from engine.consensus.clients import Key, open_submission_header
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.quorum import weak_quorum_of
 from engine.consensus.digests import batch_digester
-from engine.consensus.frame_cache import Readings
-from engine.consensus.messages import AnyMessage, Message, Packet, decode_packet, open_message
-from engine.core.codec import Malformed, encode, parts_of
+from engine.consensus.frame_cache import VerifiedFrameCache
+from engine.consensus.messages import (
+    AnyMessage,
+    ConsensusMessage,
+    Packet,
+    decode_packet,
+    open_message,
+)
+from engine.core.codec import Malformed, encode, split_signed
 from engine.core.signing import Domain, Signer, Verifier
 from engine.core.types import AgentId, Signed
 
 _CONSENSUS, _SUBMISSION = Domain.CONSENSUS, Domain.SUBMISSION
 """Looked up once, because accessing an ``Enum`` member costs as much as decoding a vote."""
-MOST_DIGESTS = 32
+MAX_CACHED_DIGESTS = 32
 """Number of cached batch digests, which is more than the number of batches in flight."""
 
 
-class Refused(ValueError):
+class FrameRejected(ValueError):
     """A frame was rejected, for the reason in the message. This is not evidence against its sender."""
 
 
-class OtherEpoch(Refused):
+class OtherEpoch(FrameRejected):
     """The frame belongs to another epoch of this cluster. Its signature was not verified."""
 
     def __init__(self, epoch: int) -> None:
@@ -58,11 +64,11 @@ class Committee:
         """Return an agent's replica number, or None if it is not a member."""
         self.verifier = verifier
         self.unpack = unpack
-        self.digest_of = lru_cache(MOST_DIGESTS)(batch_digester(self.cluster, self.epoch))
+        self.digest_of = lru_cache(MAX_CACHED_DIGESTS)(batch_digester(self.cluster, self.epoch))
         """Return the digest of a batch, which is the value that replicas vote on."""
         self._following: Committee | None = None
-        self._messages: Readings[AnyMessage] = Readings()
-        self._submissions: Readings[Key] = Readings()
+        self._messages: VerifiedFrameCache[AnyMessage] = VerifiedFrameCache()
+        self._submissions: VerifiedFrameCache[Key] = VerifiedFrameCache()
         """Cache of the frames whose signature was verified."""
         self._known_message = self._messages.get
         self.known_submission = self._submissions.get
@@ -85,7 +91,7 @@ class Committee:
         """Return the primary of ``view``. The rotation is fixed, even if a replica is quarantined."""
         return view % self.n
 
-    def sign(self, signer: Signer, message: Message) -> bytes:
+    def sign(self, signer: Signer, message: ConsensusMessage) -> bytes:
         """Sign ``message`` and return it as an encoded ``Signed``."""
         payload = encode(message)
         return encode(Signed(payload, signer.sign(_CONSENSUS, payload)))
@@ -94,25 +100,25 @@ class Committee:
         """Decode the message in ``frame`` without verifying its signature.
 
         Raises:
-            Refused: The frame is malformed, from another cluster or epoch, or not from a member.
+            FrameRejected: The frame is malformed, from another cluster or epoch, or not from a member.
         """
         try:
             message = open_message(frame)
         except Malformed as error:
-            raise Refused(f"malformed: {error}") from None
+            raise FrameRejected(f"malformed: {error}") from None
         if message.cluster != self.cluster:
-            raise Refused("of another cluster")
+            raise FrameRejected("of another cluster")
         if message.epoch != self.epoch:
             raise OtherEpoch(message.epoch)
         if message.replica >= self.n:
-            raise Refused("of no member")
+            raise FrameRejected("of no member")
         return message
 
     def signed(self, frame: bytes, message: AnyMessage) -> bool:
         """Check whether the sender named in ``message`` signed ``frame``, from which it was decoded."""
         if self._known_message(frame) is not None:
             return True
-        payload, signature = parts_of(frame)
+        payload, signature = split_signed(frame)
         key = self._keys[message.replica]
         if not self.verifier.verify(key, _CONSENSUS, payload, signature):
             return False
@@ -123,56 +129,56 @@ class Committee:
         """Decode the message in ``frame`` and verify its signature.
 
         Raises:
-            Refused: The frame cannot be decoded or its signature is invalid.
+            FrameRejected: The frame cannot be decoded or its signature is invalid.
         """
         known = self._known_message(frame)
         if known is not None:
             return known
         message = self.read(frame)
         if not self.signed(frame, message):
-            raise Refused("signature does not fit")
+            raise FrameRejected("signature does not fit")
         return message
 
     def read_submission(self, frame: bytes) -> Key:
         """Return the key of the submission in ``frame`` without verifying its signature.
 
         Raises:
-            Refused: The frame is malformed, from another cluster or epoch, or from an unknown author.
+            FrameRejected: The frame is malformed, from another cluster or epoch, or from an unknown author.
         """
         known = self.known_submission(frame)
         if known is not None:
             return known
         try:
-            heading = open_heading(frame)
+            heading = open_submission_header(frame)
         except Malformed as error:
-            raise Refused(f"malformed submission: {error}") from None
+            raise FrameRejected(f"malformed submission: {error}") from None
         if heading.cluster != self.cluster or heading.epoch != self.epoch:
-            raise Refused("submission for another cluster or epoch")
+            raise FrameRejected("submission for another cluster or epoch")
         if heading.author not in self._author_keys:
-            raise Refused("submission of an unknown author")
+            raise FrameRejected("submission of an unknown author")
         if not 0 <= heading.counter < 2**62:
-            raise Refused("submission with an impossible counter")
+            raise FrameRejected("submission with an impossible counter")
         return heading.author, heading.counter
 
     def check_submission(self, frame: bytes, key: Key) -> None:
         """Check that the author in ``key`` signed ``frame``, from which the key was decoded.
 
         Raises:
-            Refused: The signature is invalid.
+            FrameRejected: The signature is invalid.
         """
         if self.known_submission(frame) is not None:
             return
-        payload, signature = parts_of(frame)
+        payload, signature = split_signed(frame)
         author_key = self._author_keys[key[0]]
         if not self.verifier.verify(author_key, _SUBMISSION, payload, signature):
-            raise Refused("signature of the submission does not fit")
+            raise FrameRejected("signature of the submission does not fit")
         self._submissions.keep(frame, key)
 
     def open_submission(self, frame: bytes) -> Key:
         """Verify the submission in ``frame`` and return its key.
 
         Raises:
-            Refused: The frame cannot be decoded or its signature is invalid.
+            FrameRejected: The frame cannot be decoded or its signature is invalid.
         """
         key = self.read_submission(frame)
         self.check_submission(frame, key)

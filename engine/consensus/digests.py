@@ -9,15 +9,15 @@ votes.
 from collections.abc import Callable
 
 from engine.consensus.messages import Batch
-from engine.core.codec import digester_of
-from engine.core.types import Digest, Entry
+from engine.core.codec import make_digester
+from engine.core.types import Digest, LedgerEntry
 
-_link = digester_of("chain")
+_link = make_digester("chain")
 
 
 def batch_digester(cluster: bytes, epoch: int) -> Callable[[Batch], Digest]:
     """Return a function that computes batch digests for one cluster and epoch."""
-    digest = digester_of("batch", cluster, epoch.to_bytes(8, "big"))
+    digest = make_digester("batch", cluster, epoch.to_bytes(8, "big"))
     return lambda batch: digest(*batch)
 
 
@@ -31,7 +31,7 @@ def chain_link(previous: bytes, sequence_number: int, digest: bytes) -> Digest:
     return _link(previous, sequence_number.to_bytes(8, "big"), digest)
 
 
-def chain_after(previous: bytes, entry: Entry, cluster: bytes, epoch: int) -> Digest:
+def chain_after(previous: bytes, entry: LedgerEntry, cluster: bytes, epoch: int) -> Digest:
     """Return the chain digest after appending ``entry``."""
     digest = batch_digest(cluster, epoch, entry.batch)
     return chain_link(previous, entry.sequence_number, digest)

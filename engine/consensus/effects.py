@@ -2,10 +2,15 @@
 
 import msgspec
 
-from engine.consensus.cluster.epoch_changes import Charter
-from engine.consensus.evidence import Evidence
-from engine.consensus.messages import AnyMessage, Place, Prepared, StableCheckpoint
-from engine.core.types import AgentId, Entry
+from engine.consensus.cluster.epoch_changes import EpochConfig
+from engine.consensus.evidence import ByzantineEvidence
+from engine.consensus.messages import (
+    AnyMessage,
+    MessagePosition,
+    PreparedCertificate,
+    StableCheckpoint,
+)
+from engine.core.types import AgentId, LedgerEntry
 
 
 class Value(msgspec.Struct, frozen=True, gc=False):
@@ -40,53 +45,55 @@ Event = Receive | Submit | Tick
 # --- vote log records, which survive a crash ------------------------------------------------------
 
 
-class Record(msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True):
+class VoteLogRecord(
+    msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True
+):
     """Base class of the records in the vote log."""
 
 
-class Voted(Record, frozen=True, tag="voted"):
+class VoteRecord(VoteLogRecord, frozen=True, tag="voted"):
     """A message that this replica signed. It is written to disk before it is sent."""
 
     frame: bytes
 
 
-class Accepted(Record, frozen=True, tag="accepted"):
+class PrePrepareRecord(VoteLogRecord, frozen=True, tag="accepted"):
     """A PRE-PREPARE that this replica accepted, with its batch."""
 
     frame: bytes
     batch: tuple[bytes, ...]
 
 
-class Certified(Record, frozen=True, tag="certified"):
+class PreparedRecord(VoteLogRecord, frozen=True, tag="certified"):
     """A prepared certificate. It is written to disk before the COMMIT that depends on it."""
 
-    proof: Prepared
+    proof: PreparedCertificate
 
 
-class Entered(Record, frozen=True, tag="entered"):
+class NewViewRecord(VoteLogRecord, frozen=True, tag="entered"):
     """The NEW-VIEW with which this replica entered its view."""
 
     frame: bytes
 
 
-class Settled(Record, frozen=True, tag="settled"):
+class StableCheckpointRecord(VoteLogRecord, frozen=True, tag="settled"):
     """The stable checkpoint. Votes at or below it are no longer needed."""
 
     checkpoint: StableCheckpoint
 
 
-class Began(Record, frozen=True, tag="began"):
+class EpochStartProof(VoteLogRecord, frozen=True, tag="began"):
     """The configuration of this replica's epoch, with the proof that the epoch began.
 
     The same message announces the epoch to clients.
     """
 
-    charter: Charter
+    charter: EpochConfig
     proof: tuple[bytes, ...]
     """A quorum's CHECKPOINTs at the epoch boundary. Empty if the replica inferred the epoch from entries."""
 
 
-class Renounced(Record, frozen=True, tag="renounced"):
+class MinViewRecord(VoteLogRecord, frozen=True, tag="renounced"):
     """Record that this key must not vote below ``view``, in any epoch, because votes may have been lost.
 
     It is written when an agent is restored from a backup, and is kept as long as the key is in use.
@@ -95,7 +102,15 @@ class Renounced(Record, frozen=True, tag="renounced"):
     view: int
 
 
-AnyRecord = Voted | Accepted | Certified | Entered | Settled | Began | Renounced
+AnyRecord = (
+    VoteRecord
+    | PrePrepareRecord
+    | PreparedRecord
+    | NewViewRecord
+    | StableCheckpointRecord
+    | EpochStartProof
+    | MinViewRecord
+)
 
 
 # --- effects, to be performed strictly in order ---------------------------------------------------
@@ -138,7 +153,7 @@ class Serve(Value, frozen=True):
 class Execute(Value, frozen=True):
     """Append the next entry to the ledger and announce it. ``chain`` is the chain digest after it."""
 
-    entry: Entry
+    entry: LedgerEntry
     chain: bytes
 
 
@@ -151,10 +166,10 @@ class Acknowledge(Value, frozen=True):
 class ReportEvidence(Value, frozen=True):
     """Report proof of Byzantine behaviour, to be submitted to the log if it is small enough."""
 
-    evidence: Evidence
+    evidence: ByzantineEvidence
 
 
-class Halted(Value, frozen=True):
+class ReplicaHalted(Value, frozen=True):
     """This replica stopped voting because more than f replicas are proven Byzantine.
 
     An operator must investigate. The replica still sends its status and serves entries.
@@ -163,13 +178,13 @@ class Halted(Value, frozen=True):
     proven: tuple[AgentId, ...]
 
 
-class Retired(Value, frozen=True):
+class ReplicaRetired(Value, frozen=True):
     """This replica stopped voting because its key was replaced."""
 
     epoch: int
 
 
-class Trace(Value, frozen=True):
+class PacketTrace(Value, frozen=True):
     """The outcome of one received packet, for display."""
 
     sender: AgentId
@@ -179,7 +194,7 @@ class Trace(Value, frozen=True):
     refused: str = ""
 
     @property
-    def place(self) -> Place:
+    def place(self) -> MessagePosition:
         """The view, sequence number and digest. Each is 0 or empty if the message does not have it."""
         return (0, 0, b"") if self.message is None else self.message.place
 
@@ -193,7 +208,7 @@ Effect = (
     | Execute
     | Acknowledge
     | ReportEvidence
-    | Halted
-    | Retired
-    | Trace
+    | ReplicaHalted
+    | ReplicaRetired
+    | PacketTrace
 )

@@ -5,22 +5,22 @@ CHECKPOINT messages for the last entry therefore prove that configuration to the
 every other client.
 """
 
-from engine.consensus.committee import Committee, Refused
-from engine.consensus.effects import Began
+from engine.consensus.committee import Committee, FrameRejected
+from engine.consensus.effects import EpochStartProof
 from engine.consensus.messages import StableCheckpoint
 from engine.consensus.view_change import check_stable
 
-__all__ = ["succeeding"]
+__all__ = ["next_committee"]
 
 
-def succeeding(began: Began, committee: Committee) -> Committee:
+def next_committee(began: EpochStartProof, committee: Committee) -> Committee:
     """Verify ``began`` and return the committee of the epoch that follows that of ``committee``.
 
     Raises:
-        Refused: ``began`` is not for the next epoch, or a quorum did not sign it.
+        FrameRejected: ``began`` is not for the next epoch, or a quorum did not sign it.
     """
     charter = began.charter
     if charter.cluster != committee.cluster or charter.epoch != committee.epoch + 1:
-        raise Refused("charter of another cluster, or not of the next epoch")
+        raise FrameRejected("charter of another cluster, or not of the next epoch")
     check_stable(StableCheckpoint(*charter.base, began.proof), committee)
     return committee.amended(charter)

@@ -11,24 +11,30 @@ from typing import get_args
 import msgspec
 
 from engine.consensus.clients import submission_in
-from engine.consensus.cluster.epoch_changes import Change, Changes, Charter, Order, Seen
+from engine.consensus.cluster.epoch_changes import (
+    AgentSighting,
+    Change,
+    EpochChanges,
+    EpochConfig,
+    OperatorChange,
+)
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.key_holders import KeyIssuer
 from engine.consensus.committee import Committee
 from engine.consensus.digests import chain_link
-from engine.consensus.settings import Settings, settings_of
+from engine.consensus.settings import ConsensusSettings, settings_of
 from engine.core.codec import Malformed, encode
-from engine.core.types import Entry
+from engine.core.types import LedgerEntry
 
 _TAGS = tuple(encode(it.__struct_config__.tag) for it in get_args(Change))
 """Wire tags of all configuration changes. A submission that contains none need not be decoded."""
 
 
-class Kept(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+class SavedEpochState(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """Epoch state that is stored with a ledger, so that the ledger need not be read from the start."""
 
-    charters: tuple[Charter, ...] = ()
-    pending: tuple[Order | Seen | KeyIssuer, ...] = ()
+    charters: tuple[EpochConfig, ...] = ()
+    pending: tuple[OperatorChange | AgentSighting | KeyIssuer, ...] = ()
     first: int = 0
     used: tuple[bytes, ...] = ()
 
@@ -39,15 +45,17 @@ class Epochs:
     def __init__(
         self,
         committee: Committee,
-        settings: Settings | None = None,
+        settings: ConsensusSettings | None = None,
         head: tuple[int, bytes] | None = None,
-        kept: Kept | None = None,
+        kept: SavedEpochState | None = None,
     ) -> None:
         """Start with the genesis ``committee``, or resume at ``head`` from the saved state ``kept``."""
         chosen = settings or settings_of(committee.genesis)
         self.committees: list[Committee] = [committee]
         """The committee of each epoch, indexed by epoch number."""
-        self._changes = Changes(committee.genesis, committee.verifier, chosen.checkpoint_period)
+        self._changes = EpochChanges(
+            committee.genesis, committee.verifier, chosen.checkpoint_period
+        )
         self.head: tuple[int, bytes] = head or committee.genesis.base
         """The number of the last processed entry, and the chain digest after it."""
         self.boundary: int | None = None
@@ -91,16 +99,16 @@ class Epochs:
                 return committee
         return self.committees[0]
 
-    def follows(self, previous: bytes, entry: Entry, chain: bytes) -> bool:
+    def follows(self, previous: bytes, entry: LedgerEntry, chain: bytes) -> bool:
         """Check whether appending ``entry`` to the chain digest ``previous`` results in ``chain``."""
         number, committee = entry.sequence_number, self.committee_at(entry.sequence_number)
         linked = chain_link(previous, number, committee.digest_of(entry.batch))
         newest = self.constitution
-        if isinstance(newest, Charter) and newest.after == number:
+        if isinstance(newest, EpochConfig) and newest.after == number:
             return newest.chain == linked and newest.base[1] == chain
         return linked == chain
 
-    def take(self, entry: Entry) -> bool:
+    def take(self, entry: LedgerEntry) -> bool:
         """Process the next entry. Return True if a new epoch begins after it.
 
         The caller must have verified the entry's number and certificate.
@@ -121,14 +129,14 @@ class Epochs:
         self.head = self.constitution.base
         return True
 
-    def kept(self) -> Kept:
+    def kept(self) -> SavedEpochState:
         """Return the state that must be saved in addition to the head."""
-        charters = tuple(it for it in self.constitutions if isinstance(it, Charter))
+        charters = tuple(it for it in self.constitutions if isinstance(it, EpochConfig))
         changes = self._changes
         ordered = tuple(changes.ordered)
-        return Kept(charters, ordered, changes.first, tuple(sorted(changes.used)))
+        return SavedEpochState(charters, ordered, changes.first, tuple(sorted(changes.used)))
 
-    def _begin(self, charter: Charter) -> None:
+    def _begin(self, charter: EpochConfig) -> None:
         self._changes, self.boundary = self._changes.following(charter), None
         self.committees.append(self.committee.amended(charter))
 

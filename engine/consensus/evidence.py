@@ -11,22 +11,22 @@ import msgspec
 from engine.consensus.clients import submission_in
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.quorum import NEW_VIEW_BYTES
-from engine.consensus.committee import Committee, Refused
+from engine.consensus.committee import Committee, FrameRejected
 from engine.consensus.messages import (
     AnyMessage,
     Checkpoint,
     Commit,
     NewView,
-    Ordered,
+    OrderedReply,
     Prepare,
     PrePrepare,
-    Status,
+    ReplicaStatusMessage,
 )
-from engine.consensus.settings import Settings, settings_of
-from engine.consensus.view_change import plan_of
+from engine.consensus.settings import ConsensusSettings, settings_of
+from engine.consensus.view_change import verify_new_view
 from engine.core.codec import Malformed, encode
 from engine.core.signing import Verifier
-from engine.core.types import AgentId, Convicted, Digest, Submission
+from engine.core.types import AgentId, Digest, EquivocationProven, Submission
 
 Contradiction = Callable[[Submission, Submission], str]
 """Application callback that checks two submissions of one author for a contradiction.
@@ -42,14 +42,14 @@ def no_contradiction(_first: Submission, _second: Submission) -> str:
 
 
 BAD_NEW_VIEW = "bad-new-view"
-MOST_ORDERED_BYTES = NEW_VIEW_BYTES
+MAX_EVIDENCE_BYTES = NEW_VIEW_BYTES
 """Maximum total size of both frames, so that replicas accept the submission that contains them.
 
 Only two NEW-VIEWs that start with the same batches can exceed it.
 """
 
 
-class Evidence(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+class ByzantineEvidence(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """Two signed frames that no honest replica would both send. ``second`` is empty for ``bad-new-view``."""
 
     culprit: AgentId
@@ -61,26 +61,28 @@ class Evidence(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fiel
     @property
     def is_orderable(self) -> bool:
         """Whether the evidence fits in a submission. Larger evidence is still valid locally."""
-        return len(self.first) + len(self.second) <= MOST_ORDERED_BYTES
+        return len(self.first) + len(self.second) <= MAX_EVIDENCE_BYTES
 
 
-Proof = Callable[[Convicted, Sequence[Genesis]], bool]
-"""Function that checks the evidence in a ``Convicted`` operation against the epoch configurations."""
+Proof = Callable[[EquivocationProven, Sequence[Genesis]], bool]
+"""Function that checks the evidence in a ``EquivocationProven`` operation against the epoch configurations."""
 
 
-def convicts(
+def make_evidence_checker(
     verifier: Verifier,
-    settings: Settings | None = None,
+    settings: ConsensusSettings | None = None,
     contradiction: Contradiction = no_contradiction,
 ) -> Proof:
-    """Return a function that checks whether a ``Convicted`` operation has valid evidence.
+    """Return a function that checks whether a ``EquivocationProven`` operation has valid evidence.
 
     Messages from an older epoch count as evidence only if the agent still has the same key.
     """
     committees: dict[Digest, Committee] = {}
 
-    def proves(operation: Convicted, constitutions: Sequence[Genesis]) -> bool:
-        evidence = Evidence(operation.culprit, operation.kind, operation.first, operation.second)
+    def proves(operation: EquivocationProven, constitutions: Sequence[Genesis]) -> bool:
+        evidence = ByzantineEvidence(
+            operation.culprit, operation.kind, operation.first, operation.second
+        )
         newest = constitutions[-1]
         window = (settings or settings_of(constitutions[0])).window
         key = newest.agent_keys().get(operation.culprit)
@@ -99,13 +101,13 @@ def convicts(
 def subject_of(message: AnyMessage) -> tuple[str, int, int] | None:
     """Return the (kind, view, number) for which a replica may sign only one value, or None if unrestricted."""
     match message:
-        case Ordered():
+        case OrderedReply():
             return None
         case PrePrepare() | Prepare() | Commit():
             return message.kind, message.view, message.sequence_number
         case Checkpoint():
             return message.kind, 0, message.sequence_number
-        case Status():
+        case ReplicaStatusMessage():
             return message.kind, 0, message.executed
         case change:
             return change.kind, change.view, 0
@@ -116,17 +118,17 @@ def content_of(message: AnyMessage) -> bytes:
     match message:
         case PrePrepare() | Prepare() | Commit():
             return message.digest
-        case Checkpoint() | Status():
+        case Checkpoint() | ReplicaStatusMessage():
             return message.chain
         case whole:
             return encode(whole)
 
 
-def conflict(first: bytes, second: bytes, committee: Committee) -> Evidence | None:
+def conflict(first: bytes, second: bytes, committee: Committee) -> ByzantineEvidence | None:
     """Return evidence if one replica signed both frames and they conflict, or else None."""
     try:
         one, other = committee.open(first), committee.open(second)
-    except Refused:
+    except FrameRejected:
         return None
     subject = subject_of(one)
     if subject is None or subject != subject_of(other) or one.replica != other.replica:
@@ -134,10 +136,12 @@ def conflict(first: bytes, second: bytes, committee: Committee) -> Evidence | No
     if content_of(one) == content_of(other):
         return None
     low, high = sorted((first, second))
-    return Evidence(committee.ids[one.replica], f"double-{one.kind}", low, high)
+    return ByzantineEvidence(committee.ids[one.replica], f"double-{one.kind}", low, high)
 
 
-def shortest_conflict(first: bytes, second: bytes, committee: Committee) -> Evidence | None:
+def shortest_conflict(
+    first: bytes, second: bytes, committee: Committee
+) -> ByzantineEvidence | None:
     """Return the same as ``conflict``, but reduce two NEW-VIEWs to two conflicting PRE-PREPAREs if possible."""
     whole = conflict(first, second, committee)
     if whole is None or whole.kind != f"double-{NewView.kind}":
@@ -154,36 +158,36 @@ def _headers(frames: Sequence[bytes], committee: Committee) -> dict[int, bytes]:
     """Return the PRE-PREPAREs among unverified frames, by sequence number."""
     found: dict[int, bytes] = {}
     for frame in frames:
-        with suppress(Refused):
+        with suppress(FrameRejected):
             header = committee.read(frame)
             if isinstance(header, PrePrepare):
                 found[header.sequence_number] = frame
     return found
 
 
-def bad_new_view(frame: bytes, committee: Committee, window: int) -> Evidence | None:
+def bad_new_view(frame: bytes, committee: Committee, window: int) -> ByzantineEvidence | None:
     """Return evidence if ``frame`` is a signed NEW-VIEW that is inconsistent, or else None."""
     try:
         message = committee.open(frame)
-    except Refused:
+    except FrameRejected:
         return None
     if not isinstance(message, NewView):
         return None
     try:
-        plan_of(message, committee, window)
-    except Refused:
-        return Evidence(committee.ids[message.replica], BAD_NEW_VIEW, frame, b"")
+        verify_new_view(message, committee, window)
+    except FrameRejected:
+        return ByzantineEvidence(committee.ids[message.replica], BAD_NEW_VIEW, frame, b"")
     return None
 
 
-def contradicts(
+def submission_conflict(
     first: bytes, second: bytes, committees: Sequence[Committee], contradiction: Contradiction
-) -> Evidence | None:
+) -> ByzantineEvidence | None:
     """Return evidence if two signed submissions of one agent contradict each other, or else None.
 
     The submissions may be from different epochs if the agent has the same key in both.
     """
-    one, other = _opened(first, committees), _opened(second, committees)
+    one, other = _verified_submission(first, committees), _verified_submission(second, committees)
     if one is None or other is None:
         return None
     culprit = AgentId(one.author)
@@ -191,11 +195,11 @@ def contradicts(
         return None
     kind = contradiction(one, other)
     low, high = sorted((first, second))
-    return Evidence(culprit, kind, low, high) if kind else None
+    return ByzantineEvidence(culprit, kind, low, high) if kind else None
 
 
 def verify_evidence(
-    evidence: Evidence,
+    evidence: ByzantineEvidence,
     genesis: Genesis,
     verifier: Verifier,
     window: int,
@@ -209,7 +213,10 @@ def verify_evidence(
 
 
 def is_evidence(
-    evidence: Evidence, committees: Sequence[Committee], window: int, contradiction: Contradiction
+    evidence: ByzantineEvidence,
+    committees: Sequence[Committee],
+    window: int,
+    contradiction: Contradiction,
 ) -> bool:
     """Check whether ``evidence`` is valid in ``committees``, in all of which the culprit has the same key."""
     first, second = evidence.first, evidence.second
@@ -217,15 +224,15 @@ def is_evidence(
         found = [bad_new_view(first, it, window) for it in committees]
     else:
         found = [conflict(first, second, it) for it in committees]
-        found.append(contradicts(first, second, committees, contradiction))
+        found.append(submission_conflict(first, second, committees, contradiction))
     return evidence in found
 
 
-def _opened(frame: bytes, committees: Sequence[Committee]) -> Submission | None:
+def _verified_submission(frame: bytes, committees: Sequence[Committee]) -> Submission | None:
     for committee in committees:
         try:
             committee.open_submission(frame)
             return submission_in(frame)
-        except (Refused, Malformed):
+        except (FrameRejected, Malformed):
             continue
     return None

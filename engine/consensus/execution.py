@@ -1,19 +1,19 @@
 """Execution of committed batches in sequence, with client replies and checkpoints."""
 
 from engine.consensus.clients import Key
-from engine.consensus.committee import Refused
-from engine.consensus.effects import Acknowledge, Compact, Execute, Voted
-from engine.consensus.messages import Ballot, Checkpoint, Ordered, Vote
+from engine.consensus.committee import FrameRejected
+from engine.consensus.effects import Acknowledge, Compact, Execute, VoteRecord
+from engine.consensus.messages import Ballot, Checkpoint, OrderedReply, Vote
 from engine.consensus.quarantine import Application
 from engine.consensus.restore import snapshot
-from engine.consensus.state import State
-from engine.core.types import Entry
+from engine.consensus.state import ReplicaState
+from engine.core.types import LedgerEntry
 
 
 class Execution:
     """Executes entries that this replica committed or fetched."""
 
-    def __init__(self, state: State, application: Application) -> None:
+    def __init__(self, state: ReplicaState, application: Application) -> None:
         """Operate on ``state``. ``application`` receives each entry and returns the quarantined agents."""
         self._state = state
         self._application = application
@@ -27,7 +27,7 @@ class Execution:
                 return
             self.execute(slot.entry)
 
-    def execute(self, entry: Entry) -> None:
+    def execute(self, entry: LedgerEntry) -> None:
         """Execute the next entry. Its certificate must already be verified."""
         s, number = self._state, entry.sequence_number
         assert number == s.executed + 1, "executed out of order"
@@ -57,7 +57,7 @@ class Execution:
     def acknowledge(self, number: int, keys: tuple[Key, ...]) -> None:
         """Reply to the clients that the submissions ``keys`` were ordered at ``number``."""
         s = self._state
-        notice = Ordered(s.committee.cluster, s.committee.epoch, s.me, number, keys)
+        notice = OrderedReply(s.committee.cluster, s.committee.epoch, s.me, number, keys)
         s.out.append(Acknowledge(s.sign(notice)))
 
     def checkpoint(self) -> None:
@@ -67,7 +67,7 @@ class Execution:
         ballot = Ballot(s.chain, s.sign(vote))
         s.checkpoints.reach(s.executed, s.chain)
         s.checkpoints.votes.setdefault(s.executed, {})[s.me] = ballot
-        s.persist(Voted(ballot.frame))
+        s.persist(VoteRecord(ballot.frame))
         s.broadcast(Vote(ballot.frame))
         s.checkpoints.count(s.executed)
         self.settle()
@@ -76,18 +76,18 @@ class Execution:
         """Count a peer's CHECKPOINT vote.
 
         Raises:
-            Refused: The vote is outside the window or its signature is invalid.
+            FrameRejected: The vote is outside the window or its signature is invalid.
         """
         s = self._state
         number = vote.sequence_number
         if number % s.settings.checkpoint_period or not s.log.low < number <= s.log.high:
-            raise Refused("outside the window")
+            raise FrameRejected("outside the window")
         votes = s.checkpoints.votes.setdefault(number, {})
         kept = votes.get(vote.replica)
         if kept is not None and kept.digest == vote.chain:
             return
         if not s.committee.signed(frame, vote):
-            raise Refused("signature does not fit")
+            raise FrameRejected("signature does not fit")
         if kept is not None:
             s.accuse(kept.frame, frame)
             return

@@ -7,20 +7,20 @@ separately. The cache is bounded in memory, and an evicted frame is verified aga
 from itertools import islice
 from typing import Generic, TypeVar
 
-Meaning = TypeVar("Meaning")
+DecodedT = TypeVar("DecodedT")
 """The decoded value of a frame, such as a message or a submission key."""
 
-MOST_BYTES = 8 << 20
+MAX_CACHE_BYTES = 8 << 20
 """Memory limit of the cache: several times all the votes of two windows with seven replicas."""
-MEANING_BYTES = 300
+ENTRY_OVERHEAD_BYTES = 300
 """Estimated memory for a decoded value and its cache slot. A vote, the usual case, takes 271 bytes."""
 
 
-class Readings(Generic[Meaning]):
+class VerifiedFrameCache(Generic[DecodedT]):
     """Maps verified frames to their decoded values. When it is full, the older half is evicted."""
 
-    def __init__(self, most_bytes: int = MOST_BYTES) -> None:
-        self._known: dict[bytes, Meaning] = {}
+    def __init__(self, most_bytes: int = MAX_CACHE_BYTES) -> None:
+        self._known: dict[bytes, DecodedT] = {}
         self._room = most_bytes
         self.get = self._known.get
         """Return the decoded value of a frame, or None if the frame is not cached."""
@@ -29,12 +29,12 @@ class Readings(Generic[Meaning]):
         """Return the number of cached frames."""
         return len(self._known)
 
-    def keep(self, frame: bytes, meaning: Meaning) -> None:
+    def keep(self, frame: bytes, meaning: DecodedT) -> None:
         """Add a verified ``frame``, which must not be cached yet, with its decoded value."""
         self._known[frame] = meaning
-        self._room -= len(frame) + MEANING_BYTES
+        self._room -= len(frame) + ENTRY_OVERHEAD_BYTES
         while self._room < 0:
             # Evict in bulk, because finding a dict's first key scans past all deleted entries.
             for oldest in tuple(islice(self._known, len(self._known) // 2 or 1)):
                 del self._known[oldest]
-                self._room += len(oldest) + MEANING_BYTES
+                self._room += len(oldest) + ENTRY_OVERHEAD_BYTES

@@ -5,17 +5,17 @@ from collections.abc import Callable, Iterator
 import msgspec
 
 from engine.consensus.clients import Key
-from engine.consensus.messages import AnyMessage, Ballot, Batch, Prepared
-from engine.core.types import Entry
+from engine.consensus.messages import AnyMessage, Ballot, Batch, PreparedCertificate
+from engine.core.types import LedgerEntry
 
 IsSigned = Callable[[bytes, AnyMessage], bool]
 """Function that checks whether a message's named sender signed the frame that it was decoded from."""
 
-MOST_ACCEPTED = 4
+MAX_ACCEPTED_PER_SLOT = 4
 """Maximum number of batches, from different views, that one slot keeps."""
 
 
-class Slot(msgspec.Struct, gc=False):
+class LogSlot(msgspec.Struct, gc=False):
     """The consensus state of one sequence number. Votes are reset with each view, but proofs are kept."""
 
     number: int
@@ -34,11 +34,11 @@ class Slot(msgspec.Struct, gc=False):
     Their batches are kept because a later view may have to propose one again, and the replica that
     proved it may be down or faulty.
     """
-    proof: Prepared | None = None
+    proof: PreparedCertificate | None = None
     proof_view: int = -1
     proof_digest: bytes = b""
     """The prepared certificate of the highest view."""
-    entry: Entry | None = None
+    entry: LedgerEntry | None = None
     """The resulting entry, once the slot is committed."""
     keys: tuple[Key, ...] = ()
     """The keys of the submissions in this view's batch."""
@@ -53,7 +53,7 @@ class Slot(msgspec.Struct, gc=False):
         """Record an accepted PRE-PREPARE, evicting the oldest if there are too many."""
         self.accepted.pop(digest, None)
         self.accepted[digest] = frame
-        if len(self.accepted) > MOST_ACCEPTED:
+        if len(self.accepted) > MAX_ACCEPTED_PER_SLOT:
             del self.accepted[next(iter(self.accepted))]
 
     def enter_view(self, now_ms: int) -> None:
@@ -108,7 +108,7 @@ class Log:
         """The highest sequence number that may be used now."""
         self.last: int | None = None
         """The last sequence number of this epoch, or None while unknown. Nothing above it is voted on."""
-        self.slots: dict[int, Slot] = {}
+        self.slots: dict[int, LogSlot] = {}
         self._top = low
         """Upper bound on the numbers of the existing slots."""
         self.batches: dict[bytes, Batch] = {null_digest: ()}
@@ -122,17 +122,17 @@ class Log:
         high = self.low + self._window
         self.high = high if self.last is None else min(high, self.last)
 
-    def slot(self, number: int, now_ms: int) -> Slot | None:
+    def slot(self, number: int, now_ms: int) -> LogSlot | None:
         """Return the slot for ``number``, creating it if needed. Return None outside the watermarks."""
         if not self.low < number <= self.high:
             return None
         found = self.slots.get(number)
         if found is None:
-            found = self.slots[number] = Slot(number, now_ms)
+            found = self.slots[number] = LogSlot(number, now_ms)
             self._top = max(self._top, number)
         return found
 
-    def undecided(self, executed: int) -> Iterator[Slot]:
+    def undecided(self, executed: int) -> Iterator[LogSlot]:
         """Yield the pre-prepared but uncommitted slots above ``executed``, in order."""
         for number in range(max(executed, self.low) + 1, self._top + 1):
             slot = self.slots.get(number)

@@ -10,8 +10,8 @@ from typing import Annotated, ClassVar, cast, final, get_args
 
 import msgspec
 
-from engine.core.codec import encode, opener_of, reader_of
-from engine.core.types import AuthorId, Entry
+from engine.core.codec import encode, make_decoder, make_signed_decoder
+from engine.core.types import AuthorId, LedgerEntry
 
 Count = Annotated[int, msgspec.Meta(ge=0, le=2**62)]
 """A view, sequence number or replica number."""
@@ -20,11 +20,13 @@ Batch = tuple[bytes, ...]
 """Encoded ``Signed`` submissions in order. A null batch is empty."""
 
 
-Place = tuple[int, int, bytes]
+MessagePosition = tuple[int, int, bytes]
 """A message's view, sequence number and digest, for display. Absent values are 0 or empty."""
 
 
-class Message(msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True):
+class ConsensusMessage(
+    msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True
+):
     """Base class of all signed consensus messages."""
 
     kind: ClassVar[str]
@@ -34,7 +36,7 @@ class Message(msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unk
     replica: Count
 
 
-class OnSlot(Message, frozen=True):
+class SlotMessage(ConsensusMessage, frozen=True):
     """Base class of the votes on one sequence number."""
 
     view: Count
@@ -42,38 +44,40 @@ class OnSlot(Message, frozen=True):
     digest: Hash
 
     @property
-    def place(self) -> Place:
+    def place(self) -> MessagePosition:
         """The view, sequence number and digest, for display."""
         return self.view, self.sequence_number, self.digest
 
 
-class PrePrepare(OnSlot, frozen=True, tag="pre-prepare"):
+class PrePrepare(SlotMessage, frozen=True, tag="pre-prepare"):
     """The primary's assignment of a batch to a sequence number. It also counts as the primary's PREPARE."""
 
 
 @final
-class Prepare(OnSlot, frozen=True, tag="prepare"):
+class Prepare(SlotMessage, frozen=True, tag="prepare"):
     """A backup's vote that it accepted this batch for this view and sequence number."""
 
 
 @final
-class Commit(OnSlot, frozen=True, tag="commit"):
+class Commit(SlotMessage, frozen=True, tag="commit"):
     """A replica's vote that a quorum prepared this batch. A quorum of these is the commit certificate."""
 
 
-class Checkpoint(Message, frozen=True, tag="checkpoint"):
+class Checkpoint(ConsensusMessage, frozen=True, tag="checkpoint"):
     """A replica's vote that it executed up to this sequence number and reached this chain digest."""
 
     sequence_number: Count
     chain: Hash
 
     @property
-    def place(self) -> Place:
+    def place(self) -> MessagePosition:
         """The sequence number and chain digest, for display. The view is 0."""
         return 0, self.sequence_number, self.chain
 
 
-class Prepared(msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True):
+class PreparedCertificate(
+    msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True
+):
     """Proof that a batch was prepared: the PRE-PREPARE and q - 1 PREPAREs of distinct backups."""
 
     pre_prepare: bytes
@@ -90,21 +94,21 @@ class StableCheckpoint(
     proof: tuple[bytes, ...]
 
 
-class ViewChange(Message, frozen=True, tag="view-change"):
+class ViewChange(ConsensusMessage, frozen=True, tag="view-change"):
     """The sender has left all views below ``view``, and lists the batches that it prepared in them."""
 
     view: Count
     stable: StableCheckpoint
-    prepared: tuple[Prepared, ...]
+    prepared: tuple[PreparedCertificate, ...]
     """For each sequence number above the stable checkpoint, the prepared certificate of the highest view."""
 
     @property
-    def place(self) -> Place:
+    def place(self) -> MessagePosition:
         """The view, for display. The sequence number is 0 and the digest is empty."""
         return self.view, 0, b""
 
 
-class NewView(Message, frozen=True, tag="new-view"):
+class NewView(ConsensusMessage, frozen=True, tag="new-view"):
     """The new primary's proof that a view begins, with the batches that it must propose again."""
 
     view: Count
@@ -112,12 +116,12 @@ class NewView(Message, frozen=True, tag="new-view"):
     pre_prepares: tuple[bytes, ...]
 
     @property
-    def place(self) -> Place:
+    def place(self) -> MessagePosition:
         """The view, for display. The sequence number is 0 and the digest is empty."""
         return self.view, 0, b""
 
 
-class Status(Message, frozen=True, tag="status"):
+class ReplicaStatusMessage(ConsensusMessage, frozen=True, tag="status"):
     """A replica's report of its progress. A quorum of these for the same head seals a ledger."""
 
     view: Count
@@ -128,87 +132,98 @@ class Status(Message, frozen=True, tag="status"):
     stable: Count
 
     @property
-    def place(self) -> Place:
+    def place(self) -> MessagePosition:
         """The view, last executed sequence number and chain digest, for display."""
         return self.view, self.executed, self.chain
 
 
-class Ordered(Message, frozen=True, tag="ordered"):
+class OrderedReply(ConsensusMessage, frozen=True, tag="ordered"):
     """A reply to clients that their submissions (author, counter) were ordered at a sequence number."""
 
     sequence_number: Count
     submissions: tuple[tuple[AuthorId, Count], ...]
 
     @property
-    def place(self) -> Place:
+    def place(self) -> MessagePosition:
         """The sequence number, for display. The view is 0 and the digest is empty."""
         return 0, self.sequence_number, b""
 
 
 SlotVote = PrePrepare | Prepare | Commit
-AnyMessage = PrePrepare | Prepare | Commit | Checkpoint | ViewChange | NewView | Status | Ordered
+AnyMessage = (
+    PrePrepare
+    | Prepare
+    | Commit
+    | Checkpoint
+    | ViewChange
+    | NewView
+    | ReplicaStatusMessage
+    | OrderedReply
+)
 
 
-class Parcel(msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True):
+class BasePacket(
+    msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True
+):
     """Base class of all packets."""
 
     kind: ClassVar[str]
     """The type's name on the wire and in the UI."""
 
 
-class Vote(Parcel, frozen=True, tag="vote"):
+class Vote(BasePacket, frozen=True, tag="vote"):
     """One encoded ``Signed`` message. It is sent as is, without a packet envelope."""
 
     frame: bytes
 
 
-class Proposal(Parcel, frozen=True, tag="proposal"):
+class ProposalPacket(BasePacket, frozen=True, tag="proposal"):
     """A signed PRE-PREPARE together with its batch."""
 
     frame: bytes
     batch: Batch
 
 
-class Relay(Parcel, frozen=True, tag="relay"):
+class RelayPacket(BasePacket, frozen=True, tag="relay"):
     """Submissions that the sender forwards because they have been pending too long."""
 
     submissions: Batch
 
 
-class Fetch(Parcel, frozen=True, tag="fetch"):
+class Fetch(BasePacket, frozen=True, tag="fetch"):
     """A request for up to ``limit`` entries, starting at ``first``."""
 
     first: Count
     limit: Count
 
 
-class Entries(Parcel, frozen=True, tag="entries"):
+class Entries(BasePacket, frozen=True, tag="entries"):
     """Ordered entries, each with its commit certificate."""
 
-    entries: tuple[Entry, ...]
+    entries: tuple[LedgerEntry, ...]
 
 
-class FetchBatches(Parcel, frozen=True, tag="fetch-batches"):
+class FetchBatches(BasePacket, frozen=True, tag="fetch-batches"):
     """A request for batches by digest."""
 
     digests: tuple[Hash, ...]
 
 
-class Batches(Parcel, frozen=True, tag="batches"):
+class Batches(BasePacket, frozen=True, tag="batches"):
     """The response to ``FetchBatches``. The receiver identifies each batch by its digest."""
 
     batches: tuple[Batch, ...]
 
 
-class Stable(Parcel, frozen=True, tag="stable"):
+class StableCheckpointPacket(BasePacket, frozen=True, tag="stable"):
     """The newest stable checkpoint, for a peer that has an older one."""
 
     checkpoint: StableCheckpoint
 
 
-Request = Relay | Fetch | Entries | FetchBatches | Batches | Stable
+Request = RelayPacket | Fetch | Entries | FetchBatches | Batches | StableCheckpointPacket
 """An unsigned packet: a request, or a response that carries its own proof."""
-Packet = Vote | Proposal | Request
+Packet = Vote | ProposalPacket | Request
 
 
 class Ballot(msgspec.Struct, frozen=True, gc=False):
@@ -222,14 +237,14 @@ class Ballot(msgspec.Struct, frozen=True, gc=False):
 
 for _type in (*get_args(AnyMessage), *get_args(Packet)):
     _type.kind = str(_type.__struct_config__.tag)
-open_message = opener_of(cast("type[AnyMessage]", AnyMessage))
+open_message = make_signed_decoder(cast("type[AnyMessage]", AnyMessage))
 """Decode the message in a frame without verifying its signature. Raises ``Malformed`` if invalid."""
 SIGNED = (b"\xc4", b"\xc5", b"\xc6")
 """The possible second bytes of an encoded ``Signed``: MessagePack's bin 8, 16 and 32.
 
 Every other packet starts with its tag instead.
 """
-_read_packet = reader_of(cast("type[Proposal | Request]", Proposal | Request))
+_read_packet = make_decoder(cast("type[ProposalPacket | Request]", ProposalPacket | Request))
 
 
 def encode_packet(packet: Packet) -> bytes:

@@ -2,10 +2,10 @@
 
 from itertools import islice
 
-from engine.consensus.committee import Refused
-from engine.consensus.effects import Accepted, Certified
+from engine.consensus.committee import FrameRejected
+from engine.consensus.effects import PreparedRecord, PrePrepareRecord
 from engine.consensus.execution import Execution
-from engine.consensus.log import Slot, certificate_of
+from engine.consensus.log import LogSlot, certificate_of
 from engine.consensus.messages import (
     Ballot,
     Batch,
@@ -13,23 +13,23 @@ from engine.consensus.messages import (
     Commit,
     FetchBatches,
     Prepare,
-    Prepared,
+    PreparedCertificate,
     PrePrepare,
-    Proposal,
-    Relay,
+    ProposalPacket,
+    RelayPacket,
     Vote,
 )
-from engine.consensus.state import State
-from engine.core.types import Entry
+from engine.consensus.state import ReplicaState
+from engine.core.types import LedgerEntry
 
-MOST_RESENT = 12
+MAX_RESENT = 12
 """Maximum number of batches or submissions that are resent at a time, oldest first."""
 
 
-class Ordering:
+class NormalCaseProtocol:
     """Accepts submissions and drives batches through the three PBFT phases."""
 
-    def __init__(self, state: State, execution: Execution) -> None:
+    def __init__(self, state: ReplicaState, execution: Execution) -> None:
         """Operate on ``state``, and pass committed batches to ``execution``."""
         self._state = state
         self._execution = execution
@@ -41,11 +41,11 @@ class Ordering:
         """Queue a submission for ordering, or repeat the reply if it is already ordered.
 
         Raises:
-            Refused: The submission is malformed or wrongly signed, or the queue is full.
+            FrameRejected: The submission is malformed or wrongly signed, or the queue is full.
         """
         s = self._state
         if len(frame) > s.settings.submission_bytes:
-            raise Refused(f"submission of {len(frame)} bytes is too long")
+            raise FrameRejected(f"submission of {len(frame)} bytes is too long")
         key = s.committee.read_submission(frame)
         number = s.clients.number_of(key)
         if number is not None:
@@ -55,7 +55,7 @@ class Ordering:
             return
         s.committee.check_submission(frame, key)
         if not s.pending.add(key, frame, s.now_ms):
-            raise Refused("too many submissions wait")
+            raise FrameRejected("too many submissions wait")
 
     def relay(self) -> None:
         """Forward submissions that have waited too long: first to the primary, then to all replicas."""
@@ -63,7 +63,7 @@ class Ordering:
         first: list[bytes] = []
         again: list[bytes] = []
         room = s.settings.batch_bytes
-        for item in islice(s.pending.waiting.values(), MOST_RESENT):
+        for item in islice(s.pending.waiting.values(), MAX_RESENT):
             pause = item.relay_pause_ms or s.settings.relay_ms
             if s.now_ms - max(item.since_ms, item.relayed_ms) >= pause:
                 room -= len(item.frame)
@@ -73,9 +73,9 @@ class Ordering:
                 item.relayed_ms = s.now_ms
                 item.relay_pause_ms = min(2 * pause, s.settings.resend_most_ms)
         if first and not s.is_primary:
-            s.send(s.primary, Relay(tuple(first)))
+            s.send(s.primary, RelayPacket(tuple(first)))
         if again:
-            s.broadcast(Relay(tuple(again)))
+            s.broadcast(RelayPacket(tuple(again)))
 
     # --- pre-prepare -------------------------------------------------------------------------
 
@@ -102,16 +102,16 @@ class Ordering:
             s.pending.mark(keys)
             self._vote_to_prepare(slot, slot.header, announce=True)
 
-    def on_proposal(self, proposal: Proposal, header: PrePrepare) -> None:
+    def on_proposal(self, proposal: ProposalPacket, header: PrePrepare) -> None:
         """As a backup, validate the primary's proposal and accept it.
 
         Raises:
-            Refused: The proposal is invalid or outside the window.
+            FrameRejected: The proposal is invalid or outside the window.
         """
         s = self._state
         slot = s.slot(header.sequence_number)
         if slot is None:
-            raise Refused("outside the window")
+            raise FrameRejected("outside the window")
         if not self._first_header(slot, header, proposal.frame):
             return
         if slot.header is not None:
@@ -120,7 +120,7 @@ class Ordering:
         if header.sequence_number <= s.executed or slot.entry is not None:
             return
         if s.digest_of(proposal.batch) != header.digest:
-            raise Refused("batch does not fit its digest")
+            raise FrameRejected("batch does not fit its digest")
         self._check_batch(header.sequence_number, proposal.batch)
         s.log.batches[header.digest] = proposal.batch
         # Use the first frame, which was verified. This frame may carry a different, invalid
@@ -132,21 +132,21 @@ class Ordering:
         """Compare a PRE-PREPARE that a peer forwarded with the one received from the primary.
 
         Raises:
-            Refused: The primary did not sign it.
+            FrameRejected: The primary did not sign it.
         """
         slot = self._state.slot(header.sequence_number)
         if slot is not None and slot.first_header is not None:
             self._first_header(slot, header, frame)
 
-    def _first_header(self, slot: Slot, header: PrePrepare, frame: bytes) -> bool:
+    def _first_header(self, slot: LogSlot, header: PrePrepare, frame: bytes) -> bool:
         s = self._state
         if header.replica != s.primary:
-            raise Refused("pre-prepare of another than the primary")
+            raise FrameRejected("pre-prepare of another than the primary")
         first = slot.first_header
         if first is not None and first.digest == header.digest:
             return True
         if not s.committee.signed(frame, header):
-            raise Refused("signature does not fit")
+            raise FrameRejected("signature does not fit")
         if first is not None:
             s.accuse(first.frame, frame)
             return False
@@ -158,19 +158,19 @@ class Ordering:
         if not batch and s.log.last is not None:
             return
         if not 0 < len(batch) <= s.settings.batch_submissions:
-            raise Refused(f"batch of {len(batch)} submissions")
+            raise FrameRejected(f"batch of {len(batch)} submissions")
         if sum(map(len, batch)) > s.settings.batch_bytes:
-            raise Refused("batch is too long")
+            raise FrameRejected("batch is too long")
         seen = s.log.keys_in_flight(s.executed, number)
         for frame in batch:
             key = s.committee.open_submission(frame)
             if key in seen or s.clients.knows(key):
-                raise Refused("batch repeats a submission")
+                raise FrameRejected("batch repeats a submission")
             seen.add(key)
 
     # --- prepare and commit ------------------------------------------------------------------
 
-    def take_header(self, slot: Slot, header: Ballot) -> None:
+    def take_header(self, slot: LogSlot, header: Ballot) -> None:
         """Accept a PRE-PREPARE from the primary or a NEW-VIEW, and vote for it if its batch is known."""
         s = self._state
         slot.header = header
@@ -181,7 +181,7 @@ class Ordering:
         if header.digest in s.log.batches:
             self._vote_to_prepare(slot, header)
 
-    def _vote_to_prepare(self, slot: Slot, header: Ballot, *, announce: bool = False) -> None:
+    def _vote_to_prepare(self, slot: LogSlot, header: Ballot, *, announce: bool = False) -> None:
         s = self._state
         batch, leads = s.log.batches[header.digest], s.is_primary
         slot.keys = tuple(map(s.committee.read_submission, batch))
@@ -191,11 +191,11 @@ class Ordering:
             for replica, ballot in votes.items():
                 if ballot.digest != header.digest:
                     self._tell_on(slot, word, replica, ballot.frame)
-        s.persist(Accepted(header.frame, batch))
+        s.persist(PrePrepareRecord(header.frame, batch))
         if leads:
             slot.own.setdefault("pre-prepare", header)
         if announce:
-            s.broadcast(Proposal(header.frame, batch))
+            s.broadcast(ProposalPacket(header.frame, batch))
         if not leads:
             s.cast(Prepare, slot, header.digest)
         self._prepare(slot)
@@ -224,16 +224,16 @@ class Ordering:
         """Count a PREPARE or COMMIT of this view. Return False if no follow-up work is needed.
 
         Raises:
-            Refused: The vote is invalid or outside the window.
+            FrameRejected: The vote is invalid or outside the window.
         """
         s = self._state
         slot = s.log.slots.get(vote.sequence_number) or s.slot(vote.sequence_number)
         if slot is None:
-            raise Refused("outside the window")
+            raise FrameRejected("outside the window")
         replica, digest, header = vote.replica, vote.digest, slot.header
         is_prepare = type(vote) is Prepare
         if is_prepare and replica == s.primary:
-            raise Refused("prepare of the primary")
+            raise FrameRejected("prepare of the primary")
         votes = slot.prepares if is_prepare else slot.commits
         if header is not None and header.digest == digest and replica not in votes:
             votes[replica] = Ballot(digest, frame, vote)
@@ -249,7 +249,7 @@ class Ordering:
         Return True if it is stored as that replica's vote, which is always its first validly signed one.
 
         Raises:
-            Refused: The signature is invalid.
+            FrameRejected: The signature is invalid.
         """
         s = self._state
         signed, kept = s.committee.signed, votes.get(vote.replica)
@@ -260,14 +260,16 @@ class Ordering:
         ):
             return False
         if not signed(frame, vote):
-            raise Refused("signature does not fit")
+            raise FrameRejected("signature does not fit")
         if kept is not None and (kept.vote is None or signed(kept.frame, kept.vote)):
             s.accuse(kept.frame, frame)
             return False
         votes[vote.replica] = Ballot(vote.digest, frame)
         return True
 
-    def _show_header(self, slot: Slot, first: Ballot, vote: Prepare | Commit, frame: bytes) -> None:
+    def _show_header(
+        self, slot: LogSlot, first: Ballot, vote: Prepare | Commit, frame: bytes
+    ) -> None:
         # A vote for another batch implies another PRE-PREPARE. Two of them prove that the primary
         # equivocated.
         if vote.replica not in slot.shown_to:
@@ -275,7 +277,7 @@ class Ordering:
             self._state.send(vote.replica, Vote(first.frame))
         self._tell_on(slot, vote.kind, vote.replica, frame)
 
-    def _tell_on(self, slot: Slot, word: str, replica: int, frame: bytes) -> None:
+    def _tell_on(self, slot: LogSlot, word: str, replica: int, frame: bytes) -> None:
         # Peers may hold a different vote from that replica. The two would prove that it
         # equivocated.
         if (word, replica) not in slot.told_on:
@@ -286,17 +288,17 @@ class Ordering:
         """Compare a forwarded vote with the one received from its signer. Forwarded votes are not counted.
 
         Raises:
-            Refused: The vote is outside the window.
+            FrameRejected: The vote is outside the window.
         """
         slot = self._state.slot(vote.sequence_number)
         if slot is None:
-            raise Refused("outside the window")
+            raise FrameRejected("outside the window")
         votes = slot.prepares if vote.kind == "prepare" else slot.commits
         kept = votes.get(vote.replica)
         if kept is not None and kept.digest != vote.digest:
             self._state.accuse(kept.frame, frame)
 
-    def _prepare(self, slot: Slot) -> bool:
+    def _prepare(self, slot: LogSlot) -> bool:
         """If a quorum accepted the batch, persist the prepared certificate, send COMMIT and return True."""
         s = self._state
         wanted = s.committee.quorum - 1  # The PRE-PREPARE counts as the primary's vote.
@@ -307,14 +309,14 @@ class Ordering:
             return False
         prepares = certificate_of(slot.prepares, header.digest, wanted, s.committee.signed)
         if prepares:
-            slot.proof = Prepared(header.frame, prepares)
+            slot.proof = PreparedCertificate(header.frame, prepares)
             slot.proof_view, slot.proof_digest = s.view, header.digest
-            s.persist(Certified(slot.proof))
+            s.persist(PreparedRecord(slot.proof))
             s.cast(Commit, slot, header.digest)
             self._commit(slot, header.digest)
         return bool(prepares)
 
-    def _commit(self, slot: Slot, digest: bytes) -> bool:
+    def _commit(self, slot: LogSlot, digest: bytes) -> bool:
         """If a quorum sent COMMIT for ``digest``, commit the slot, execute what is ready and return True."""
         s = self._state
         quorum = s.committee.quorum
@@ -322,7 +324,7 @@ class Ordering:
             return False
         commits = certificate_of(slot.commits, digest, quorum, s.committee.signed)
         if commits:
-            slot.entry = Entry(slot.number, s.view, s.log.batches[digest], commits)
+            slot.entry = LedgerEntry(slot.number, s.view, s.log.batches[digest], commits)
             self._execution.execute_ready()
         return bool(commits)
 
@@ -341,7 +343,7 @@ class Ordering:
         s = self._state
         if not s.entered:
             return
-        for slot in list(s.log.undecided(s.executed))[:MOST_RESENT]:
+        for slot in list(s.log.undecided(s.executed))[:MAX_RESENT]:
             if slot.resend_pause_ms and s.now_ms >= slot.resend_at_ms:
                 self._resend_slot(slot)
             elif slot.resend_pause_ms:
@@ -351,13 +353,13 @@ class Ordering:
             slot.resend_at_ms = s.now_ms + slot.resend_pause_ms
         if s.now_ms >= self._fetch_batches_ms and (missing := self._missing()):
             self._fetch_batches_ms = s.now_ms + s.settings.fetch_ms
-            s.broadcast(FetchBatches(tuple(missing[:MOST_RESENT])))
+            s.broadcast(FetchBatches(tuple(missing[:MAX_RESENT])))
 
-    def _resend_slot(self, slot: Slot) -> None:
+    def _resend_slot(self, slot: LogSlot) -> None:
         s = self._state
         header = slot.header
         if s.is_primary and header is not None and header.digest in s.log.batches:
-            s.broadcast(Proposal(header.frame, s.log.batches[header.digest]))
+            s.broadcast(ProposalPacket(header.frame, s.log.batches[header.digest]))
         for word in ("prepare", "commit"):
             if word in slot.own:
                 s.broadcast(Vote(slot.own[word].frame))
@@ -366,7 +368,7 @@ class Ordering:
         """Accept batches that the NEW-VIEW referred to and this replica was missing."""
         s = self._state
         wanted = set(self._missing())
-        for batch in packet.batches[:MOST_RESENT]:
+        for batch in packet.batches[:MAX_RESENT]:
             digest = s.digest_of(batch)
             if digest not in wanted:
                 continue

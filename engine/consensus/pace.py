@@ -7,13 +7,13 @@ Faults", 2009, section 4.1). Each view must therefore execute ``pace_batches`` b
 as too slow doubles the allowance, and each interval that meets it halves it again.
 """
 
-from engine.consensus.settings import Settings
+from engine.consensus.settings import ConsensusSettings
 
 
-class Pace:
+class PrimaryPaceMonitor:
     """One replica's measurement of the current primary's throughput."""
 
-    def __init__(self, settings: Settings) -> None:
+    def __init__(self, settings: ConsensusSettings) -> None:
         """Start with the allowance from ``settings``."""
         self._settings = settings
         self._batches = 0

@@ -10,17 +10,17 @@ its earlier votes stay valid, since they tolerate up to f Byzantine signers.
 from collections.abc import Callable, Collection
 
 from engine.consensus.committee import Committee
-from engine.consensus.evidence import Evidence
-from engine.core.types import AgentId, Entry
+from engine.consensus.evidence import ByzantineEvidence
+from engine.core.types import AgentId, LedgerEntry
 
-Application = Callable[[Entry], Collection[AgentId]]
+Application = Callable[[LedgerEntry], Collection[AgentId]]
 """Callback that applies the next entry and returns all agents that the log has quarantined so far.
 
 The result must depend only on the log.
 """
 
 
-def no_application(_entry: Entry) -> Collection[AgentId]:
+def no_application(_entry: LedgerEntry) -> Collection[AgentId]:
     """Ignore the entry and quarantine no agent. This is the default application."""
     return ()
 
@@ -58,7 +58,7 @@ class Quarantine:
         self.places = frozenset(members.values())
         self._count()
 
-    def accuse(self, evidence: Evidence) -> bool:
+    def accuse(self, evidence: ByzantineEvidence) -> bool:
         """Record evidence that this replica found. Return False if its culprit and kind are already known."""
         key = (evidence.culprit, evidence.kind)
         if key in self._accused:

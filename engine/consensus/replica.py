@@ -8,20 +8,20 @@ from collections import deque
 from collections.abc import Collection, Sequence
 
 from engine.consensus.catch_up import CatchUp
-from engine.consensus.cluster.epoch_changes import Charter
+from engine.consensus.cluster.epoch_changes import EpochConfig
 from engine.consensus.cluster.genesis import Genesis
-from engine.consensus.committee import Committee, OtherEpoch, Refused
+from engine.consensus.committee import Committee, FrameRejected, OtherEpoch
 from engine.consensus.effects import (
-    Began,
     Compact,
     Effect,
+    EpochStartProof,
     Event,
-    Halted,
+    PacketTrace,
     Receive,
-    Retired,
+    ReplicaHalted,
+    ReplicaRetired,
     Submit,
     Tick,
-    Trace,
 )
 from engine.consensus.epochs import Epochs
 from engine.consensus.execution import Execution
@@ -35,30 +35,32 @@ from engine.consensus.messages import (
     Fetch,
     FetchBatches,
     NewView,
-    Ordered,
+    OrderedReply,
     Prepare,
     PrePrepare,
-    Proposal,
-    Relay,
+    ProposalPacket,
+    RelayPacket,
+    ReplicaStatusMessage,
     Request,
-    Stable,
     StableCheckpoint,
-    Status,
+    StableCheckpointPacket,
     ViewChange,
     Vote,
 )
-from engine.consensus.ordering import Ordering
+from engine.consensus.ordering import NormalCaseProtocol
 from engine.consensus.quarantine import Application, no_application
 from engine.consensus.restore import restore, snapshot
-from engine.consensus.resume import Resume, begun_by, first_with
-from engine.consensus.settings import Settings
-from engine.consensus.state import State
-from engine.consensus.view_changer import Succession
+from engine.consensus.resume import ReplicaStartState, first_committee_with_key, vote_log_committee
+from engine.consensus.settings import ConsensusSettings
+from engine.consensus.state import ReplicaState
+from engine.consensus.view_changer import ViewChanger
 from engine.core.codec import Malformed
 from engine.core.signing import Signer
-from engine.core.types import AgentId, Entry
+from engine.core.types import AgentId, LedgerEntry
 
-Rarer = PrePrepare | Checkpoint | ViewChange | NewView | Status | Ordered
+InfrequentMessage = (
+    PrePrepare | Checkpoint | ViewChange | NewView | ReplicaStatusMessage | OrderedReply
+)
 """The messages other than PREPARE and COMMIT, which are handled outside the hot path."""
 
 
@@ -70,8 +72,8 @@ class Replica:
         committee: Committee,
         agent: AgentId,
         signer: Signer,
-        settings: Settings,
-        resume: Resume,
+        settings: ConsensusSettings,
+        resume: ReplicaStartState,
         application: Application = no_application,
     ) -> None:
         """Start as ``agent``, a member of the genesis committee, from the saved state ``resume``.
@@ -89,9 +91,11 @@ class Replica:
         self._application = application
         self._handovers: dict[int, StableCheckpoint] = {}
         """The final checkpoint of each earlier epoch for which this replica has the proof."""
-        began = [record for record in resume.records if isinstance(record, Began)]
-        voting = begun_by(epochs, began) or first_with(signer.public_key, agent, epochs)
-        self._state = state = State(voting, place, signer, settings, epochs)
+        began = [record for record in resume.records if isinstance(record, EpochStartProof)]
+        voting = vote_log_committee(epochs, began) or first_committee_with_key(
+            signer.public_key, agent, epochs
+        )
+        self._state = state = ReplicaState(voting, place, signer, settings, epochs)
         self._keep_beginning(began[-1] if began else None)
         state.clients = resume.clients or state.clients
         restore(state, resume.records)
@@ -100,7 +104,7 @@ class Replica:
         self._set_to_work(state)
         self._ticked_ms: int | None = None
         self._halted = self._retired = False
-        self._farewell: Began | None = None
+        self._farewell: EpochStartProof | None = None
         """Once retired, the proof of the next epoch's start, which peers may still need from this replica."""
         self._farewell_ms = 0
         self.dropped = 0
@@ -111,12 +115,14 @@ class Replica:
         self._leave_renounced()
         self._ordering.vote_again()
 
-    def _set_to_work(self, state: State) -> None:
+    def _set_to_work(self, state: ReplicaState) -> None:
         """Create all components of the replica for ``state``."""
         self._execution = Execution(state, self._apply)
-        self._ordering = Ordering(state, self._execution)
+        self._ordering = NormalCaseProtocol(state, self._execution)
         self._catch_up = CatchUp(state, self._execution)
-        self._succession = Succession(state, self._ordering, self._execution, self._catch_up.behind)
+        self._succession = ViewChanger(
+            state, self._ordering, self._execution, self._catch_up.behind
+        )
         self._succession.restored()
         self._future: dict[AgentId, deque[Receive]] = {it: deque() for it in state.committee.ids}
         self._replayed = state.view if state.entered else -1
@@ -129,7 +135,7 @@ class Replica:
         if s.view < s.renounced:
             self._succession.start(s.renounced)
 
-    def _apply(self, entry: Entry) -> Collection[AgentId]:
+    def _apply(self, entry: LedgerEntry) -> Collection[AgentId]:
         self._convicted = self._application(entry)
         return self._convicted
 
@@ -176,7 +182,7 @@ class Replica:
         return self._retired
 
     @property
-    def handover(self) -> Began | None:
+    def handover(self) -> EpochStartProof | None:
         """The newest epoch configuration with the proof of its start, or None if there is no proof."""
         began = self._farewell or self._state.began
         return began if began is not None and began.proof else None
@@ -239,7 +245,7 @@ class Replica:
         """Process one event and return the effects to perform, in order.
 
         Raises:
-            engine.consensus.checkpoint.Diverged: More than f replicas are Byzantine, or this
+            engine.consensus.checkpoint.ReplicaDiverged: More than f replicas are Byzantine, or this
                 replica's state is corrupt.
         """
         s = self._state
@@ -289,28 +295,28 @@ class Replica:
         old = self._state
         following = old.epochs.committees[old.committee.epoch + 1]
         charter, stable = following.genesis, old.checkpoints.stable
-        assert isinstance(charter, Charter), "every epoch but the first has a charter"
+        assert isinstance(charter, EpochConfig), "every epoch but the first has a charter"
         me = old.committee.ids[old.me]
         proof = stable.proof if stable.sequence_number == charter.after else ()
         if charter.agent_keys()[me] != old.signer.public_key:
             self._retired = True
-            self._farewell = Began(charter, proof) if proof else None
+            self._farewell = EpochStartProof(charter, proof) if proof else None
             old.quarantine.hear_nobody()
-            old.out.append(Retired(charter.epoch))
+            old.out.append(ReplicaRetired(charter.epoch))
             return
-        state = State(following, old.me, old.signer, old.settings, old.epochs)
+        state = ReplicaState(following, old.me, old.signer, old.settings, old.epochs)
         state.clients, state.now_ms, state.out = old.clients, old.now_ms, old.out
         state.view_ms = state.progress_ms = old.now_ms
         state.renounced = old.renounced
         self._state = state
-        self._keep_beginning(Began(charter, proof))
+        self._keep_beginning(EpochStartProof(charter, proof))
         state.quarantine.convict(self._convicted)
         self._set_to_work(state)
         state.out.append(Compact(snapshot(state)))
         self._leave_renounced()
         self._shun()
 
-    def _keep_beginning(self, began: Began | None) -> None:
+    def _keep_beginning(self, began: EpochStartProof | None) -> None:
         self._state.began = began
         if began is not None and began.proof:
             ended = began.charter.epoch - 1
@@ -321,7 +327,7 @@ class Replica:
             return
         if not self._halted:
             self._halted = True
-            self._state.out.append(Halted(tuple(sorted(self._state.quarantine.proven))))
+            self._state.out.append(ReplicaHalted(tuple(sorted(self._state.quarantine.proven))))
 
     def _step_halted(self, event: Event) -> None:
         """Handle an event while halted or retired: only send status and serve what peers lack."""
@@ -338,7 +344,7 @@ class Replica:
         s = self._state
         if self._farewell is not None and s.now_ms >= self._farewell_ms:
             self._farewell_ms = s.now_ms + s.settings.idle_status_ms
-            s.broadcast(Stable(s.checkpoints.stable))
+            s.broadcast(StableCheckpointPacket(s.checkpoints.stable))
 
     def _pass_time(self, now_ms: int) -> None:
         s = self._state
@@ -358,9 +364,9 @@ class Replica:
     def _submit(self, submission: bytes) -> None:
         try:
             self._ordering.submit(submission)
-        except Refused as error:
+        except FrameRejected as error:
             me = self._state.committee.ids[self._state.me]
-            self._state.out.append(Trace(me, "submission", refused=str(error)))
+            self._state.out.append(PacketTrace(me, "submission", refused=str(error)))
 
     def _receive(self, event: Receive) -> bool:
         """Process a packet. Return False if its only result was that a vote was counted."""
@@ -372,14 +378,14 @@ class Replica:
             if peer is None:
                 peer = s.committee.place_of(event.peer)
                 if peer is None or peer == s.me:
-                    raise Refused("from no peer")
+                    raise FrameRejected("from no peer")
                 kind = s.committee.unpack(frame).kind
                 self._check_asks(kind)
             if frame[1:2] not in SIGNED:
                 packet = s.committee.unpack(frame)
                 kind = packet.kind
                 assert not isinstance(packet, Vote), "a vote begins as what is signed does"
-                if not isinstance(packet, Proposal):
+                if not isinstance(packet, ProposalPacket):
                     self._serve(peer, packet)
                     return True
                 proposal, frame = packet, packet.frame
@@ -401,10 +407,10 @@ class Replica:
             refused = str(error)
             assert peer is not None, "strangers were refused before anything of theirs was read"
             self._catch_up.on_other_epoch(peer, error.epoch, self._handovers.get(error.epoch))
-        except (Malformed, Refused) as error:
+        except (Malformed, FrameRejected) as error:
             refused = str(error)
         finally:
-            s.out.append(Trace(event.peer, kind, message, refused))
+            s.out.append(PacketTrace(event.peer, kind, message, refused))
         return moved
 
     def _check_asks(self, kind: str) -> None:
@@ -414,11 +420,11 @@ class Replica:
         """
         if kind != Fetch.kind:
             halted = self._state.quarantine.is_violated or self._retired
-            raise Refused("this replica has halted" if halted else "its sender is convicted")
+            raise FrameRejected("this replica has halted" if halted else "its sender is convicted")
 
     def _serve(self, peer: int, packet: Request) -> None:
         match packet:
-            case Relay():
+            case RelayPacket():
                 for submission in packet.submissions[: self._state.settings.batch_submissions]:
                     self._ordering.submit(submission)
             case Fetch():
@@ -433,7 +439,11 @@ class Replica:
                 self._catch_up.on_stable(peer, stable)
 
     def _hear(
-        self, message: Rarer, frame: bytes, proposal: Proposal | None, event: Receive
+        self,
+        message: InfrequentMessage,
+        frame: bytes,
+        proposal: ProposalPacket | None,
+        event: Receive,
     ) -> None:
         """Handle a message that the peer signed itself. ``proposal`` holds the batch, if one came with it."""
         match message:
@@ -449,13 +459,13 @@ class Replica:
                 self._succession.on_view_change(message, frame)
             case NewView():
                 self._succession.on_new_view(message, frame)
-            case Ordered():
-                raise Refused("not for replicas")
+            case OrderedReply():
+                raise FrameRejected("not for replicas")
             case status:
                 self._catch_up.on_status(status, frame)
 
     def _hear_of(
-        self, message: AnyMessage, frame: bytes, proposal: Proposal | None, event: Receive
+        self, message: AnyMessage, frame: bytes, proposal: ProposalPacket | None, event: Receive
     ) -> None:
         """Handle a message that a peer forwarded from another replica.
 
@@ -463,11 +473,11 @@ class Replica:
         for equivocation, but a vote counts only if it arrives on its signer's own channel.
 
         Raises:
-            Refused: Only the signer may send this kind of message.
+            FrameRejected: Only the signer may send this kind of message.
         """
         s = self._state
         if message.replica in s.quarantine.places:
-            raise Refused("its signer is convicted")
+            raise FrameRejected("its signer is convicted")
         match message:
             case Commit() | Prepare() if message.replica != s.me:
                 self._check_view(message.view, event)
@@ -478,16 +488,16 @@ class Replica:
             case NewView():
                 self._succession.on_new_view(message, frame)
             case _:
-                raise Refused("sent by another than its signer")
+                raise FrameRejected("sent by another than its signer")
 
     def _check_view(self, view: int, event: Receive) -> None:
         """Reject a message that is not for the current view, and buffer it if it is for a future view."""
         s = self._state
         if view < s.view:
-            raise Refused("of an old view")
+            raise FrameRejected("of an old view")
         if view > s.view or not s.entered:
             self._keep_for_later(event)
-            raise Refused("kept until its view is entered")
+            raise FrameRejected("kept until its view is entered")
 
     # --- messages for future views ----------------------------------------------------------------
 

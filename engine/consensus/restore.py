@@ -3,15 +3,15 @@
 from collections.abc import Iterable
 
 from engine.consensus.effects import (
-    Accepted,
     AnyRecord,
-    Certified,
-    Entered,
-    Renounced,
-    Settled,
-    Voted,
+    MinViewRecord,
+    NewViewRecord,
+    PreparedRecord,
+    PrePrepareRecord,
+    StableCheckpointRecord,
+    VoteRecord,
 )
-from engine.consensus.log import Slot
+from engine.consensus.log import LogSlot
 from engine.consensus.messages import (
     Ballot,
     Checkpoint,
@@ -21,37 +21,37 @@ from engine.consensus.messages import (
     PrePrepare,
     ViewChange,
 )
-from engine.consensus.state import State
+from engine.consensus.state import ReplicaState
 
 
-def snapshot(state: State) -> tuple[AnyRecord, ...]:
+def snapshot(state: ReplicaState) -> tuple[AnyRecord, ...]:
     """Return all records that the vote log must hold now, omitting votes up to the stable checkpoint."""
     records: list[AnyRecord] = [] if state.began is None else [state.began]
     if state.renounced:
-        records.append(Renounced(state.renounced))
-    records.append(Settled(state.checkpoints.stable))
+        records.append(MinViewRecord(state.renounced))
+    records.append(StableCheckpointRecord(state.checkpoints.stable))
     if state.new_view_frame:
-        records.append(Entered(state.new_view_frame))
+        records.append(NewViewRecord(state.new_view_frame))
     if state.view_change_frame:
-        records.append(Voted(state.view_change_frame))
+        records.append(VoteRecord(state.view_change_frame))
     own = (votes.get(state.me) for votes in state.checkpoints.votes.values())
-    records.extend(Voted(ballot.frame) for ballot in own if ballot is not None)
+    records.extend(VoteRecord(ballot.frame) for ballot in own if ballot is not None)
     for number in sorted(state.log.slots):
         records.extend(_slot_records(state, state.log.slots[number]))
     return tuple(records)
 
 
-def _slot_records(state: State, slot: Slot) -> Iterable[AnyRecord]:
+def _slot_records(state: ReplicaState, slot: LogSlot) -> Iterable[AnyRecord]:
     if slot.proof is not None:
-        yield Certified(slot.proof)
+        yield PreparedRecord(slot.proof)
     for digest, frame in slot.accepted.items():
-        yield Accepted(frame, state.log.batches[digest])
+        yield PrePrepareRecord(frame, state.log.batches[digest])
     for word in ("prepare", "commit"):
         if word in slot.own:
-            yield Voted(slot.own[word].frame)
+            yield VoteRecord(slot.own[word].frame)
 
 
-def restore(state: State, records: Iterable[AnyRecord]) -> None:
+def restore(state: ReplicaState, records: Iterable[AnyRecord]) -> None:
     """Restore a fresh ``state`` from the vote log. The frames are the replica's own and are trusted."""
     kept = list(records)
     for record in kept:
@@ -63,13 +63,13 @@ def restore(state: State, records: Iterable[AnyRecord]) -> None:
     state.next_number = max(state.next_number, following)
 
 
-def _restore_view(state: State, record: AnyRecord) -> None:
-    if isinstance(record, Renounced):
+def _restore_view(state: ReplicaState, record: AnyRecord) -> None:
+    if isinstance(record, MinViewRecord):
         state.renounced = max(state.renounced, record.view)
-    elif isinstance(record, Settled):
+    elif isinstance(record, StableCheckpointRecord):
         state.checkpoints.adopt(record.checkpoint)
         state.log.collect(record.checkpoint.sequence_number)
-    elif isinstance(record, Entered):
+    elif isinstance(record, NewViewRecord):
         message = state.committee.read(record.frame)
         assert isinstance(message, NewView), "the vote log holds what was written"
         # Views only increase, and records are in the order in which they were written.
@@ -82,34 +82,34 @@ def _restore_view(state: State, record: AnyRecord) -> None:
         # This also covers re-proposed batches that lie beyond the window of an old checkpoint. The
         # primary must not propose anything else at those numbers after a crash.
         state.next_number = state.plan_stable + len(message.pre_prepares) + 1
-    elif isinstance(record, Voted):
+    elif isinstance(record, VoteRecord):
         message = state.committee.read(record.frame)
         if isinstance(message, ViewChange) and message.view > state.view:
             state.turn_to(message.view, entered=False)
             state.new_view_frame, state.view_change_frame = b"", record.frame
 
 
-def _restore_slot(state: State, record: AnyRecord) -> None:
-    if isinstance(record, Entered) and record.frame == state.new_view_frame:
+def _restore_slot(state: ReplicaState, record: AnyRecord) -> None:
+    if isinstance(record, NewViewRecord) and record.frame == state.new_view_frame:
         message = state.committee.read(record.frame)
         assert isinstance(message, NewView), "the vote log holds what was written"
         for frame in message.pre_prepares:
             _restore_header(state, frame)
-    elif isinstance(record, Accepted):
+    elif isinstance(record, PrePrepareRecord):
         state.log.batches[state.digest_of(record.batch)] = record.batch
         _restore_header(state, record.frame)
-    elif isinstance(record, Certified):
+    elif isinstance(record, PreparedRecord):
         header = state.committee.read(record.proof.pre_prepare)
         assert isinstance(header, PrePrepare), "the vote log holds what was written"
         slot = state.slot(header.sequence_number)
         if slot is not None and header.view > slot.proof_view:
             slot.proof, slot.proof_view = record.proof, header.view
             slot.proof_digest = header.digest
-    elif isinstance(record, Voted):
+    elif isinstance(record, VoteRecord):
         _restore_vote(state, record.frame)
 
 
-def _restore_header(state: State, frame: bytes) -> None:
+def _restore_header(state: ReplicaState, frame: bytes) -> None:
     header = state.committee.read(frame)
     assert isinstance(header, PrePrepare), "the vote log holds what was written"
     slot = state.slot(header.sequence_number)
@@ -127,7 +127,7 @@ def _restore_header(state: State, frame: bytes) -> None:
         slot.keys = tuple(map(state.committee.read_submission, batch))
 
 
-def _restore_vote(state: State, frame: bytes) -> None:
+def _restore_vote(state: ReplicaState, frame: bytes) -> None:
     vote = state.committee.read(frame)
     if isinstance(vote, Checkpoint):
         number = vote.sequence_number

@@ -2,15 +2,15 @@
 
 from collections.abc import Collection, Iterable, Sequence
 
-from engine.consensus.checkpoint import Diverged
+from engine.consensus.checkpoint import ReplicaDiverged
 from engine.consensus.clients import ClientTable
 from engine.consensus.committee import Committee
-from engine.consensus.effects import AnyRecord, Began
+from engine.consensus.effects import AnyRecord, EpochStartProof
 from engine.consensus.epochs import Epochs
 from engine.core.types import AgentId
 
 
-class Resume:
+class ReplicaStartState:
     """The state that a replica starts from: empty, or loaded from its ledger and vote log."""
 
     def __init__(
@@ -32,7 +32,7 @@ class Resume:
         self.records = tuple(records)
 
 
-def begun_by(epochs: Epochs, began: Sequence[Began]) -> Committee | None:
+def vote_log_committee(epochs: Epochs, began: Sequence[EpochStartProof]) -> Committee | None:
     """Return the committee of the epoch recorded in the vote log, or None if it records none.
 
     The ledger may be behind the vote log, for example after it was lost.
@@ -43,14 +43,14 @@ def begun_by(epochs: Epochs, began: Sequence[Began]) -> Committee | None:
     if charter.epoch < len(epochs.committees):
         known = epochs.committees[charter.epoch]
         if known.genesis != charter:
-            raise Diverged(
+            raise ReplicaDiverged(
                 f"votes of another epoch {charter.epoch} than the ledger's: people must look"
             )
         return known
     return epochs.committees[0].amended(charter)
 
 
-def first_with(public_key: bytes, agent: AgentId, epochs: Epochs) -> Committee:
+def first_committee_with_key(public_key: bytes, agent: AgentId, epochs: Epochs) -> Committee:
     """Return the first committee in which ``agent`` has this key, for a vote log that records no epoch."""
     for committee in epochs.committees:
         if committee.genesis.agent_keys()[agent] == public_key:

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 import structlog
 
-from engine.consensus.announce import Announced
+from engine.consensus.announce import EntryAnnouncement
 from engine.consensus.clients import ClientTable
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.committee import Committee
@@ -27,62 +27,62 @@ from engine.consensus.effects import (
     Compact,
     Effect,
     Execute,
-    Halted,
+    PacketTrace,
     Persist,
     Receive,
+    ReplicaHalted,
+    ReplicaRetired,
     ReportEvidence,
-    Retired,
     Send,
     Serve,
     Submit,
     Tick,
-    Trace,
 )
-from engine.consensus.epochs import Epochs, Kept
-from engine.consensus.evidence import Evidence
+from engine.consensus.epochs import Epochs, SavedEpochState
+from engine.consensus.evidence import ByzantineEvidence
 from engine.consensus.inbox import Inbox
 from engine.consensus.quarantine import Application, no_application
 from engine.consensus.replica import Replica
-from engine.consensus.resume import Resume
+from engine.consensus.resume import ReplicaStartState
 from engine.consensus.serving import EntryServer
-from engine.consensus.settings import Settings, settings_of
+from engine.consensus.settings import ConsensusSettings, settings_of
 from engine.consensus.vote_log import VoteLog
 from engine.core.clock import Clock
 from engine.core.codec import encode
 from engine.core.interfaces import Bus, EntryStore
-from engine.core.process.disk_space import Room
+from engine.core.process.disk_space import DiskSpaceGuard
 from engine.core.signing import Signer, Verifier
-from engine.core.types import AgentId, Entry, TraceEvent
+from engine.core.types import AgentId, LedgerEntry, TraceEvent
 
 BUSY_TICK_S = 0.05
 IDLE_TICK_S = 0.2
 """Five ticks a second cost almost nothing, and the timeouts are several times as long."""
-TELL_EPOCH_S = 1.0
+EPOCH_ANNOUNCE_INTERVAL_S = 1.0
 """Interval between announcements of the current epoch to clients. The first epoch is not announced."""
-ROUND = 16
+MESSAGES_PER_ROUND = 16
 """Messages per source in one round: enough to share a sync, few enough to stay fair."""
-_STAMP = 8
+_TIMESTAMP_BYTES = 8
 """Size of the prefix of each frame on the bus: the sender's monotonic time, used only for tracing."""
 
 log = structlog.get_logger()
 
-OnExecute = Callable[[Entry], None]
+OnExecute = Callable[[LedgerEntry], None]
 OnTrace = Callable[[TraceEvent], None]
-OnEvidence = Callable[[Evidence], None]
+OnEvidence = Callable[[ByzantineEvidence], None]
 
 
-class Fold(NamedTuple):
+class ApplicationState(NamedTuple):
     """The application that a replica passes entries to, with its state at the head of the ledger."""
 
     apply: Application = no_application
     convicted: Collection[AgentId] = ()
     clients: ClientTable | None = None
     """The client table, if the application has it. Otherwise it is rebuilt from the whole ledger."""
-    epochs: Kept | None = None
+    epochs: SavedEpochState | None = None
     """The saved epoch state that goes with ``clients``."""
 
 
-class Source(NamedTuple):
+class MessageSource(NamedTuple):
     """The origin of a message: the kind of subject, and the only user that may publish on it."""
 
     kind: str
@@ -90,9 +90,9 @@ class Source(NamedTuple):
 
 
 @lru_cache(256)
-def _source_of(subject: str) -> Source:
+def _source_of(subject: str) -> MessageSource:
     kind, name, *_ = subject.split(".")
-    return Source(kind, name)
+    return MessageSource(kind, name)
 
 
 class ReplicaRuntime:
@@ -114,11 +114,11 @@ class ReplicaRuntime:
         self._store = store
         self._votes = votes
         self._clock = clock
-        self._inbox: Inbox[Source] = Inbox()
+        self._inbox: Inbox[MessageSource] = Inbox()
         self._awake = asyncio.Event()
         self._more = asyncio.Event()
         self._server = EntryServer(agent, bus, store)
-        self._room = Room(votes.folder)
+        self._room = DiskSpaceGuard(votes.folder)
         self.on_execute: OnExecute = lambda _entry: None
         self.on_trace: OnTrace | None = None
         self.on_evidence: OnEvidence = lambda _evidence: None
@@ -144,8 +144,8 @@ class ReplicaRuntime:
         on_execute: OnExecute | None = None,
         on_trace: OnTrace | None = None,
         on_evidence: OnEvidence | None = None,
-        settings: Settings | None = None,
-        fold: Fold | None = None,
+        settings: ConsensusSettings | None = None,
+        fold: ApplicationState | None = None,
         may_begin: bool | None = None,
     ) -> "ReplicaRuntime":
         """Create the runtime of ``agent``, resuming from its ledger and vote log.
@@ -161,14 +161,14 @@ class ReplicaRuntime:
         """
         chosen = settings or settings_of(genesis)
         committee = Committee(genesis, verifier)
-        fold = fold or Fold()
+        fold = fold or ApplicationState()
         if fold.clients is not None:
             clients = fold.clients
             epochs = Epochs(committee, chosen, head=store.head, kept=fold.epochs)
         else:
-            clients, epochs = _counted(store, Epochs(committee, chosen))
+            clients, epochs = _scan_ledger(store, Epochs(committee, chosen))
         kept = VoteLog(votes, may_begin=store.head[0] == 0 if may_begin is None else may_begin)
-        resume = Resume(store.head, clients, kept.records, fold.convicted, epochs)
+        resume = ReplicaStartState(store.head, clients, kept.records, fold.convicted, epochs)
         replica = Replica(committee, agent, signer, chosen, resume, fold.apply)
         runtime = cls(agent, replica, bus, store, kept, clock)
         runtime._peers = tuple(peer for peer in committee.ids if peer != agent)
@@ -226,7 +226,7 @@ class ReplicaRuntime:
 
     def submit(self, signed: bytes) -> None:
         """Queue an encoded ``Signed`` submission, as if its author had published it on the bus."""
-        self._take(Source("submit", self._agent), signed)
+        self._take(MessageSource("submit", self._agent), signed)
 
     # --- main loop --------------------------------------------------------------------------------
 
@@ -234,7 +234,7 @@ class ReplicaRuntime:
         """Run the replica until cancelled.
 
         Raises:
-            engine.consensus.checkpoint.Diverged: A quorum has a different history. An operator must
+            engine.consensus.checkpoint.ReplicaDiverged: A quorum has a different history. An operator must
                 investigate.
         """
         try:
@@ -284,7 +284,7 @@ class ReplicaRuntime:
     def _heard(self, subject: str, payload: bytes) -> None:
         self._take(_source_of(subject), payload)
 
-    def _take(self, source: Source, payload: bytes) -> None:
+    def _take(self, source: MessageSource, payload: bytes) -> None:
         if self._inbox.put(source, payload, self._clock.monotonic_ns()):
             self._awake.set()
 
@@ -295,23 +295,23 @@ class ReplicaRuntime:
     async def _tell_of_epoch(self) -> None:
         """Periodically announce the current epoch configuration to clients."""
         handover, now_ns = self._replica.handover, self._clock.monotonic_ns()
-        if handover is None or now_ns - self._told_ns < TELL_EPOCH_S * 1e9:
+        if handover is None or now_ns - self._told_ns < EPOCH_ANNOUNCE_INTERVAL_S * 1e9:
             return
         self._told_ns = now_ns
         await self._bus.publish(f"ordered.{self._agent}", encode(handover))
 
     async def _round(self) -> None:
         effects: list[Effect] = []
-        for source, payload, received_ns in self._inbox.take(ROUND):
+        for source, payload, received_ns in self._inbox.take(MESSAGES_PER_ROUND):
             if source.kind == "submit":
                 effects += self._replica.step(Submit(payload))
             elif source.kind == "fetch":
                 await self._server.announce_again(payload)
-            elif len(payload) > _STAMP:
-                sent_ns = int.from_bytes(payload[:_STAMP], "big")
-                event = Receive(source.name, payload[_STAMP:])  # type: ignore[arg-type]
+            elif len(payload) > _TIMESTAMP_BYTES:
+                sent_ns = int.from_bytes(payload[:_TIMESTAMP_BYTES], "big")
+                event = Receive(source.name, payload[_TIMESTAMP_BYTES:])  # type: ignore[arg-type]
                 for effect in self._replica.step(event):
-                    if type(effect) is Trace:
+                    if type(effect) is PacketTrace:
                         self._trace(effect, sent_ns, received_ns)
                     else:
                         effects.append(effect)
@@ -351,18 +351,18 @@ class ReplicaRuntime:
                 case Serve():
                     frame = self._server.answer(effect.first, effect.limit)
                     await self._say(f"pbft.{self._agent}.{effect.peer}", frame)
-                case Trace():
+                case PacketTrace():
                     self._trace(effect, 0, self._clock.monotonic_ns())
                 case rare:
                     self._raise_alarm(rare)
 
-    def _raise_alarm(self, effect: ReportEvidence | Halted | Retired) -> None:
+    def _raise_alarm(self, effect: ReportEvidence | ReplicaHalted | ReplicaRetired) -> None:
         match effect:
             case ReportEvidence():
                 self.on_evidence(effect.evidence)
-            case Halted():
+            case ReplicaHalted():
                 log.critical("replica_halted", proven=effect.proven)
-            case Retired():
+            case ReplicaRetired():
                 log.warning("replica_retired", epoch=effect.epoch)
                 self.on_retired(effect.epoch)
 
@@ -373,7 +373,7 @@ class ReplicaRuntime:
         crash must not keep the entry and lose the vote.
         """
         records: list[AnyRecord] = []
-        entries: list[Entry] = []
+        entries: list[LedgerEntry] = []
         for effect in effects:
             if type(effect) is Persist:
                 records += effect.records
@@ -390,14 +390,14 @@ class ReplicaRuntime:
         self.on_execute(effect.entry)
         self._more.set()
         self._more = asyncio.Event()
-        announced = encode(Announced(effect.entry, effect.chain))
+        announced = encode(EntryAnnouncement(effect.entry, effect.chain))
         await self._bus.publish(f"ledger.{self._agent}", announced)
 
     async def _say(self, subject: str, frame: bytes) -> None:
-        stamp = self._clock.monotonic_ns().to_bytes(_STAMP, "big")
+        stamp = self._clock.monotonic_ns().to_bytes(_TIMESTAMP_BYTES, "big")
         await self._bus.publish(subject, stamp + frame)
 
-    def _trace(self, effect: Trace, sent_ns: int, received_ns: int) -> None:
+    def _trace(self, effect: PacketTrace, sent_ns: int, received_ns: int) -> None:
         if self.on_trace is None:
             return
         view, number, digest = effect.place
@@ -416,7 +416,7 @@ class ReplicaRuntime:
         )
 
 
-def _counted(store: EntryStore, epochs: Epochs) -> tuple[ClientTable, Epochs]:
+def _scan_ledger(store: EntryStore, epochs: Epochs) -> tuple[ClientTable, Epochs]:
     """Rebuild the client table and the epochs by reading the whole ledger."""
     clients, following = ClientTable(), 1
     while entries := store.read(following, 256):

@@ -4,16 +4,16 @@ from collections.abc import Sequence
 
 import structlog
 
-from engine.consensus.announce import Announced, LedgerFetch
+from engine.consensus.announce import EntryAnnouncement, LedgerFetch
 from engine.consensus.messages import Entries
 from engine.core.codec import Malformed, decode, encode
 from engine.core.interfaces import Bus, EntryStore
-from engine.core.types import AgentId, Entry
+from engine.core.types import AgentId, LedgerEntry
 
-MOST_BYTES = 512 << 10
+MAX_RESPONSE_BYTES = 512 << 10
 """Size limit for the entries in one response, so that it fits in a frame."""
-MOST_ENTRIES = 64
-MOST_ANSWERS = 4
+MAX_RESPONSE_ENTRIES = 64
+MAX_RESPONSES_PER_TICK = 4
 """Maximum number of follower requests that are served between two ticks."""
 
 log = structlog.get_logger()
@@ -43,24 +43,28 @@ class EntryServer:
             asked = decode(payload, LedgerFetch)
         except Malformed:
             return
-        if asked.agent != self._agent or asked.first < 1 or self._answered >= MOST_ANSWERS:
+        if (
+            asked.agent != self._agent
+            or asked.first < 1
+            or self._answered >= MAX_RESPONSES_PER_TICK
+        ):
             return
         self._answered += 1
         for entry in self._entries(asked.first, asked.limit):
-            await self._bus.publish(f"ledger.{self._agent}", encode(Announced(entry, b"")))
+            await self._bus.publish(f"ledger.{self._agent}", encode(EntryAnnouncement(entry, b"")))
 
-    def _entries(self, first: int, limit: int) -> Sequence[Entry]:
+    def _entries(self, first: int, limit: int) -> Sequence[LedgerEntry]:
         size = 0
-        fitting: list[Entry] = []
+        fitting: list[LedgerEntry] = []
         try:
-            kept = self._store.read(first, max(0, min(limit, MOST_ENTRIES)))
+            kept = self._store.read(first, max(0, min(limit, MAX_RESPONSE_ENTRIES)))
         except ValueError as error:
             # A missing old archive must not stop the ordering of new entries.
             log.error("entries_not_served", first=first, why=str(error))
             return ()
         for entry in kept:
             size += sum(map(len, entry.batch)) + sum(map(len, entry.commits))
-            if fitting and size > MOST_BYTES:
+            if fitting and size > MAX_RESPONSE_BYTES:
                 break
             fitting.append(entry)
         return fitting

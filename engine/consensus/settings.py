@@ -2,20 +2,20 @@
 
 import msgspec
 
-from engine.consensus.cluster.epoch_config import period_of
+from engine.consensus.cluster.epoch_config import cluster_checkpoint_period
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.quorum import (
     CHECKPOINT_PERIOD,
     NEW_VIEW_BYTES,
     checkpoint_period_of,
-    most_checkpoint_period_of,
+    max_checkpoint_period,
 )
 
 SUBMISSION_BYTES = NEW_VIEW_BYTES + (4 << 10)
 """Maximum submission size: the largest evidence plus its envelope. All other operations are small."""
 
 
-class Settings(msgspec.Struct, frozen=True):
+class ConsensusSettings(msgspec.Struct, frozen=True):
     """A replica's timeouts and limits. Only the checkpoint period affects agreement."""
 
     checkpoint_period: int = CHECKPOINT_PERIOD
@@ -82,13 +82,13 @@ class Settings(msgspec.Struct, frozen=True):
         """Distance between the low and high watermarks: two checkpoint periods."""
         return 2 * self.checkpoint_period
 
-    def checked_for(self, n: int, f: int) -> "Settings":
+    def checked_for(self, n: int, f: int) -> "ConsensusSettings":
         """Return these settings after checking that a NEW-VIEW of ``n`` replicas fits its size limit.
 
         Raises:
             ValueError: The checkpoint period is too long. The message gives the maximum.
         """
-        fitting = most_checkpoint_period_of(n, f)
+        fitting = max_checkpoint_period(n, f)
         if self.checkpoint_period > fitting:
             raise ValueError(
                 f"checkpoint_period {self.checkpoint_period} makes a NEW-VIEW of {n} replicas "
@@ -97,11 +97,11 @@ class Settings(msgspec.Struct, frozen=True):
         return self
 
 
-DEFAULTS = Settings()
+DEFAULTS = ConsensusSettings()
 """The settings that ``settings_for`` returns for up to seven replicas."""
-USUAL_SIZE = 5
+REFERENCE_CLUSTER_SIZE = 5
 """The cluster size for which the default timeouts were chosen."""
-GROWING = (
+SCALED_TIMEOUTS = (
     *("request_timeout_ms", "view_change_timeout_ms", "pace_ms"),
     *("status_ms", "resend_ms", "relay_ms"),
 )
@@ -114,21 +114,21 @@ fifteen agents. With more than two, each batch gets smaller.
 """
 
 
-def settings_for(n: int, f: int) -> Settings:
+def settings_for(n: int, f: int) -> ConsensusSettings:
     """Return the settings for a cluster of ``n`` replicas that tolerates ``f`` faults.
 
     Each broadcast is verified n - 1 times, often on the same CPUs. Large clusters therefore resend
     less often, have longer timeouts, and keep fewer but larger batches in flight. They also
     checkpoint more often, to keep NEW-VIEWs small.
     """
-    period, longer = checkpoint_period_of(n, f), n // USUAL_SIZE
+    period, longer = checkpoint_period_of(n, f), n // REFERENCE_CLUSTER_SIZE
     if longer <= 1:
-        return Settings(checkpoint_period=period)
-    times = {name: longer * getattr(DEFAULTS, name) for name in GROWING}
-    return Settings(checkpoint_period=period, in_flight=LARGE_IN_FLIGHT, **times)
+        return ConsensusSettings(checkpoint_period=period)
+    times = {name: longer * getattr(DEFAULTS, name) for name in SCALED_TIMEOUTS}
+    return ConsensusSettings(checkpoint_period=period, in_flight=LARGE_IN_FLIGHT, **times)
 
 
-def settings_of(founding: Genesis) -> Settings:
+def settings_of(founding: Genesis) -> ConsensusSettings:
     """Return the settings for the cluster with the genesis ``founding``."""
     usual = settings_for(founding.n, founding.f)
-    return msgspec.structs.replace(usual, checkpoint_period=period_of(founding))
+    return msgspec.structs.replace(usual, checkpoint_period=cluster_checkpoint_period(founding))

@@ -1,44 +1,49 @@
 """The state that all components of a replica share, with helpers that emit effects."""
 
 from engine.consensus.checkpoint import Checkpoints
-from engine.consensus.clients import ClientTable, Pending
+from engine.consensus.clients import ClientTable, SubmissionQueue
 from engine.consensus.committee import Committee
 from engine.consensus.effects import (
     AnyRecord,
-    Began,
     Broadcast,
     Effect,
+    EpochStartProof,
     Persist,
     ReportEvidence,
     Send,
-    Voted,
+    VoteRecord,
 )
 from engine.consensus.epochs import Epochs
-from engine.consensus.evidence import Evidence, shortest_conflict
-from engine.consensus.log import Log, Slot
+from engine.consensus.evidence import ByzantineEvidence, shortest_conflict
+from engine.consensus.log import Log, LogSlot
 from engine.consensus.messages import (
     Ballot,
     Batch,
     Commit,
-    Message,
+    ConsensusMessage,
     Packet,
     Prepare,
     PrePrepare,
     encode_packet,
 )
-from engine.consensus.pace import Pace
+from engine.consensus.pace import PrimaryPaceMonitor
 from engine.consensus.quarantine import Quarantine
-from engine.consensus.settings import Settings
+from engine.consensus.settings import ConsensusSettings
 from engine.core.signing import Signer
 
 SlotVoteKind = type[PrePrepare] | type[Prepare] | type[Commit]
 
 
-class State:
+class ReplicaState:
     """The state of one replica. The components change it, and ``Replica`` returns its queued effects."""
 
     def __init__(
-        self, committee: Committee, me: int, signer: Signer, settings: Settings, epochs: Epochs
+        self,
+        committee: Committee,
+        me: int,
+        signer: Signer,
+        settings: ConsensusSettings,
+        epochs: Epochs,
     ) -> None:
         """Start the epoch of ``committee`` in view 0. ``epochs`` has processed the log so far."""
         self.committee = committee
@@ -49,7 +54,7 @@ class State:
         self.executed, self.chain = epochs.head
         """The last executed sequence number, and the chain digest after it."""
         self.clients = ClientTable()
-        self.pending = Pending(
+        self.pending = SubmissionQueue(
             settings.pending_submissions,
             settings.pending_per_author,
             settings.pending_bytes_per_author,
@@ -66,7 +71,7 @@ class State:
         """The stable checkpoint from which the current view started."""
         self.next_number = max(committee.base[0], epochs.head[0]) + 1
         """The sequence number of the primary's next batch."""
-        self.began: Began | None = None
+        self.began: EpochStartProof | None = None
         """The proof of this epoch's start, or None in the first epoch of this replica's key."""
         self.renounced = 0
         """The replica must not vote in any view below this one, because its votes there may have been lost."""
@@ -81,7 +86,7 @@ class State:
         """Number of view changes since the last progress. Each one doubles the timeouts."""
         self.out: list[Effect] = []
         self.quarantine = Quarantine(committee, me)
-        self.pace = Pace(settings)
+        self.pace = PrimaryPaceMonitor(settings)
 
     @property
     def is_at_end(self) -> bool:
@@ -111,7 +116,7 @@ class State:
         """The replica number of the view's primary."""
         self.is_primary = self.primary == self.me
 
-    def slot(self, number: int) -> Slot | None:
+    def slot(self, number: int) -> LogSlot | None:
         """Return the slot for ``number``, or None outside the watermarks."""
         return self.log.slot(number, self.now_ms)
 
@@ -135,11 +140,11 @@ class State:
         """Send ``packet`` to one replica."""
         self.out.append(Send(self.committee.ids[peer], encode_packet(packet)))
 
-    def sign(self, message: Message) -> bytes:
+    def sign(self, message: ConsensusMessage) -> bytes:
         """Sign ``message`` and return it as an encoded ``Signed``."""
         return self.committee.sign(self.signer, message)
 
-    def sign_for(self, kind: SlotVoteKind, slot: Slot, digest: bytes) -> Ballot:
+    def sign_for(self, kind: SlotVoteKind, slot: LogSlot, digest: bytes) -> Ballot:
         """Return this replica's vote of ``kind`` for ``slot`` in this view. It is signed only once."""
         committee = self.committee
         vote = kind(committee.cluster, committee.epoch, self.me, self.view, slot.number, digest)
@@ -148,12 +153,12 @@ class State:
         assert kept.digest == digest, f"asked to sign a second {word} for {slot.number}"
         return kept
 
-    def cast(self, kind: type[Prepare] | type[Commit], slot: Slot, digest: bytes) -> None:
+    def cast(self, kind: type[Prepare] | type[Commit], slot: LogSlot, digest: bytes) -> None:
         """Sign a vote, count it, write it to the vote log and broadcast it."""
         ballot = self.sign_for(kind, slot, digest)
         votes = slot.prepares if kind is Prepare else slot.commits
         votes[self.me] = ballot
-        self.out += (Persist((Voted(ballot.frame),)), Broadcast(ballot.frame))
+        self.out += (Persist((VoteRecord(ballot.frame),)), Broadcast(ballot.frame))
 
     def accuse(self, first: bytes, second: bytes) -> None:
         """Report two frames as evidence if they conflict, at most once per culprit and kind."""
@@ -161,7 +166,7 @@ class State:
         if evidence is not None:
             self.report(evidence)
 
-    def report(self, evidence: Evidence) -> None:
+    def report(self, evidence: ByzantineEvidence) -> None:
         """Report ``evidence`` for submission to the log, at most once per culprit and kind."""
         if self.quarantine.accuse(evidence):
             self.out.append(ReportEvidence(evidence))

@@ -12,19 +12,19 @@ from collections.abc import Sequence
 
 import msgspec
 
-from engine.consensus.committee import Committee, Refused
+from engine.consensus.committee import Committee, FrameRejected
 from engine.consensus.messages import (
     Checkpoint,
     NewView,
     Prepare,
-    Prepared,
+    PreparedCertificate,
     PrePrepare,
     StableCheckpoint,
     ViewChange,
 )
 
 
-class Plan(msgspec.Struct, frozen=True):
+class NewViewPlan(msgspec.Struct, frozen=True):
     """The stable checkpoint and the batches that a new view starts with."""
 
     stable: StableCheckpoint
@@ -36,52 +36,52 @@ def check_stable(stable: StableCheckpoint, committee: Committee) -> None:
     """Check that exactly a quorum signed the stable checkpoint, or that it is the start of the epoch.
 
     Raises:
-        Refused: The proof is invalid.
+        FrameRejected: The proof is invalid.
     """
     first, chain = committee.base
     if stable.sequence_number <= first:
         if (stable.sequence_number, stable.chain) != (first, chain) or stable.proof:
-            raise Refused("checkpoint is not where the epoch begins")
+            raise FrameRejected("checkpoint is not where the epoch begins")
         return
     if len(stable.proof) > committee.quorum:
-        raise Refused("checkpoint proof of more votes than a quorum")
+        raise FrameRejected("checkpoint proof of more votes than a quorum")
     voters: set[int] = set()
     for frame in stable.proof:
         vote = committee.open(frame)
         if not isinstance(vote, Checkpoint):
-            raise Refused("checkpoint proof holds something else")
+            raise FrameRejected("checkpoint proof holds something else")
         if (vote.sequence_number, vote.chain) != (stable.sequence_number, stable.chain):
-            raise Refused("checkpoint proof is for another checkpoint")
+            raise FrameRejected("checkpoint proof is for another checkpoint")
         voters.add(vote.replica)
     if len(voters) < committee.quorum:
-        raise Refused("checkpoint proof without a quorum")
+        raise FrameRejected("checkpoint proof without a quorum")
 
 
-def check_prepared(proof: Prepared, committee: Committee) -> PrePrepare:
+def check_prepared(proof: PreparedCertificate, committee: Committee) -> PrePrepare:
     """Verify a prepared certificate and return its PRE-PREPARE.
 
     Raises:
-        Refused: The certificate is invalid.
+        FrameRejected: The certificate is invalid.
     """
     header = committee.open(proof.pre_prepare)
     if not isinstance(header, PrePrepare):
-        raise Refused("prepared proof without a pre-prepare")
+        raise FrameRejected("prepared proof without a pre-prepare")
     primary = committee.primary_of(header.view)
     if header.replica != primary:
-        raise Refused("prepared proof of the wrong primary")
+        raise FrameRejected("prepared proof of the wrong primary")
     if len(proof.prepares) > committee.quorum - 1:
-        raise Refused("prepared proof of more votes than a quorum")
+        raise FrameRejected("prepared proof of more votes than a quorum")
     voters: set[int] = set()
     for frame in proof.prepares:
         vote = committee.open(frame)
         if not isinstance(vote, Prepare) or vote.replica == primary:
-            raise Refused("prepared proof holds something else than a backup's prepare")
+            raise FrameRejected("prepared proof holds something else than a backup's prepare")
         place = (vote.view, vote.sequence_number, vote.digest)
         if place != (header.view, header.sequence_number, header.digest):
-            raise Refused("prepared proof mixes votes")
+            raise FrameRejected("prepared proof mixes votes")
         voters.add(vote.replica)
     if len(voters) < committee.quorum - 1:
-        raise Refused("prepared proof without a quorum")
+        raise FrameRejected("prepared proof without a quorum")
     return header
 
 
@@ -89,7 +89,7 @@ def check_view_change(message: ViewChange, committee: Committee, window: int) ->
     """Verify all proofs in a VIEW-CHANGE. The caller must verify the message's own signature.
 
     Raises:
-        Refused: A proof is invalid.
+        FrameRejected: A proof is invalid.
     """
     check_stable(message.stable, committee)
     last = message.stable.sequence_number
@@ -99,13 +99,13 @@ def check_view_change(message: ViewChange, committee: Committee, window: int) ->
     for proof in message.prepared[: window + 1]:
         header = check_prepared(proof, committee)
         if header.view >= message.view:
-            raise Refused("view-change shows a view that it has not left")
+            raise FrameRejected("view-change shows a view that it has not left")
         if not last < header.sequence_number <= highest:
-            raise Refused("view-change shows a number out of order or outside the window")
+            raise FrameRejected("view-change shows a number out of order or outside the window")
         last = header.sequence_number
 
 
-def select(view_changes: Sequence[ViewChange], committee: Committee) -> Plan:
+def select(view_changes: Sequence[ViewChange], committee: Committee) -> NewViewPlan:
     """Compute the start of a new view from a quorum of verified VIEW-CHANGEs, deterministically.
 
     The highest stable checkpoint wins. For each number above it, the proof from the highest view
@@ -128,30 +128,30 @@ def select(view_changes: Sequence[ViewChange], committee: Committee) -> Plan:
         (number, bytes(chosen[number].digest) if number in chosen else bytes(null))
         for number in range(first, last + 1)
     )
-    return Plan(stable, slots)
+    return NewViewPlan(stable, slots)
 
 
-def plan_of(message: NewView, committee: Committee, window: int) -> Plan:
+def verify_new_view(message: NewView, committee: Committee, window: int) -> NewViewPlan:
     """Verify a NEW-VIEW by recomputing its plan, and return the plan.
 
     The caller must verify the message's own signature.
 
     Raises:
-        Refused: A VIEW-CHANGE in it is invalid, or its PRE-PREPAREs do not match the plan.
+        FrameRejected: A VIEW-CHANGE in it is invalid, or its PRE-PREPAREs do not match the plan.
     """
     if message.replica != committee.primary_of(message.view):
-        raise Refused("new-view of the wrong primary")
+        raise FrameRejected("new-view of the wrong primary")
     if len(message.view_changes) > committee.quorum:
-        raise Refused("new-view of more votes than a quorum")
+        raise FrameRejected("new-view of more votes than a quorum")
     votes: dict[int, ViewChange] = {}
     for frame in message.view_changes:
         vote = committee.open(frame)
         if not isinstance(vote, ViewChange) or vote.view != message.view:
-            raise Refused("new-view holds something else than view-changes to it")
+            raise FrameRejected("new-view holds something else than view-changes to it")
         check_view_change(vote, committee, window)
         votes[vote.replica] = vote
     if len(votes) < committee.quorum:
-        raise Refused("new-view without a quorum")
+        raise FrameRejected("new-view without a quorum")
     plan = select(list(votes.values()), committee)
     headers = [committee.open(frame) for frame in message.pre_prepares[: window + 1]]
     wanted = [
@@ -161,5 +161,5 @@ def plan_of(message: NewView, committee: Committee, window: int) -> Plan:
         for number, digest in plan.slots
     ]
     if headers != wanted:
-        raise Refused("new-view does not start with what follows from its view-changes")
+        raise FrameRejected("new-view does not start with what follows from its view-changes")
     return plan

@@ -2,11 +2,11 @@
 
 from collections.abc import Callable
 
-from engine.consensus.checkpoint import Diverged
-from engine.consensus.cluster.quorum import NEW_VIEW_BYTES, view_change_bytes_of
-from engine.consensus.committee import Refused
-from engine.consensus.effects import Entered, Voted
-from engine.consensus.evidence import BAD_NEW_VIEW, Evidence
+from engine.consensus.checkpoint import ReplicaDiverged
+from engine.consensus.cluster.quorum import NEW_VIEW_BYTES, max_view_change_bytes
+from engine.consensus.committee import FrameRejected
+from engine.consensus.effects import NewViewRecord, VoteRecord
+from engine.consensus.evidence import BAD_NEW_VIEW, ByzantineEvidence
 from engine.consensus.execution import Execution
 from engine.consensus.messages import (
     Ballot,
@@ -15,18 +15,18 @@ from engine.consensus.messages import (
     ViewChange,
     Vote,
 )
-from engine.consensus.ordering import Ordering
-from engine.consensus.state import State
-from engine.consensus.view_change import Plan, check_view_change, plan_of, select
+from engine.consensus.ordering import NormalCaseProtocol
+from engine.consensus.state import ReplicaState
+from engine.consensus.view_change import NewViewPlan, check_view_change, select, verify_new_view
 
 
-class Succession:
+class ViewChanger:
     """Runs view changes for one replica. ``behind`` reports whether this replica is provably lagging."""
 
     def __init__(
         self,
-        state: State,
-        ordering: Ordering,
+        state: ReplicaState,
+        ordering: NormalCaseProtocol,
         execution: Execution,
         behind: Callable[[], bool],
     ) -> None:
@@ -116,7 +116,7 @@ class Succession:
             committee.cluster, committee.epoch, s.me, view, s.checkpoints.stable, proofs
         )
         s.view_change_frame = s.sign(message)
-        s.persist(Voted(s.view_change_frame))
+        s.persist(VoteRecord(s.view_change_frame))
         s.broadcast(Vote(s.view_change_frame))
         self._resend_ms = s.now_ms + 2 * s.settings.status_ms
         self._deadline_ms = None
@@ -127,11 +127,11 @@ class Succession:
         """Verify and count a peer's VIEW-CHANGE.
 
         Raises:
-            Refused: The message is too long, is wrongly signed, or has an invalid proof.
+            FrameRejected: The message is too long, is wrongly signed, or has an invalid proof.
         """
         s = self._state
-        if len(frame) > view_change_bytes_of(s.committee.n, s.committee.f):
-            raise Refused("longer than a view-change can be")
+        if len(frame) > max_view_change_bytes(s.committee.n, s.committee.f):
+            raise FrameRejected("longer than a view-change can be")
         kept = self._newest.get(message.replica)
         if kept is not None and message.view <= kept[0].view:
             if message.view == kept[0].view and message != kept[0]:
@@ -140,7 +140,7 @@ class Succession:
         if message.view < s.view:
             return
         if not s.committee.signed(frame, message):
-            raise Refused("signature does not fit")
+            raise FrameRejected("signature does not fit")
         check_view_change(message, s.committee, s.settings.window)
         self._newest[message.replica] = (message, frame)
         self._join()
@@ -191,33 +191,33 @@ class Succession:
         """Verify a NEW-VIEW and enter its view.
 
         Raises:
-            Refused: The message is too long, wrongly signed or inconsistent. An inconsistent one is
+            FrameRejected: The message is too long, wrongly signed or inconsistent. An inconsistent one is
                 also reported as evidence.
         """
         s = self._state
         if len(frame) > NEW_VIEW_BYTES:
-            raise Refused("longer than a new-view can be")
+            raise FrameRejected("longer than a new-view can be")
         if message.view < s.view or (message.view == s.view and s.entered):
             if frame != s.new_view_frame and message.view == s.view and s.new_view_frame:
                 s.accuse(s.new_view_frame, frame)
             return
         if message.replica != s.committee.primary_of(message.view):
-            raise Refused("new-view of the wrong primary")
+            raise FrameRejected("new-view of the wrong primary")
         if not s.committee.signed(frame, message):
-            raise Refused("signature does not fit")
+            raise FrameRejected("signature does not fit")
         try:
-            plan = plan_of(message, s.committee, s.settings.window)
-        except Refused:
+            plan = verify_new_view(message, s.committee, s.settings.window)
+        except FrameRejected:
             culprit = s.committee.ids[message.replica]
-            s.report(Evidence(culprit, BAD_NEW_VIEW, frame, b""))
+            s.report(ByzantineEvidence(culprit, BAD_NEW_VIEW, frame, b""))
             raise
         self._enter(message, frame, plan)
 
-    def _enter(self, message: NewView, frame: bytes, plan: Plan) -> None:
+    def _enter(self, message: NewView, frame: bytes, plan: NewViewPlan) -> None:
         s = self._state
         s.turn_to(message.view, entered=True)
         s.new_view_frame, s.view_change_frame = frame, b""
-        s.persist(Entered(frame))
+        s.persist(NewViewRecord(frame))
         s.view_ms = s.progress_ms = self._paced_ms = s.now_ms
         s.pace.begin()
         s.log.enter_view(s.now_ms)
@@ -232,7 +232,7 @@ class Succession:
             if slot is None:
                 continue
             if slot.entry is not None and s.digest_of(slot.entry.batch) != digest:
-                raise Diverged(
+                raise ReplicaDiverged(
                     f"view {s.view} begins with another batch at {number} than was committed here; "
                     "stop this replica and compare the ledgers"
                 )

@@ -14,13 +14,13 @@ from engine.consensus.effects import AnyRecord
 from engine.core.codec import encode
 
 MAGIC = b"incident-commander votes 1\n"
-HEAD = 8
+GROUP_HEADER_BYTES = 8
 """Size of each group's header: length and CRC-32."""
 
 _decoder = msgspec.msgpack.Decoder(tuple[AnyRecord, ...])
 
 
-class DamagedAt(ValueError):
+class VoteGroupCorrupt(ValueError):
     """A group other than the last is corrupt. ``position`` is its byte offset."""
 
     def __init__(self, position: int) -> None:
@@ -28,31 +28,31 @@ class DamagedAt(ValueError):
         self.position = position
 
 
-def framed(records: Sequence[AnyRecord]) -> bytes:
+def encode_record_group(records: Sequence[AnyRecord]) -> bytes:
     """Encode ``records`` as one group with its header."""
     group = encode(tuple(records))
     return len(group).to_bytes(4, "big") + zlib.crc32(group).to_bytes(4, "big") + group
 
 
-def parsed(data: bytes) -> tuple[tuple[AnyRecord, ...], int]:
+def parse_vote_log(data: bytes) -> tuple[tuple[AnyRecord, ...], int]:
     """Return the records in ``data``, which starts with ``MAGIC``, and the end of the last complete group.
 
     Raises:
-        DamagedAt: A group other than the last is corrupt.
+        VoteGroupCorrupt: A group other than the last is corrupt.
     """
     records: list[AnyRecord] = []
     position = len(MAGIC)
-    while position + HEAD <= len(data):
+    while position + GROUP_HEADER_BYTES <= len(data):
         length = int.from_bytes(data[position : position + 4], "big")
         checksum = int.from_bytes(data[position + 4 : position + 8], "big")
-        end = position + HEAD + length
+        end = position + GROUP_HEADER_BYTES + length
         if end > len(data):
             break
-        group = data[position + HEAD : end]
+        group = data[position + GROUP_HEADER_BYTES : end]
         if zlib.crc32(group) != checksum:
             if end == len(data):
                 break
-            raise DamagedAt(position)
+            raise VoteGroupCorrupt(position)
         records.extend(_decoder.decode(group))
         position = end
     return tuple(records), position

@@ -13,7 +13,12 @@ from itertools import chain
 from pathlib import Path
 
 from engine.consensus.effects import AnyRecord
-from engine.consensus.vote_frames import MAGIC, DamagedAt, framed, parsed
+from engine.consensus.vote_frames import (
+    MAGIC,
+    VoteGroupCorrupt,
+    encode_record_group,
+    parse_vote_log,
+)
 from engine.core.io.append_file import AppendFile
 from engine.core.io.files import PRIVATE, replace_file
 
@@ -69,8 +74,8 @@ class VoteLog:
 
     def _parse(self, data: bytes) -> tuple[tuple[AnyRecord, ...], int]:
         try:
-            return parsed(data)
-        except DamagedAt as error:
+            return parse_vote_log(data)
+        except VoteGroupCorrupt as error:
             raise VotesDamaged(
                 f"{self._path}: damaged at byte {error.position}; this agent might contradict "
                 "itself: give it a new key"
@@ -82,11 +87,11 @@ class VoteLog:
         Raises:
             OSError: The records could not be written and must not be acted on. The call can be retried.
         """
-        self._file.append(framed(records))
+        self._file.append(encode_record_group(records))
 
     def replace(self, records: Sequence[AnyRecord]) -> None:
         """Atomically replace the contents of the log with ``records``."""
-        self._file.replace(chain((MAGIC,), (framed((record,)) for record in records)))
+        self._file.replace(chain((MAGIC,), (encode_record_group((record,)) for record in records)))
 
     def close(self) -> None:
         """Close the file and release the lock."""

@@ -33,7 +33,7 @@ encode: Callable[[Any], bytes] = _encoder.encode
 """Return the canonical encoding of any msgspec value."""
 
 
-def reader_of(kind: type[T]) -> Callable[[bytes], T]:
+def make_decoder(kind: type[T]) -> Callable[[bytes], T]:
     """Return a faster equivalent of ``decode`` for one type, for use in hot paths.
 
     ``kind`` may be a union of tagged structs.
@@ -56,10 +56,10 @@ def reader_of(kind: type[T]) -> Callable[[bytes], T]:
     return read
 
 
-def opener_of(kind: type[T]) -> Callable[[bytes], T]:
+def make_signed_decoder(kind: type[T]) -> Callable[[bytes], T]:
     """Return a function that decodes the ``kind`` inside an encoded ``Signed``, without verifying it.
 
-    It is as strict as ``reader_of`` about both envelope and payload, and faster than decoding them
+    It is as strict as ``make_decoder`` about both envelope and payload, and faster than decoding them
     separately.
     """
     read_signed = msgspec.msgpack.Decoder(Signed).decode
@@ -78,20 +78,20 @@ def opener_of(kind: type[T]) -> Callable[[bytes], T]:
         # The canonical envelope is the shortest one, and no envelope adds fewer than 69 bytes, so
         # checking its length is enough.
         around = len(data) - len(payload)
-        if (around != 69 and around != _around(payload)) or to_bytes(value) != payload:
+        if (around != 69 and around != _envelope_bytes(payload)) or to_bytes(value) != payload:
             raise Malformed(f"not the canonical encoding of a signed {name}")
         return value
 
     return read
 
 
-def _around(payload: bytes) -> int:
+def _envelope_bytes(payload: bytes) -> int:
     """Return the number of bytes that a canonical ``Signed`` adds around ``payload``."""
     size = len(payload)
     return 69 if size < 1 << 8 else 70 if size < 1 << 16 else 72
 
 
-def parts_of(signed: bytes) -> tuple[bytes, bytes]:
+def split_signed(signed: bytes) -> tuple[bytes, bytes]:
     """Return the payload and the signature of an encoded ``Signed`` that was already validated.
 
     The encoding is canonical and the signature has 64 bytes, so both offsets follow from the length.
@@ -109,17 +109,17 @@ def decode(data: bytes, kind: type[T]) -> T:
     """
     read = _readers.get(kind)
     if read is None:
-        read = _readers[kind] = reader_of(kind)
+        read = _readers[kind] = make_decoder(kind)
     value: T = read(data)
     return value
 
 
 def digest_of(domain: str, *parts: bytes) -> Digest:
     """Return the SHA-256 of a domain and length-prefixed parts, so that different uses never collide."""
-    return digester_of(domain)(*parts)
+    return make_digester(domain)(*parts)
 
 
-def digester_of(domain: str, *first: bytes) -> Callable[..., Digest]:
+def make_digester(domain: str, *first: bytes) -> Callable[..., Digest]:
     """Return a version of ``digest_of`` with ``domain`` and the parts ``first`` already applied.
 
     The common prefix is hashed only once.

@@ -4,12 +4,12 @@ import re
 
 from engine.core.codec import Malformed
 
-__all__ = ["UNITS_S", "seconds_of"]
+__all__ = ["UNITS_S", "parse_duration_s"]
 
 UNITS_S = {"s": 1, "m": 60, "h": 3_600, "d": 86_400}
 
 
-def seconds_of(text: str) -> int:
+def parse_duration_s(text: str) -> int:
     """Return the number of seconds in a duration such as ``90m``, ``1h`` or ``1h30m``.
 
     Raises:

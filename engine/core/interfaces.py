@@ -5,7 +5,7 @@ from typing import Protocol
 
 import msgspec
 
-from engine.core.types import Entry, Generation, OutcomeKind, Repair
+from engine.core.types import InstanceId, LedgerEntry, OutcomeKind, Repair
 
 Handler = Callable[[str, bytes], None]
 """Callback for one message's subject and payload. It must return at once and bound its own queue."""
@@ -44,7 +44,7 @@ class EntryStore(Protocol):
     after ``sync``.
     """
 
-    def append(self, entries: Sequence[Entry], received_ns: int) -> None:
+    def append(self, entries: Sequence[LedgerEntry], received_ns: int) -> None:
         """Append the next entries atomically.
 
         Raises:
@@ -56,7 +56,7 @@ class EntryStore(Protocol):
         """Flush all appended entries to disk."""
         ...
 
-    def read(self, first: int, limit: int) -> Sequence[Entry]:
+    def read(self, first: int, limit: int) -> Sequence[LedgerEntry]:
         """Return up to ``limit`` entries, starting at sequence number ``first``."""
         ...
 
@@ -74,11 +74,11 @@ class ActionKey(msgspec.Struct, frozen=True):
     undo: bool = False
 
 
-class Report(msgspec.Struct, frozen=True):
+class ExecutorReport(msgspec.Struct, frozen=True):
     """An executor's result for one action."""
 
     outcome: OutcomeKind
-    generation: Generation | None = None
+    generation: InstanceId | None = None
     """The process instance that is now running."""
     reason: str = ""
     """One of a few fixed explanations for users. It is never parsed."""
@@ -87,7 +87,7 @@ class Report(msgspec.Struct, frozen=True):
 class Executor(Protocol):
     """Executes actions on real services. Only the actuator has one, and nothing else makes changes."""
 
-    async def perform(self, key: ActionKey, action: Repair) -> Report:
+    async def perform(self, key: ActionKey, action: Repair) -> ExecutorReport:
         """Execute ``action`` unless its precondition no longer holds.
 
         The call is idempotent: repeating a ``key`` returns the result of the first call.
@@ -97,7 +97,7 @@ class Executor(Protocol):
         """
         ...
 
-    async def observe(self, key: ActionKey, action: Repair) -> Report:
+    async def observe(self, key: ActionKey, action: Repair) -> ExecutorReport:
         """Return the outcome of ``key``: done, not done (so it may be executed), or unknown.
 
         Raises:

@@ -1,7 +1,7 @@
 """The lifecycle of a service's process: its state, and who initiated that state. No I/O.
 
-Each orchestrator report advances the lifecycle (``follow``). An observer combines it with its own
-health checks (``heard``, ``answered``), and the first healthy response ends a start. This
+Each orchestrator report advances the lifecycle (``track_lifecycle``). An observer combines it with its own
+health checks (``with_orchestrator_report``, ``with_healthy_response``), and the first healthy response ends a start. This
 distinguishes manual stops, restarts and deployments from failures, for any orchestrator.
 """
 
@@ -10,34 +10,34 @@ from typing import Protocol
 
 import msgspec
 
-from engine.core.types import Alteration as What
-from engine.core.types import Doer as Who
+from engine.core.types import ChangeInitiator as Who
+from engine.core.types import ServiceChangeKind as What
 
 __all__ = [
-    "CLEAN",
-    "STARTS",
-    "WANTED_GONE",
-    "Course",
-    "Event",
-    "Hold",
-    "Life",
-    "Phase",
-    "State",
-    "Told",
-    "View",
+    "CLEAN_EXIT",
+    "EXPECTED_DOWN_STATES",
+    "STARTING_STATES",
+    "ActionHold",
+    "LifecycleTracking",
+    "ObservedLifecycle",
+    "OrchestratorPhase",
+    "OrchestratorReading",
+    "ProcessLifecycle",
+    "ProcessLifecycleState",
+    "ServiceLifecycleEvent",
     "What",
     "Who",
-    "answered",
-    "failed_request",
-    "follow",
-    "heard",
+    "track_lifecycle",
+    "with_error_response",
+    "with_healthy_response",
+    "with_orchestrator_report",
 ]
 
 UNKNOWN_START_MS = 120_000
 """Time allowed for a start if none was observed yet. Java and databases need a minute on a busy machine."""
-LEAST_START_MS = 30_000
+MIN_START_MS = 30_000
 """Minimum time allowed for a start, even if all were faster. A new release may unpack or migrate first."""
-SLOWER_TIMES = 2
+START_TIME_FACTOR = 2
 """Factor by which a start may exceed the longest observed start."""
 MIN_RESTART_GRACE_MS = 60_000
 """A process that a person or a deployment started is not restarted sooner, however fast earlier starts were."""
@@ -51,28 +51,28 @@ MAX_FIRST_START_MS = 35_000
 """Maximum by which one observed start may raise the usual start time, since it may have been an outage."""
 MAX_DEPLOYMENT_MS = 1_800_000
 """A container that has waited longer than this to start belongs to an abandoned deployment."""
-WATCHED_MS = 5_000
+MAX_OBSERVATION_LAG_MS = 5_000
 """A start's duration is measured only if the process instance was first seen within this time.
 
 A service without a health check counts as started after the same time, once its orchestrator
 reports it as up.
 """
-MOST_BRIEF = 2
+MAX_SHORT_LIVED = 2
 """Maximum consecutive process instances that are short-lived or never serve and still count as manual work.
 
 After more than this, the service is considered to be failing.
 """
-SAME_RUN_MS = 500
+START_TIME_TOLERANCE_MS = 500
 """How much the start time of one process instance may differ between two polls."""
-CLEAN = "code 0"
+CLEAN_EXIT = "code 0"
 """The exit status of a process that finished successfully."""
-NOT_YET = "it has not run yet"
+NOT_RUN_YET = "it has not run yet"
 """The exit status that is shown for a job that has never run."""
 ON_DEMAND = "idle until it is needed"
 """The exit status of a service that its orchestrator starts on the next request."""
 
 
-class State(StrEnum):
+class ProcessLifecycleState(StrEnum):
     """The lifecycle state of a service's process."""
 
     STARTING = "starting"
@@ -90,12 +90,14 @@ class State(StrEnum):
     DEAD = "dead"
 
 
-STARTS = frozenset({State.STARTING, State.RESTARTED, State.MENDED})
-WANTED_GONE = frozenset({State.ENDED, State.STOPPED})
+STARTING_STATES = frozenset(
+    {ProcessLifecycleState.STARTING, ProcessLifecycleState.RESTARTED, ProcessLifecycleState.MENDED}
+)
+EXPECTED_DOWN_STATES = frozenset({ProcessLifecycleState.ENDED, ProcessLifecycleState.STOPPED})
 """The states in which the process is intentionally not running."""
 
 
-class Phase(StrEnum):
+class OrchestratorPhase(StrEnum):
     """What the orchestrator is doing with a process. ``NONE`` if it is simply running or was given up."""
 
     NONE = ""
@@ -109,7 +111,7 @@ class Phase(StrEnum):
     """The process exited as expected."""
 
 
-class Hold(StrEnum):
+class ActionHold(StrEnum):
     """Work in progress that blocks all actions on a service. The value is the reason shown to users."""
 
     NONE = ""
@@ -117,7 +119,7 @@ class Hold(StrEnum):
     UPGRADE = "a package upgrade is in progress"
 
 
-class Event(msgspec.Struct, frozen=True):
+class ServiceLifecycleEvent(msgspec.Struct, frozen=True):
     """A lifecycle event of a service, such as a crash, restart or release."""
 
     service: str
@@ -127,10 +129,10 @@ class Event(msgspec.Struct, frozen=True):
     """Unix milliseconds as recorded by the orchestrator, or else when the event was observed."""
 
 
-class Life(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+class ProcessLifecycle(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """A process's lifecycle according to its orchestrator alone, which cannot determine ``SERVING``."""
 
-    state: State
+    state: ProcessLifecycleState
     since_ms: int
     """When the state began, in Unix milliseconds, or 0 if unknown. For a start, the process's start time."""
     by: Who = Who.UNKNOWN
@@ -142,13 +144,13 @@ class Life(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
     """The orchestrator's timeout for this start, or 0 if it reports none."""
     ordered_ms: int = 0
     """When this start was requested, if the process began later. Otherwise 0."""
-    hold: Hold = Hold.NONE
+    hold: ActionHold = ActionHold.NONE
     is_unconfirmed: bool = False
     """Whether the orchestrator is late with its answer, so that this state may be out of date."""
 
 
-class Told(Protocol):
-    """One orchestrator reading of a service, such as ``engine.remediation.orchestrators.status_parsing.Look``."""
+class OrchestratorReading(Protocol):
+    """One orchestrator reading of a service, such as ``engine.remediation.orchestrators.status_parsing.ObservedState``."""
 
     @property
     def alive(self) -> bool: ...
@@ -163,7 +165,7 @@ class Told(Protocol):
     @property
     def on_purpose(self) -> bool: ...
     @property
-    def phase(self) -> Phase: ...
+    def phase(self) -> OrchestratorPhase: ...
     @property
     def restarts(self) -> int: ...
     @property
@@ -181,10 +183,10 @@ class Told(Protocol):
 # --- lifecycle from orchestrator reports ----------------------------------------------------------
 
 
-class Course(msgspec.Struct, frozen=True):
+class LifecycleTracking(msgspec.Struct, frozen=True):
     """The state of one service that is carried from one poll to the next."""
 
-    life: Life
+    life: ProcessLifecycle
     run: str
     release: str
     restarts: int
@@ -192,88 +194,113 @@ class Course(msgspec.Struct, frozen=True):
     made: str = ""
 
 
-def follow(
-    service: str, known: Course | None, told: Told, now_ms: int, *, ours: bool = False
-) -> tuple[Course, tuple[Event, ...]]:
+def track_lifecycle(
+    service: str,
+    known: LifecycleTracking | None,
+    told: OrchestratorReading,
+    now_ms: int,
+    *,
+    ours: bool = False,
+) -> tuple[LifecycleTracking, tuple[ServiceLifecycleEvent, ...]]:
     """Apply the reading ``told``, and return the new state and the events since the previous poll.
 
     Set ``ours`` while the swarm is acting on the service.
     """
-    life = _life(known, told, now_ms, ours=ours)
+    life = _next_lifecycle(known, told, now_ms, ours=ours)
     release = told.release or (known.release if known is not None else "")
-    course = Course(life, told.run, release, told.restarts, told.replicas, told.made)
+    course = LifecycleTracking(life, told.run, release, told.restarts, told.replicas, told.made)
     return course, tuple(_events(service, known, course, told, now_ms, ours=ours))
 
 
-def _life(known: Course | None, told: Told, now_ms: int, *, ours: bool) -> Life:
+def _next_lifecycle(
+    known: LifecycleTracking | None, told: OrchestratorReading, now_ms: int, *, ours: bool
+) -> ProcessLifecycle:
     before = known.life if known is not None else None
-    if told.alive or told.phase is Phase.STARTING:
-        if told.phase is not Phase.STOPPING:
-            return _running(known, told, now_ms, ours=ours)
-        state, by = State.STOPPED, Who.PERSON
+    if told.alive or told.phase is OrchestratorPhase.STARTING:
+        if told.phase is not OrchestratorPhase.STOPPING:
+            return _running_lifecycle(known, told, now_ms, ours=ours)
+        state, by = ProcessLifecycleState.STOPPED, Who.PERSON
     elif told.on_purpose:
-        state, by = State.STOPPED, Who.PERSON
-    elif told.phase is Phase.ENDED:
-        state, by = State.ENDED, Who.UNKNOWN
+        state, by = ProcessLifecycleState.STOPPED, Who.PERSON
+    elif told.phase is OrchestratorPhase.ENDED:
+        state, by = ProcessLifecycleState.ENDED, Who.UNKNOWN
     else:
-        state, by = State.DEAD, Who.UNKNOWN
+        state, by = ProcessLifecycleState.DEAD, Who.UNKNOWN
     if ours:
-        state, by = State.MENDED, Who.SWARM  # It is down because the swarm is restarting it.
-    again = state is State.DEAD and told.phase is Phase.RETRYING
+        state, by = (
+            ProcessLifecycleState.MENDED,
+            Who.SWARM,
+        )  # It is down because the swarm is restarting it.
+    again = state is ProcessLifecycleState.DEAD and told.phase is OrchestratorPhase.RETRYING
     same = before is not None and before.state is state
     since_ms = before.since_ms if before is not None and same else told.ended_ms or now_ms
-    return Life(state, since_ms, by, again)
+    return ProcessLifecycle(state, since_ms, by, again)
 
 
-def _running(known: Course | None, told: Told, now_ms: int, *, ours: bool) -> Life:
+def _running_lifecycle(
+    known: LifecycleTracking | None, told: OrchestratorReading, now_ms: int, *, ours: bool
+) -> ProcessLifecycle:
     """Return the lifecycle of a process instance that is running or starting."""
-    life = _begun(known, told, now_ms, ours=ours)
+    life = _classify_start(known, told, now_ms, ours=ours)
     return msgspec.structs.replace(life, may_take_ms=told.may_take_ms)
 
 
-def _begun(known: Course | None, told: Told, now_ms: int, *, ours: bool) -> Life:
-    up_ms = now_ms if told.phase is Phase.NONE else 0
+def _classify_start(
+    known: LifecycleTracking | None, told: OrchestratorReading, now_ms: int, *, ours: bool
+) -> ProcessLifecycle:
+    up_ms = now_ms if told.phase is OrchestratorPhase.NONE else 0
     if known is None:
         # On the first poll the history is unknown, and the process may be very old. A process that
         # is not running yet gets its start allowance from now.
         since_ms = told.started_ms or (0 if told.alive else now_ms)
-        return Life(State.STARTING, since_ms, up_ms=up_ms)
+        return ProcessLifecycle(ProcessLifecycleState.STARTING, since_ms, up_ms=up_ms)
     before = known.life
     is_same = told.run == known.run and told.restarts <= known.restarts
-    if (is_same or _is_scaled_down(known, told)) and before.state in STARTS:
+    if (is_same or _is_scaled_down(known, told)) and before.state in STARTING_STATES:
         return msgspec.structs.replace(before, up_ms=before.up_ms or up_ms)
-    if _is_named_now(known, told):
+    if _got_instance_id(known, told):
         since_ms = told.started_ms or before.since_ms
         ordered_ms = before.ordered_ms or before.since_ms
         return msgspec.structs.replace(
             before, since_ms=since_ms, up_ms=up_ms, ordered_ms=ordered_ms
         )
-    if is_same and known.run and before.state is State.STOPPED:
-        return Life(State.STARTING, told.started_ms, up_ms=up_ms)  # The stop did not happen.
+    if is_same and known.run and before.state is ProcessLifecycleState.STOPPED:
+        return ProcessLifecycle(
+            ProcessLifecycleState.STARTING, told.started_ms, up_ms=up_ms
+        )  # The stop did not happen.
     since_ms = told.started_ms or now_ms
     if ours:
-        return Life(State.MENDED, since_ms, Who.SWARM, up_ms=up_ms)
-    if before.state is State.ENDED and not _differ(known.release, told.release):
+        return ProcessLifecycle(ProcessLifecycleState.MENDED, since_ms, Who.SWARM, up_ms=up_ms)
+    if before.state is ProcessLifecycleState.ENDED and not _differ(known.release, told.release):
         # A timer or a similar scheduler started it, so this is not manual work.
-        return Life(State.STARTING, since_ms, Who.ORCHESTRATOR, up_ms=up_ms)
-    if _by_itself(known, told):
-        broke = told.last_exit != CLEAN
-        return Life(State.STARTING, since_ms, Who.ORCHESTRATOR, again=broke, up_ms=up_ms)
+        return ProcessLifecycle(
+            ProcessLifecycleState.STARTING, since_ms, Who.ORCHESTRATOR, up_ms=up_ms
+        )
+    if _is_automatic_restart(known, told):
+        broke = told.last_exit != CLEAN_EXIT
+        return ProcessLifecycle(
+            ProcessLifecycleState.STARTING, since_ms, Who.ORCHESTRATOR, again=broke, up_ms=up_ms
+        )
     is_new = _differ(known.release, told.release) or _differ(known.made, told.made)
     by = Who.DEPLOYMENT if is_new else told.replaced_by or Who.PERSON
-    return Life(State.RESTARTED, since_ms, by, up_ms=up_ms)
+    return ProcessLifecycle(ProcessLifecycleState.RESTARTED, since_ms, by, up_ms=up_ms)
 
 
-def _is_scaled_down(known: Course, told: Told) -> bool:
+def _is_scaled_down(known: LifecycleTracking, told: OrchestratorReading) -> bool:
     """Check whether replicas were removed and no process was started."""
     is_older = 0 < told.started_ms <= known.life.since_ms and told.restarts <= known.restarts
     is_fewer = 0 < told.replicas < known.replicas
     return is_fewer and is_older and not _differ(known.release, told.release)
 
 
-def _is_named_now(known: Course, told: Told) -> bool:
+def _got_instance_id(known: LifecycleTracking, told: OrchestratorReading) -> bool:
     """Check whether a start that was reported without a process instance ID now has one."""
-    return known.life.state in STARTS and not known.run and bool(told.run) and not told.restarts
+    return (
+        known.life.state in STARTING_STATES
+        and not known.run
+        and bool(told.run)
+        and not told.restarts
+    )
 
 
 def _differ(before: str, now: str) -> bool:
@@ -281,7 +308,7 @@ def _differ(before: str, now: str) -> bool:
     return bool(before and now) and before != now
 
 
-def _by_itself(known: Course, told: Told) -> bool:
+def _is_automatic_restart(known: LifecycleTracking, told: OrchestratorReading) -> bool:
     """Check whether the orchestrator restarted the service automatically after it exited."""
     if told.replaced_by is not None:
         return told.replaced_by is Who.ORCHESTRATOR
@@ -290,27 +317,40 @@ def _by_itself(known: Course, told: Told) -> bool:
 
 
 def _events(
-    service: str, known: Course | None, now: Course, told: Told, now_ms: int, *, ours: bool
-) -> list[Event]:
+    service: str,
+    known: LifecycleTracking | None,
+    now: LifecycleTracking,
+    told: OrchestratorReading,
+    now_ms: int,
+    *,
+    ours: bool,
+) -> list[ServiceLifecycleEvent]:
     if known is None:
         return []
-    found: list[Event] = []
+    found: list[ServiceLifecycleEvent] = []
 
     def tell(what: What, by: Who, at_ms: int) -> None:
-        found.append(Event(service, what, by, at_ms))
+        found.append(ServiceLifecycleEvent(service, what, by, at_ms))
 
     before, life = known.life, now.life
     is_news = (before.state, before.since_ms, before.by) != (life.state, life.since_ms, life.by)
-    if is_news and not (life.state in STARTS and _is_named_now(known, told)):
-        if life.again and life.state in STARTS and before.state is not State.DEAD:
+    if is_news and not (life.state in STARTING_STATES and _got_instance_id(known, told)):
+        if (
+            life.again
+            and life.state in STARTING_STATES
+            and before.state is not ProcessLifecycleState.DEAD
+        ):
             tell(What.CRASHED, Who.UNKNOWN, told.ended_ms or life.since_ms)
-        if life.state in _TOLD_AS:
-            tell(_TOLD_AS[life.state], life.by, life.since_ms)
+        if life.state in _EVENT_BY_STATE:
+            tell(_EVENT_BY_STATE[life.state], life.by, life.since_ms)
         elif _differ(known.release, now.release):
             tell(What.RELEASED, life.by, life.since_ms)
         elif _differ(known.made, now.made):
             tell(What.CONFIGURED, life.by, life.since_ms)
-        elif life.by is Who.UNKNOWN or (before.state, life.by) == (State.ENDED, Who.ORCHESTRATOR):
+        elif life.by is Who.UNKNOWN or (before.state, life.by) == (
+            ProcessLifecycleState.ENDED,
+            Who.ORCHESTRATOR,
+        ):
             tell(What.STARTED, Who.UNKNOWN, life.since_ms)
         elif (
             told.alive or not told.run
@@ -321,16 +361,20 @@ def _events(
     return found
 
 
-_TOLD_AS = {State.ENDED: What.ENDED, State.STOPPED: What.STOPPED, State.DEAD: What.CRASHED}
+_EVENT_BY_STATE = {
+    ProcessLifecycleState.ENDED: What.ENDED,
+    ProcessLifecycleState.STOPPED: What.STOPPED,
+    ProcessLifecycleState.DEAD: What.CRASHED,
+}
 
 
 # --- lifecycle combined with an observer's health checks ------------------------------------------
 
 
-class View(msgspec.Struct, frozen=True):
+class ObservedLifecycle(msgspec.Struct, frozen=True):
     """One observer's view of a lifecycle, from orchestrator reports and its own health checks."""
 
-    life: Life
+    life: ProcessLifecycle
     met_ms: int
     """When the observer first saw this state."""
     serving_ms: int = 0
@@ -356,7 +400,9 @@ class View(msgspec.Struct, frozen=True):
     def outage_from_ms(self) -> int:
         """The time from which failing requests are an outage, although the service is stopped or starting."""
         start_ms = max(START_OUTAGE_MS, self.usual_ms * 5 // 4)
-        allowed_ms = STOP_OUTAGE_MS if self.life.state is State.STOPPED else start_ms
+        allowed_ms = (
+            STOP_OUTAGE_MS if self.life.state is ProcessLifecycleState.STOPPED else start_ms
+        )
         # The steps of one deployment share one allowance.
         in_all_ms = (self.down_ms or self.life.since_ms) + STOP_OUTAGE_MS + start_ms
         from_ms = min(self.life.since_ms + allowed_ms, in_all_ms)
@@ -364,13 +410,16 @@ class View(msgspec.Struct, frozen=True):
 
     def is_overdue(self, now_ms: int) -> bool:
         """Check whether the service has been stopped or starting for longer than requests may fail."""
-        is_away = self.life.state is State.STOPPED or self.is_in_grace(now_ms)
+        is_away = self.life.state is ProcessLifecycleState.STOPPED or self.is_in_grace(now_ms)
         return is_away and now_ms >= self.outage_from_ms
 
     def is_in_grace(self, now_ms: int) -> bool:
         """Check whether the current process is too new to be restarted."""
-        is_new = self.life.by in _WORKERS and now_ms - self.life.since_ms < MIN_RESTART_GRACE_MS
-        is_unproven = self.life.state in STARTS and not self.serving_ms
+        is_new = (
+            self.life.by in _MANUAL_INITIATORS
+            and now_ms - self.life.since_ms < MIN_RESTART_GRACE_MS
+        )
+        is_unproven = self.life.state in STARTING_STATES and not self.serving_ms
         return self.is_starting(now_ms) or (is_new and is_unproven)
 
     @property
@@ -380,7 +429,7 @@ class View(msgspec.Struct, frozen=True):
             return self.life.may_take_ms
         if not self.longest_ms:
             return UNKNOWN_START_MS
-        return max(LEAST_START_MS, SLOWER_TIMES * self.longest_ms)
+        return max(MIN_START_MS, START_TIME_FACTOR * self.longest_ms)
 
     @property
     def judged_from_ms(self) -> int:
@@ -390,7 +439,7 @@ class View(msgspec.Struct, frozen=True):
     def is_starting(self, now_ms: int) -> bool:
         """Check whether the service is starting, not serving yet, and still within its start allowance."""
         is_young = now_ms < self.judged_from_ms
-        return self.life.state in STARTS and not self.serving_ms and is_young
+        return self.life.state in STARTING_STATES and not self.serving_ms and is_young
 
     def is_coming(self, now_ms: int) -> bool:
         """Check whether the service is starting for a reason other than a crash."""
@@ -402,9 +451,9 @@ class View(msgspec.Struct, frozen=True):
         A stopped service explains other services' failures only for a limited time. A service that
         keeps exiting does not count as deliberate, even if it exits cleanly.
         """
-        if self.life.state is State.STOPPED:
+        if self.life.state is ProcessLifecycleState.STOPPED:
             return now_ms - self.life.since_ms < UNKNOWN_START_MS
-        is_wanted = self.life.by is not Who.ORCHESTRATOR and self.brief <= MOST_BRIEF
+        is_wanted = self.life.by is not Who.ORCHESTRATOR and self.brief <= MAX_SHORT_LIVED
         return self.is_coming(now_ms) and is_wanted
 
     def is_excused(self, now_ms: int) -> bool:
@@ -414,39 +463,52 @@ class View(msgspec.Struct, frozen=True):
         start allowance applies.
         """
         is_young = now_ms < self.judged_from_ms and not self.life.again
-        return self.life.state in WANTED_GONE or (self.life.state in STARTS and is_young)
+        return self.life.state in EXPECTED_DOWN_STATES or (
+            self.life.state in STARTING_STATES and is_young
+        )
 
-    def state(self, now_ms: int) -> State:
+    def state(self, now_ms: int) -> ProcessLifecycleState:
         """Return the state at ``now_ms``. A start that is over counts as ``SERVING``."""
-        is_over = self.life.state in STARTS and not self.is_starting(now_ms)
-        return State.SERVING if is_over else self.life.state
+        is_over = self.life.state in STARTING_STATES and not self.is_starting(now_ms)
+        return ProcessLifecycleState.SERVING if is_over else self.life.state
 
 
-def heard(known: View | None, life: Life, at_ms: int, *, is_asked: bool) -> View:
+def with_orchestrator_report(
+    known: ObservedLifecycle | None, life: ProcessLifecycle, at_ms: int, *, is_asked: bool
+) -> ObservedLifecycle:
     """Return the view after another orchestrator report. ``is_asked`` means the service has a health check."""
     if known is not None and _is_same(known.life, life):
         view = msgspec.structs.replace(known, life=life)
     elif known is not None:
-        view = View(life, at_ms, 0, known.longest_ms, known.worked_ms, _brief(known, life))
+        view = ObservedLifecycle(
+            life, at_ms, 0, known.longest_ms, known.worked_ms, _short_lived_count(known, life)
+        )
         view = msgspec.structs.replace(view, usual_ms=known.usual_ms, down_ms=_down_ms(known, life))
     else:
-        view = View(life, at_ms)
-    if not is_asked and life.up_ms and not view.serving_ms and at_ms - view.met_ms >= WATCHED_MS:
+        view = ObservedLifecycle(life, at_ms)
+    if (
+        not is_asked
+        and life.up_ms
+        and not view.serving_ms
+        and at_ms - view.met_ms >= MAX_OBSERVATION_LAG_MS
+    ):
         view = msgspec.structs.replace(view, serving_ms=at_ms)
     if view.is_worked_on(at_ms):
         view = msgspec.structs.replace(view, worked_ms=at_ms)
     return view
 
 
-def answered(known: View, asked_ms: int, at_ms: int, *, is_timed: bool = True) -> View:
+def with_healthy_response(
+    known: ObservedLifecycle, asked_ms: int, at_ms: int, *, is_timed: bool = True
+) -> ObservedLifecycle:
     """Return the view after a healthy response to a request that was sent at ``asked_ms``.
 
     ``is_timed`` means that the start was polled often enough to measure its duration.
     """
     life = known.life
-    if life.state not in STARTS or known.serving_ms or asked_ms < life.since_ms:
+    if life.state not in STARTING_STATES or known.serving_ms or asked_ms < life.since_ms:
         return known
-    is_watched = known.met_ms - life.since_ms <= WATCHED_MS
+    is_watched = known.met_ms - life.since_ms <= MAX_OBSERVATION_LAG_MS
     took_ms = min(at_ms - life.since_ms, UNKNOWN_START_MS) if is_watched and is_timed else 0
     usual_ms = known.usual_ms
     if took_ms and not known.erring_ms:
@@ -456,42 +518,46 @@ def answered(known: View, asked_ms: int, at_ms: int, *, is_timed: bool = True) -
     )
 
 
-def failed_request(known: View, asked_ms: int, at_ms: int) -> View:
+def with_error_response(known: ObservedLifecycle, asked_ms: int, at_ms: int) -> ObservedLifecycle:
     """Return the view after the service itself returned an error for a request sent at ``asked_ms``."""
-    if known.life.state not in STARTS or known.serving_ms or asked_ms < known.life.since_ms:
+    if (
+        known.life.state not in STARTING_STATES
+        or known.serving_ms
+        or asked_ms < known.life.since_ms
+    ):
         return known
     return msgspec.structs.replace(known, erring_ms=known.erring_ms or at_ms)
 
 
-def _down_ms(known: View, now: Life) -> int:
+def _down_ms(known: ObservedLifecycle, now: ProcessLifecycle) -> int:
     """Return when the manual work that ``now`` continues began, or 0 if ``now`` starts new work."""
     was = known.life
-    is_step = was.by in _WORKERS and now.by in _WORKERS and not known.serving_ms
+    is_step = was.by in _MANUAL_INITIATORS and now.by in _MANUAL_INITIATORS and not known.serving_ms
     # An agent probes a healthy site rarely, so it may have no good answer from a start that ended long ago.
-    was_up = bool(was.up_ms) and now.since_ms - was.since_ms >= LEAST_START_MS
+    was_up = bool(was.up_ms) and now.since_ms - was.since_ms >= MIN_START_MS
     return (known.down_ms or was.since_ms) if is_step and not was_up else 0
 
 
-def _brief(known: View, now: Life) -> int:
+def _short_lived_count(known: ObservedLifecycle, now: ProcessLifecycle) -> int:
     """Return the number of consecutive process instances that did not last, after the transition to ``now``."""
     was = known.life
-    ran_ms = now.since_ms - was.since_ms if was.state in STARTS else 0
-    if now.by in _WORKERS and not known.serving_ms and ran_ms >= LEAST_START_MS:
+    ran_ms = now.since_ms - was.since_ms if was.state in STARTING_STATES else 0
+    if now.by in _MANUAL_INITIATORS and not known.serving_ms and ran_ms >= MIN_START_MS:
         return known.brief + 1  # It had time to start but never served.
-    if now.state is State.STOPPED or ran_ms >= UNKNOWN_START_MS:
+    if now.state is ProcessLifecycleState.STOPPED or ran_ms >= UNKNOWN_START_MS:
         return 0
-    if now.state not in STARTS:
+    if now.state not in STARTING_STATES:
         return known.brief
     # A restart by a timer or a separate watchdog looks like a manual start.
-    if now.by is Who.UNKNOWN or (was.state is State.DEAD and now.by is Who.PERSON):
+    if now.by is Who.UNKNOWN or (was.state is ProcessLifecycleState.DEAD and now.by is Who.PERSON):
         return known.brief + 1
-    return known.brief if was.state is State.STOPPED else 0
+    return known.brief if was.state is ProcessLifecycleState.STOPPED else 0
 
 
-_WORKERS = frozenset({Who.PERSON, Who.DEPLOYMENT})
+_MANUAL_INITIATORS = frozenset({Who.PERSON, Who.DEPLOYMENT})
 
 
-def _is_same(before: Life, now: Life) -> bool:
+def _is_same(before: ProcessLifecycle, now: ProcessLifecycle) -> bool:
     """Check whether two reports describe the same start or the same exit."""
-    alike = before.state is now.state or {before.state, now.state} <= STARTS
-    return alike and abs(now.since_ms - before.since_ms) <= SAME_RUN_MS
+    alike = before.state is now.state or {before.state, now.state} <= STARTING_STATES
+    return alike and abs(now.since_ms - before.since_ms) <= START_TIME_TOLERANCE_MS

@@ -13,26 +13,26 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from engine.core.io.files import whole_folder
+from engine.core.io.files import atomic_directory
 from engine.core.types import AgentId, AuthorId, ServiceName
 
-TRACE = "trace.sqlite"
+TRACE_FILE_NAME = "trace.sqlite"
 """Name of the consensus trace file, which is stored next to a ledger."""
-SIGHTINGS = "sightings.sqlite"
-TAPE = "tape.sqlite"
-DOOR = "otlp.json"
+STATE_HISTORY_FILE_NAME = "sightings.sqlite"
+TELEMETRY_BUFFER_FILE_NAME = "tape.sqlite"
+INGEST_ENDPOINT_FILE_NAME = "otlp.json"
 """Name of the file with the ingest endpoint to which the demo fleet sends its spans."""
 
 
 @dataclass(frozen=True)
-class RunPaths:
+class DataPaths:
     """The paths of an instance's files, below the data directory ``root``."""
 
     root: Path
     apart: Path | None = None
     """This process's private directory, if it shares ``root`` with other machines."""
 
-    def make(self) -> "RunPaths":
+    def make(self) -> "DataPaths":
         """Create the directories that do not exist yet."""
         self.root.mkdir(parents=True, exist_ok=True)
         if self.apart is not None:
@@ -44,11 +44,11 @@ class RunPaths:
             folder.mkdir(mode=0o711, exist_ok=True)
         return self
 
-    def _make_shared(self) -> "RunPaths":
+    def _make_shared(self) -> "DataPaths":
         """Create the engine's directories, and the public key directory that every process's user writes to."""
         self.make_private(self.secrets, self.engine)
         if not self.public_keys.exists():
-            with whole_folder(self.public_keys) as scratch:
+            with atomic_directory(self.public_keys) as scratch:
                 # Sticky bit: every user may add a file, but none may replace another's.
                 scratch.chmod(0o1777)
         return self
@@ -164,7 +164,7 @@ class RunPaths:
     @property
     def fleet_door(self) -> Path:
         """The file that gives the demo fleet the engine's ingest endpoint (JSON: url, token)."""
-        return self.fleet / DOOR
+        return self.fleet / INGEST_ENDPOINT_FILE_NAME
 
     @property
     def stream_token(self) -> Path:
@@ -319,17 +319,17 @@ class RunPaths:
     @property
     def trace(self) -> Path:
         """The trace of all consensus messages as their receivers saw them. Unverified and size-limited."""
-        return self.engine / TRACE
+        return self.engine / TRACE_FILE_NAME
 
     @property
     def sightings(self) -> Path:
         """The engine's per-second state history of fleet and swarm. Unverified and size-limited."""
-        return self.engine / SIGHTINGS
+        return self.engine / STATE_HISTORY_FILE_NAME
 
     @property
     def tape(self) -> Path:
         """The buffer with the last hours of telemetry, the source of recordings. Unverified and size-limited."""
-        return self.engine / TAPE
+        return self.engine / TELEMETRY_BUFFER_FILE_NAME
 
     @property
     def evidence(self) -> Path:

@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import (
     Ed25519PublicKey,
 )
 
-from engine.core.io.files import NEW, PRIVATE
+from engine.core.io.files import CREATE_EXCLUSIVE, PRIVATE
 
 
 class Domain(StrEnum):
@@ -90,7 +90,7 @@ class Ed25519Signer:
             KeyFileError: The file is readable by other users or does not contain a key.
         """
         try:
-            descriptor = os.open(path, NEW, PRIVATE)
+            descriptor = os.open(path, CREATE_EXCLUSIVE, PRIVATE)
         except FileExistsError:
             return cls.load(path)
         signer = cls.generate()

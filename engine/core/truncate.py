@@ -7,7 +7,7 @@ result depends only on the line's constant parts, so similar lines keep the same
 
 import re
 
-__all__ = ["in_the_middle", "is_handed_on", "line_within", "plainly"]
+__all__ = ["is_upstream_error", "truncate_log_line", "truncate_middle", "unwrap_upstream_error"]
 
 CUT = "…"
 _HEAD = re.compile(
@@ -17,7 +17,7 @@ _HEAD = re.compile(
 )
 _WRAPPER = re.compile(r"^[^:<>]{1,40}: +[^\w<]{0,2}(?=[\w<])")
 """The prefix of a forwarded message, such as ``FastCGI sent in stderr: "PHP message: ``."""
-_PLACE = re.compile(
+_SOURCE_LOCATION = re.compile(
     r"\b(?:in|at|on|File) [\w<>./-]{1,60}(?::| on line |, line |\()<number>[:<>\w)]{0,20}"
     r"|\([\w.-]{1,60}:<number>\)"
 )
@@ -30,29 +30,29 @@ _SOURCE = re.compile(
 )
 
 
-_HANDED_ON = re.compile(
+_UPSTREAM_ERROR = re.compile(
     # The formats of nginx and Apache.
     r"^.{0,200}(?: sent in stderr: \"|: Got error ')(?:PHP message: )?(?P<said>.+?)(?:[\"'](?: while .*)?)?$"
 )
-_HANDS_ON = (" sent in stderr: ", ": Got error '")
+_UPSTREAM_MARKERS = (" sent in stderr: ", ": Got error '")
 
 
-def is_handed_on(text: str) -> bool:
+def is_upstream_error(text: str) -> bool:
     """Check whether a proxy's log line forwards an upstream program's error output."""
-    return any(it in text for it in _HANDS_ON)
+    return any(it in text for it in _UPSTREAM_MARKERS)
 
 
-def plainly(text: str) -> str:
+def unwrap_upstream_error(text: str) -> str:
     """Return a line's forwarded upstream message, if any, with source paths reduced to file names.
 
     Masking would otherwise replace both the quoted message and the source file's path with placeholders.
     """
-    if is_handed_on(text):
-        text = _HANDED_ON.sub(lambda found: found["said"], text)
+    if is_upstream_error(text):
+        text = _UPSTREAM_ERROR.sub(lambda found: found["said"], text)
     return _SOURCE.sub(lambda found: found["file"], text) if "/" in text else text
 
 
-def line_within(line: str, most: int) -> str:
+def truncate_log_line(line: str, most: int) -> str:
     """Truncate a masked log line to ``most`` characters, keeping the error and its location."""
     if len(line) <= most:
         return line
@@ -61,7 +61,7 @@ def line_within(line: str, most: int) -> str:
         said = said[wrapper.end() :]
     if len(said) <= most:
         return said
-    for form in (_FAILURE, _PLACE):
+    for form in (_FAILURE, _SOURCE_LOCATION):
         beyond = next((it for it in form.finditer(said) if it.end() > most), None)
         if beyond is not None:
             end = (
@@ -71,7 +71,7 @@ def line_within(line: str, most: int) -> str:
     return said[:most]
 
 
-def in_the_middle(text: str, most: int) -> str:
+def truncate_middle(text: str, most: int) -> str:
     """Truncate ``text`` to ``most`` characters by removing its middle.
 
     Names are usually at the start and reasons at the end.

@@ -12,17 +12,17 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from engine.core.codec import Malformed
-from engine.llm.mcp.tool_results import one_line
-from engine.notify.summary.model import Commits
-from engine.notify.summary.phrases import listed
+from engine.llm.mcp.tool_results import sanitize_line
+from engine.notify.summary.model import CommitRange
+from engine.notify.summary.phrases import join_with_and
 
-WITHIN_S = 5.0
+GIT_TIMEOUT_S = 5.0
 """Total timeout for all git commands of one lookup."""
-MOST_COUNTED = 1_000
-MOST_TAGS = 2_000
-MOST_NAMED = 10
+MAX_COUNTED_COMMITS = 1_000
+MAX_TAGS = 2_000
+MAX_LISTED_COMMITS = 10
 """Number of newest commits that are listed with their subject lines."""
-MOST_CHARACTERS = 80
+MAX_SUBJECT_LENGTH = 80
 """Maximum length of a listed subject line."""
 _QUIET = ("--no-pager", "-c", "core.hooksPath=/dev/null", "-c", "core.fsmonitor=false")
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._+-]{0,127}")
@@ -30,26 +30,26 @@ _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._+-]{0,127}")
 _HASH = re.compile(r"(?<![0-9a-f])[0-9a-f]{7,40}(?![0-9a-f])")
 
 
-def commits_between(repository: Path, service: str, old: str, new: str) -> Commits:
+def commits_between(repository: Path, service: str, old: str, new: str) -> CommitRange:
     """Return the commits between the releases ``old`` and ``new`` of ``service``, or why they are unknown."""
     try:
         return _between(_Git(repository), service, old, new)
     except Malformed as error:
-        return Commits(service, old, new, why_not=str(error))
+        return CommitRange(service, old, new, why_not=str(error))
 
 
-def _between(git: "_Git", service: str, old: str, new: str) -> Commits:
+def _between(git: "_Git", service: str, old: str, new: str) -> CommitRange:
     before, after = (git.commit_of(service, release) for release in (old, new))
     if not before or not after:
         unknown = [it for it, commit in ((old, before), (new, after)) if not commit]
-        return Commits(service, old, new, why_not=f"git does not know {listed(unknown)}")
+        return CommitRange(service, old, new, why_not=f"git does not know {join_with_and(unknown)}")
     count = git.count(before, after)
     if not count and (taken_back := git.count(after, before)):
-        return Commits(service, old, new, taken_back, git.named(after, before), is_back=True)
-    return Commits(service, old, new, count, git.named(before, after))
+        return CommitRange(service, old, new, taken_back, git.named(after, before), is_back=True)
+    return CommitRange(service, old, new, count, git.named(before, after))
 
 
-def objection_to(repository: Path) -> str:
+def repository_error(repository: Path) -> str:
     """Return why ``repository`` cannot be read with git, or an empty string if it can."""
     try:
         _Git(repository).ask("rev-parse", "--git-dir")
@@ -59,16 +59,16 @@ def objection_to(repository: Path) -> str:
 
 
 def tags_in(repository: Path) -> list[tuple[float, str, str]]:
-    """Return the creation time, name and subject line of the newest ``MOST_TAGS`` tags.
+    """Return the creation time, name and subject line of the newest ``MAX_TAGS`` tags.
 
     Raises:
         Malformed: Git failed or timed out.
     """
     form = "--format=%(creatordate:unix)%00%(refname:strip=2)%00%(contents:subject)"
-    count = f"--count={MOST_TAGS}"
+    count = f"--count={MAX_TAGS}"
     said = _Git(repository).ask("for-each-ref", "--sort=-creatordate", count, form, "refs/tags")
     rows = (line.split("\0") for line in said.split("\n"))
-    return [(float(it[0]), it[1], one_line(it[2])) for it in rows if len(it) == 3 and it[0]]
+    return [(float(it[0]), it[1], sanitize_line(it[2])) for it in rows if len(it) == 3 and it[0]]
 
 
 class _Git:
@@ -76,7 +76,7 @@ class _Git:
 
     def __init__(self, repository: Path) -> None:
         self._repository = repository
-        self._until_s = time.monotonic() + WITHIN_S
+        self._until_s = time.monotonic() + GIT_TIMEOUT_S
 
     def ask(self, *words: str, told: str = "") -> str:
         """Run git with the arguments ``words`` and the input ``told``, and return its output.
@@ -103,12 +103,12 @@ class _Git:
                 env=environment,
             )
         except subprocess.TimeoutExpired:
-            raise Malformed(f"git has not answered within {WITHIN_S:.0f} s") from None
+            raise Malformed(f"git has not answered within {GIT_TIMEOUT_S:.0f} s") from None
         except OSError as error:
             raise Malformed(f"git cannot be asked: {error.strerror}") from None
         if done.returncode:
             why = done.stderr.decode(errors="replace").strip().partition("\n")[0]
-            raise Malformed(one_line(why.removeprefix("fatal: "))[:200] or "git refuses")
+            raise Malformed(sanitize_line(why.removeprefix("fatal: "))[:200] or "git refuses")
         return done.stdout.decode(errors="replace")
 
     def commit_of(self, service: str, release: str) -> str:
@@ -119,16 +119,16 @@ class _Git:
         return next((it[0] for it in found if len(it) == 3 and it[1] == "commit"), "")
 
     def count(self, before: str, after: str) -> int:
-        """Return the number of commits in ``before..after``, up to ``MOST_COUNTED``."""
-        most = f"--max-count={MOST_COUNTED}"
+        """Return the number of commits in ``before..after``, up to ``MAX_COUNTED_COMMITS``."""
+        most = f"--max-count={MAX_COUNTED_COMMITS}"
         return int(self.ask("rev-list", "--count", most, f"{before}..{after}"))
 
     def named(self, before: str, after: str) -> tuple[str, ...]:
         """Return the short hash and subject line of the newest commits in ``before..after``."""
-        form = f"--format=%x00%h %<({MOST_CHARACTERS},trunc)%s"
-        most = f"--max-count={MOST_NAMED}"
+        form = f"--format=%x00%h %<({MAX_SUBJECT_LENGTH},trunc)%s"
+        most = f"--max-count={MAX_LISTED_COMMITS}"
         said = self.ask("rev-list", "--encoding=UTF-8", most, form, f"{before}..{after}")
-        return tuple(one_line(it[1:]).strip() for it in said.split("\n") if it[:1] == "\0")
+        return tuple(sanitize_line(it[1:]).strip() for it in said.split("\n") if it[:1] == "\0")
 
 
 def revisions_of(service: str, release: str) -> Iterator[str]:

@@ -12,15 +12,15 @@ from pathlib import Path
 import msgspec
 
 from engine.core.codec import Malformed
-from engine.core.io.files import begin_anew, open_or_begin
-from engine.core.io.sqlite_files import reading
+from engine.core.io.files import open_or_recreate_database, recreate_database
+from engine.core.io.sqlite_files import open_sqlite_readonly
 from engine.core.types import AgentId, AuthorId, TraceEvent
 
-MAX_KEPT = 200_000
+MAX_STORED_EVENTS = 200_000
 """Maximum number of stored events. About 20 MB: an hour of an idle swarm, or a few hundred incidents."""
 MAX_RECENT = 2_000
 """Number of recent events kept in memory for the UI."""
-MAX_WORDS = 80
+MAX_TEXT_LENGTH = 80
 """Maximum length of a name or a reason. These values come from agents and are untrusted."""
 MAX_NUMBER = (1 << 63) - 1
 """The largest integer that SQLite can store."""
@@ -40,7 +40,7 @@ _READ = (
 )
 
 
-class Trace:
+class MessageTrace:
     """Appends trace events to a SQLite file and drops the oldest."""
 
     def __init__(self, path: Path) -> None:
@@ -49,7 +49,7 @@ class Trace:
         self.recent: deque[TraceEvent] = deque(maxlen=MAX_RECENT)
         self.dropped = 0
         """Number of events that agents dropped before sending, or that could not be stored."""
-        self._db = open_or_begin(path, _SCHEMA)
+        self._db = open_or_recreate_database(path, _SCHEMA)
 
     def add(self, events: Sequence[TraceEvent]) -> list[TraceEvent]:
         """Store ``events``, given oldest first, and return them truncated as stored.
@@ -64,7 +64,7 @@ class Trace:
             self._lose(len(bounded))
         except sqlite3.DatabaseError:
             self._lose(len(bounded))
-            self._db = begin_anew(self._db, self._path, _SCHEMA)
+            self._db = recreate_database(self._db, self._path, _SCHEMA)
         return bounded
 
     def _lose(self, count: int) -> None:
@@ -80,7 +80,7 @@ class Trace:
             rows,
         )
         self._db.execute(
-            "DELETE FROM trace WHERE id <= (SELECT MAX(id) FROM trace) - ?", (MAX_KEPT,)
+            "DELETE FROM trace WHERE id <= (SELECT MAX(id) FROM trace) - ?", (MAX_STORED_EVENTS,)
         )
         self._db.execute("COMMIT")
 
@@ -100,8 +100,8 @@ def read_trace(path: Path) -> Sequence[TraceEvent]:
         Malformed: The file is missing or damaged. The message names it.
     """
     try:
-        with reading(path, ROW_BYTES) as database:
-            return [_event(row) for row in database.execute(_READ, (0, MAX_KEPT))]
+        with open_sqlite_readonly(path, ROW_BYTES) as database:
+            return [_event(row) for row in database.execute(_READ, (0, MAX_STORED_EVENTS))]
     except sqlite3.DatabaseError as error:
         raise Malformed(f"{path}: no trace of an engine: {error}") from None
 
@@ -113,17 +113,17 @@ def _event(row: tuple[str, str, str, int, int, bytes, int, int, str]) -> TraceEv
 def _bounded(event: TraceEvent) -> TraceEvent:
     """Return ``event`` with its untrusted fields truncated to fit a row."""
     return TraceEvent(
-        sender=AgentId(AuthorId(event.sender[:MAX_WORDS])),
-        receiver=AgentId(AuthorId(event.receiver[:MAX_WORDS])),
-        kind=event.kind[:MAX_WORDS],
-        view=_within(event.view),
-        sequence_number=_within(event.sequence_number),
+        sender=AgentId(AuthorId(event.sender[:MAX_TEXT_LENGTH])),
+        receiver=AgentId(AuthorId(event.receiver[:MAX_TEXT_LENGTH])),
+        kind=event.kind[:MAX_TEXT_LENGTH],
+        view=_clamp(event.view),
+        sequence_number=_clamp(event.sequence_number),
         digest=event.digest[:8],
-        sent_ns=_within(event.sent_ns),
-        received_ns=_within(event.received_ns),
-        refused=event.refused[:MAX_WORDS],
+        sent_ns=_clamp(event.sent_ns),
+        received_ns=_clamp(event.received_ns),
+        refused=event.refused[:MAX_TEXT_LENGTH],
     )
 
 
-def _within(number: int) -> int:
+def _clamp(number: int) -> int:
     return max(-MAX_NUMBER, min(number, MAX_NUMBER))

@@ -17,20 +17,20 @@ from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules, read_rules
 from engine.consensus.committee import Committee
 from engine.consensus.epochs import Epochs
-from engine.consensus.ledger.archives import looking_at
-from engine.consensus.ledger.byzantine_evidence import convicts
+from engine.consensus.ledger.archives import open_ledger_readonly
+from engine.consensus.ledger.byzantine_evidence import make_evidence_checker
 from engine.consensus.ledger.replay import Replay
-from engine.consensus.state_machine import Council
-from engine.consensus.state_machine.entry_times import dated
+from engine.consensus.state_machine import IncidentStateMachine
+from engine.consensus.state_machine.entry_times import with_timestamps
 from engine.core.codec import Malformed, decode
-from engine.core.paths import SIGHTINGS, TRACE
+from engine.core.paths import STATE_HISTORY_FILE_NAME, TRACE_FILE_NAME
 from engine.core.signing import Ed25519Verifier
-from engine.core.types import Entry, TraceEvent
+from engine.core.types import LedgerEntry, TraceEvent
 from engine.incidents.message_trace import read_trace
-from engine.incidents.state_history import read_sightings
+from engine.incidents.state_history import read_state_history
 from engine.incidents.views import Projection
-from engine.incidents.views.replay_overlay import Remembered
-from engine.stream.recording import Frame, Progress, Recording
+from engine.incidents.views.replay_overlay import ReplayOverlay
+from engine.stream.recording import Progress, RecordedState, StreamRecording
 from engine.stream.state import ScreenState
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -40,11 +40,11 @@ MAX_JITTER_MS = 5_000
 """Maximum amount by which the times of entries and of the state history may be out of order."""
 _PAGE = 512
 
-Stamped = tuple[Entry, int, int]
+Stamped = tuple[LedgerEntry, int, int]
 """An entry with its time of receipt, in monotonic nanoseconds and in Unix milliseconds."""
 
 
-def read_recording(ledger: Path, progress: Progress = lambda _: None) -> Recording:
+def read_recording(ledger: Path, progress: Progress = lambda _: None) -> StreamRecording:
     """Build a replayable recording from the ledger file ``ledger`` and the files next to it.
 
     Raises:
@@ -55,27 +55,33 @@ def read_recording(ledger: Path, progress: Progress = lambda _: None) -> Recordi
     genesis, entries = read_stamped(ledger)
     if not entries:
         raise Malformed(f"{ledger}: this ledger is empty; take one of a run that did something")
-    rules, manifest, doubts = founding_beside(ledger, genesis)
+    rules, manifest, doubts = read_bootstrap_files(ledger, genesis)
     missing: list[str] = list(doubts)
-    messages = _beside(ledger, TRACE, "no message is drawn", missing)
+    messages = _optional_file(ledger, TRACE_FILE_NAME, "no message is drawn", missing)
     events = tuple(read_trace(messages)) if messages is not None else ()
-    seen_at = _beside(ledger, SIGHTINGS, "traffic and health are unknown", missing)
-    seen = list(read_sightings(seen_at)) if seen_at is not None else []
-    frames: list[Frame] = []
+    seen_at = _optional_file(
+        ledger, STATE_HISTORY_FILE_NAME, "traffic and health are unknown", missing
+    )
+    seen = list(read_state_history(seen_at)) if seen_at is not None else []
+    frames: list[RecordedState] = []
     verifier = Ed25519Verifier()
-    replay = Replay(Council(genesis, rules, manifest, verifier, convicts(verifier)))
+    replay = Replay(
+        IncidentStateMachine(genesis, rules, manifest, verifier, make_evidence_checker(verifier))
+    )
     stored = ((entry, received_ms, at_ns) for entry, at_ns, received_ms in entries)
-    entries = [(entry, at_ns, time.at_ms) for entry, time, at_ns in dated(stored, genesis)]
+    entries = [
+        (entry, at_ns, time.at_ms) for entry, time, at_ns in with_timestamps(stored, genesis)
+    ]
     for frame in frames_of(replay, entries, seen, events):
         frames.append(frame)
         if len(frames) % _PAGE == 0:
             progress(f"folded {len(frames)} moments")
     missing = [f"replay: {doubt}" for doubt in missing]
     frames = [
-        Frame(it.at_ns, replace(it.state, notices=(*it.state.notices, *missing)[:8]))
+        RecordedState(it.at_ns, replace(it.state, notices=(*it.state.notices, *missing)[:8]))
         for it in frames[-MAX_FRAMES:]
     ]
-    return Recording(str(ledger), tuple(frames), events, tuple(missing))
+    return StreamRecording(str(ledger), tuple(frames), events, tuple(missing))
 
 
 def frames_of(
@@ -83,14 +89,14 @@ def frames_of(
     entries: Sequence[Stamped],
     seen: Sequence[tuple[int, ScreenState]],
     events: Sequence[TraceEvent] = (),
-) -> Iterator[Frame]:
+) -> Iterator[RecordedState]:
     """Yield the UI state after each entry and each state history record, in time order.
 
     The entries are applied to ``replay``, starting at its current position.
     """
     council = replay.council
     projection = Projection(council, SlidingWindow(council.manifest), after=replay.epochs)
-    remembered = Remembered(council.genesis)
+    remembered = ReplayOverlay(council.genesis)
     moments: list[tuple[int, Stamped | ScreenState | TraceEvent]] = [
         *((stamped[1], stamped) for stamped in entries),
         *((at_ns, state) for at_ns, state in seen),
@@ -114,7 +120,7 @@ def frames_of(
                 if not seen:
                     for vitals in remembered.voters(entry):
                         projection.heard(vitals, now_ms)
-        yield Frame(at_ns, remembered.beside(projection.state(now_ms), now_ms))
+        yield RecordedState(at_ns, remembered.beside(projection.state(now_ms), now_ms))
 
 
 def _advanced(now_ms: int, at_ms: int) -> int:
@@ -136,7 +142,7 @@ def read_stamped(path: Path) -> tuple[Genesis, list[Stamped]]:
             f"{path}: there is no ledger here; name the ledger.sqlite of a run or a drill"
         )
     try:
-        with looking_at(path) as (database, shelf):
+        with open_ledger_readonly(path) as (database, shelf):
             row = database.execute("SELECT value FROM meta WHERE name='genesis'").fetchone()
             rows = [(it.entry, it.chain, it.received_ns, it.received_ms) for it in shelf.pages()]
         genesis = decode(row[0] if row is not None else b"", Genesis)
@@ -144,7 +150,7 @@ def read_stamped(path: Path) -> tuple[Genesis, list[Stamped]]:
         entries: list[Stamped] = []
         at_ns = 0
         for number, (blob, kept, received_ns, received_ms) in enumerate(rows, 1):
-            entry = decode(blob, Entry)
+            entry = decode(blob, LedgerEntry)
             epochs.take(entry)
             if epochs.head != (number, kept):
                 raise Malformed(f"entry {number} does not fit the chain")
@@ -156,7 +162,7 @@ def read_stamped(path: Path) -> tuple[Genesis, list[Stamped]]:
     return genesis, entries
 
 
-def founding_beside(ledger: Path, genesis: Genesis) -> tuple[Rules, Manifest, list[str]]:
+def read_bootstrap_files(ledger: Path, genesis: Genesis) -> tuple[Rules, Manifest, list[str]]:
     """Read the policy and manifest from the ledger's directory or its parent.
 
     Also return a list of warnings, which is non-empty if they do not match the genesis.
@@ -178,7 +184,7 @@ def founding_beside(ledger: Path, genesis: Genesis) -> tuple[Rules, Manifest, li
     )
 
 
-def _beside(ledger: Path, name: str, without: str, missing: list[str]) -> Path | None:
+def _optional_file(ledger: Path, name: str, without: str, missing: list[str]) -> Path | None:
     path = ledger.absolute().parent / name
     if path.is_file():
         return path

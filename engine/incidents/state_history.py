@@ -16,20 +16,20 @@ import msgspec
 from msgspec.structs import replace
 
 from engine.core.codec import Malformed
-from engine.core.io.files import begin_anew, open_or_begin
-from engine.core.io.sqlite_files import reading
-from engine.incidents.views.report import Run
-from engine.notify.summary.model import Alert, Beside, Commits, Felt
+from engine.core.io.files import open_or_recreate_database, recreate_database
+from engine.core.io.sqlite_files import open_sqlite_readonly
+from engine.incidents.views.report import ProcessChange
+from engine.notify.summary.model import CommitRange, ExternalAlert, OffLedgerDetails, UserImpact
 from engine.stream.state import ScreenState
 
-EVERY_MS = 1_000
-MAX_KEPT = 7_200
+RECORD_INTERVAL_MS = 1_000
+MAX_RECENT_RECORDS = 7_200
 """Number of recent records kept: two hours, about 6 MB."""
-MAX_OF_INCIDENTS = 7_200
+MAX_INCIDENT_RECORDS = 7_200
 """Number of older records kept because an incident was open: another two hours, about 50 incidents."""
-AROUND = 30
+CONTEXT_RECORDS = 30
 """Number of records before and after an incident that are kept with it, for comparison."""
-LONGEST = 900
+MAX_RECORDS_PER_INCIDENT = 900
 """Maximum number of records per incident. One that waits hours for a person changes little after that."""
 MAX_BYTES = 1 << 20
 """Maximum uncompressed size of one record. A swarm of 500 agents takes 150 kB."""
@@ -50,23 +50,23 @@ CREATE TABLE IF NOT EXISTS beside (
     about TEXT NOT NULL, UNIQUE (incident, what, text, about)
 ) STRICT;
 """
-MAX_BESIDE = 5_000
+MAX_INCIDENT_DETAILS = 5_000
 """Maximum number of stored incident details, such as alert names and causes read from log lines."""
 _ALERT, _LINE, _COMMITS, _FELT = "alert", "line", "commits", "felt"
-MAX_RUNS = 10_000
+MAX_PROCESS_CHANGES = 10_000
 """Maximum number of stored process and release changes: months of them, in half a megabyte."""
 _encoder = msgspec.msgpack.Encoder()
 _decoder = msgspec.msgpack.Decoder(ScreenState)
 
 
-class Sightings:
+class StateHistory:
     """Stores one UI state per second and, for longer, each service's process changes. The oldest are dropped."""
 
     def __init__(self, path: Path) -> None:
         """Open the file at ``path``. A damaged file is replaced, since the history is not evidence."""
         self._path = path
-        self._db = open_or_begin(path, _SCHEMA)
-        self._kept_ms = -EVERY_MS
+        self._db = open_or_recreate_database(path, _SCHEMA)
+        self._kept_ms = -RECORD_INTERVAL_MS
         self._beside: set[tuple[str, str, str, str]] = set()
         self.dropped = 0
         """Number of records that could not be stored."""
@@ -80,7 +80,7 @@ class Sightings:
     def see(self, state: ScreenState, now_ns: int) -> None:
         """Store the parts of ``state`` that are not in the log, at most once a second."""
         now_ms = now_ns // 1_000_000
-        if now_ms - self._kept_ms < EVERY_MS:
+        if now_ms - self._kept_ms < RECORD_INTERVAL_MS:
             return
         self._kept_ms = now_ms
         try:
@@ -95,7 +95,7 @@ class Sightings:
             self.dropped += 1
         except sqlite3.DatabaseError:
             self.dropped += 1
-            self._db = begin_anew(self._db, self._path, _SCHEMA)
+            self._db = recreate_database(self._db, self._path, _SCHEMA)
             self._runs.clear()
 
     def _keep_incident(self, state: ScreenState, newest: int) -> None:
@@ -103,26 +103,26 @@ class Sightings:
         incident = state.incident
         if incident is None:
             return
-        if incident.closed_ms and state.at_ms - incident.closed_ms > 1_000 * AROUND:
+        if incident.closed_ms and state.at_ms - incident.closed_ms > 1_000 * CONTEXT_RECORDS:
             return
         self._db.execute(
             "INSERT INTO incidents VALUES (?, ?, ?) ON CONFLICT (incident) DO UPDATE "
             "SET last = min(excluded.last, first + ?)",
-            (incident.key, max(1, newest - AROUND), newest, LONGEST),
+            (incident.key, max(1, newest - CONTEXT_RECORDS), newest, MAX_RECORDS_PER_INCIDENT),
         )
 
     def _forget(self, newest: int) -> None:
         """Delete old records: those outside incidents at once, and those of incidents later."""
-        old = newest - MAX_KEPT
+        old = newest - MAX_RECENT_RECORDS
         self._db.execute(
             "DELETE FROM sightings WHERE id = ? AND NOT EXISTS "
             "(SELECT 1 FROM incidents WHERE sightings.id BETWEEN first AND last)",
             (old,),
         )
-        if newest % AROUND:
+        if newest % CONTEXT_RECORDS:
             return
         kept = "SELECT id FROM sightings WHERE id <= ? ORDER BY id DESC LIMIT 1 OFFSET ?"
-        oldest = self._db.execute(kept, (old, MAX_OF_INCIDENTS)).fetchone()
+        oldest = self._db.execute(kept, (old, MAX_INCIDENT_RECORDS)).fetchone()
         if oldest is not None:
             self._db.execute("DELETE FROM sightings WHERE id <= ?", oldest)
             self._db.execute("DELETE FROM incidents WHERE last <= ?", oldest)
@@ -138,11 +138,12 @@ class Sightings:
                 (state.at_ms, row.name, *run),
             )
             self._db.execute(
-                "DELETE FROM runs WHERE id <= (SELECT MAX(id) FROM runs) - ?", (MAX_RUNS,)
+                "DELETE FROM runs WHERE id <= (SELECT MAX(id) FROM runs) - ?",
+                (MAX_PROCESS_CHANGES,),
             )
             self._runs[row.name] = run
 
-    def keep_beside(self, by_incident: Mapping[str, Beside]) -> None:
+    def keep_beside(self, by_incident: Mapping[str, OffLedgerDetails]) -> None:
         """Store the incident details that the log lacks: alert names, log causes, commits and user impact."""
         rows = [
             (key, what, *pair)
@@ -164,7 +165,8 @@ class Sightings:
                 rows,
             )
             self._db.execute(
-                "DELETE FROM beside WHERE id <= (SELECT MAX(id) FROM beside) - ?", (MAX_BESIDE,)
+                "DELETE FROM beside WHERE id <= (SELECT MAX(id) FROM beside) - ?",
+                (MAX_INCIDENT_DETAILS,),
             )
         except sqlite3.DatabaseError:
             self.dropped += 1
@@ -174,7 +176,7 @@ class Sightings:
         self._db.close()
 
 
-def read_sightings(path: Path) -> Iterator[tuple[int, ScreenState]]:
+def read_state_history(path: Path) -> Iterator[tuple[int, ScreenState]]:
     """Yield the last two hours of records, oldest first, each with its CLOCK_MONOTONIC nanoseconds.
 
     Raises:
@@ -184,7 +186,7 @@ def read_sightings(path: Path) -> Iterator[tuple[int, ScreenState]]:
         rows = database.execute(
             "SELECT seen_ns, state FROM sightings WHERE id > "
             "(SELECT coalesce(max(id), 0) FROM sightings) - ? ORDER BY id",
-            (MAX_KEPT,),
+            (MAX_RECENT_RECORDS,),
         )
         for seen_ns, blob in rows:
             yield int(seen_ns), _unpacked(blob)
@@ -234,38 +236,38 @@ def read_last(path: Path, span_ms: int) -> list[ScreenState]:
 def _reading(path: Path) -> Generator[sqlite3.Connection]:
     """Open a consistent read-only view of the file, and convert any damage into ``Malformed``."""
     try:
-        with reading(path, ROW_BYTES) as database:
+        with open_sqlite_readonly(path, ROW_BYTES) as database:
             yield database
     except (sqlite3.DatabaseError, msgspec.DecodeError, zlib.error, TypeError, ValueError) as error:
         raise Malformed(f"{path}: no sightings of an engine: {error}") from None
 
 
-def read_runs(path: Path) -> list[Run]:
+def read_process_changes(path: Path) -> list[ProcessChange]:
     """Return all recorded process changes of services, oldest first. Empty if the file is unreadable."""
     try:
-        with reading(path, ROW_BYTES) as database:
+        with open_sqlite_readonly(path, ROW_BYTES) as database:
             rows = database.execute("SELECT seen_ms, service, pid, release FROM runs ORDER BY id")
-            return [Run(*row) for row in rows]
+            return [ProcessChange(*row) for row in rows]
     except sqlite3.DatabaseError:
         return []
 
 
-def read_beside(path: Path) -> dict[str, Beside]:
+def read_incident_details(path: Path) -> dict[str, OffLedgerDetails]:
     """Return the stored details of each incident that the log lacks. Empty if the file is unreadable."""
-    found: dict[str, Beside] = {}
+    found: dict[str, OffLedgerDetails] = {}
     try:
-        with reading(path, ROW_BYTES) as database:
+        with open_sqlite_readonly(path, ROW_BYTES) as database:
             rows = database.execute("SELECT incident, what, text, about FROM beside ORDER BY id")
             for incident, what, text, about in rows:
-                it = found.get(incident, Beside())
+                it = found.get(incident, OffLedgerDetails())
                 if what == _ALERT:
-                    it = replace(it, alerts=(*it.alerts, Alert(text, about)))
+                    it = replace(it, alerts=(*it.alerts, ExternalAlert(text, about)))
                 elif what == _LINE:
                     it = replace(it, lines=(*it.lines, (text, about)))
                 elif what == _FELT:
-                    it = replace(it, felt=msgspec.json.decode(text, type=Felt))
+                    it = replace(it, felt=msgspec.json.decode(text, type=UserImpact))
                 else:
-                    between = msgspec.json.decode(text, type=Commits)
+                    between = msgspec.json.decode(text, type=CommitRange)
                     it = replace(it, commits=(*it.commits, between))
                 found[incident] = it
     except (sqlite3.DatabaseError, msgspec.DecodeError):
@@ -273,7 +275,7 @@ def read_beside(path: Path) -> dict[str, Beside]:
     return found
 
 
-def _in_json(it: Commits | Felt) -> str:
+def _in_json(it: CommitRange | UserImpact) -> str:
     return msgspec.json.encode(it).decode()
 
 

@@ -6,50 +6,50 @@ import msgspec
 from msgspec.structs import replace
 
 from engine.core.types import FaultKind
-from engine.llm.request import Cause, Order, Task
+from engine.llm.request import LlmRequest, LlmTask, ServiceFault
 
-MOST_CHARACTERS = 600
+MAX_SENTENCE_CHARACTERS = 600
 """Maximum length of one sentence in an answer."""
-MOST_CITED = 8
+MAX_CITATIONS = 8
 _THOUGHT_ENDS = "</think>"
 _THOUGHT = re.compile(r"<think>.*?</think>", re.DOTALL)
-_REPEATED = re.compile(r"(?<!\s)\s*[\[(]E\d+(?:(?:,| and) ?E\d+)*[\])]")
+_INLINE_CITATION = re.compile(r"(?<!\s)\s*[\[(]E\d+(?:(?:,| and) ?E\d+)*[\])]")
 
 
-class Said(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class DraftSentence(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """One sentence written by the LLM, with the evidence it cites."""
 
     text: str
     evidence: tuple[str, ...] = ()
 
 
-class Suspected(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class DraftCause(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The root cause according to the LLM. The fields are empty if it names none."""
 
     service: str = ""
     kind: str = ""
 
 
-class Draft(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class LlmDraft(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """An LLM's parsed answer, before validation."""
 
-    sentences: tuple[Said, ...]
-    cause: Suspected = Suspected()
+    sentences: tuple[DraftSentence, ...]
+    cause: DraftCause = DraftCause()
     line: int = 0
     quote: str = ""
 
     @property
-    def suspect(self) -> Cause | None:
+    def suspect(self) -> ServiceFault | None:
         """The root cause that the LLM names, or None.
 
         Raises:
             ValueError: The fault kind is unknown.
         """
         named = self.cause.service and self.cause.kind
-        return Cause(self.cause.service, FaultKind(self.cause.kind)) if named else None
+        return ServiceFault(self.cause.service, FaultKind(self.cause.kind)) if named else None
 
 
-def read_draft(text: str) -> Draft:
+def read_draft(text: str) -> LlmDraft:
     """Parse the JSON answer in ``text``, ignoring ``<think>`` blocks and code fences.
 
     Raises:
@@ -59,20 +59,20 @@ def read_draft(text: str) -> Draft:
     end = text.rfind(_THOUGHT_ENDS) + len(_THOUGHT_ENDS)
     text = _THOUGHT.sub("", text[:end]) + text[end:]
     begins, ends = text.find("{"), text.rfind("}")
-    draft = msgspec.json.decode(text[max(0, begins) : ends + 1], type=Draft)
+    draft = msgspec.json.decode(text[max(0, begins) : ends + 1], type=LlmDraft)
     # Citations have their own field, but some models repeat them in the sentence.
-    said = (replace(it, text=_REPEATED.sub("", it.text)) for it in draft.sentences)
+    said = (replace(it, text=_INLINE_CITATION.sub("", it.text)) for it in draft.sentences)
     return replace(draft, sentences=tuple(said))
 
 
-def schema_of(order: Order, ids: list[str], most_sentences: int) -> dict[str, object]:
+def schema_of(order: LlmRequest, ids: list[str], most_sentences: int) -> dict[str, object]:
     """Return the JSON Schema for an answer to ``order``, which may cite the evidence ``ids``."""
     sentence = _object(
-        text={"type": "string", "maxLength": MOST_CHARACTERS},
+        text={"type": "string", "maxLength": MAX_SENTENCE_CHARACTERS},
         evidence={
             "type": "array",
             "items": {"type": "string", "enum": ids} if ids else {"type": "string"},
-            "maxItems": MOST_CITED,
+            "maxItems": MAX_CITATIONS,
         },
     )
     said: dict[str, object] = {
@@ -83,11 +83,11 @@ def schema_of(order: Order, ids: list[str], most_sentences: int) -> dict[str, ob
             "maxItems": most_sentences,
         }
     }
-    if order.task is Task.CHANGE:
+    if order.task is LlmTask.CHANGE:
         # Ask for the quote first: a model that copies the line first gets its number right more
         # often.
         return _object(quote={"type": "string"}, line={"type": "integer"}, **said)
-    if order.task is Task.LINE:
+    if order.task is LlmTask.LINE:
         return _object(**said)
     kinds = ["", *(str(kind) for kind in FaultKind)]
     cause = _object(

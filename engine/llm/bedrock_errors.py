@@ -1,8 +1,8 @@
 """Translation of Amazon Bedrock errors into messages that include the fix. No I/O."""
 
-from engine.llm.model import NotWritten
+from engine.llm.model import LlmCallError
 
-_AGAIN = frozenset(
+_RETRYABLE_CODES = frozenset(
     {
         "ThrottlingException",
         "ServiceUnavailableException",
@@ -10,7 +10,7 @@ _AGAIN = frozenset(
         "ModelNotReadyException",
     }
 )
-_BEGUN = frozenset({"ModelTimeoutException", "ModelErrorException"})
+_POSSIBLY_BILLED_CODES = frozenset({"ModelTimeoutException", "ModelErrorException"})
 _REMEDIES = {
     "AccessDeniedException": "this account or profile may not use it; allow {action}",
     "ResourceNotFoundException": "there is no such {thing} in this region",
@@ -20,7 +20,7 @@ _REMEDIES = {
 }
 
 
-_SAID = {
+_REMEDIES_BY_MESSAGE = {
     "aws-marketplace": "this role may not subscribe to the model: have somebody who may open it once in Bedrock's "
     "model catalog, or allow aws-marketplace:Subscribe and aws-marketplace:ViewSubscriptions; it counts after some "
     "minutes. Answers may have come before, while AWS was still looking",
@@ -35,15 +35,17 @@ _SAID = {
 """Fixes keyed by a phrase in the AWS error message, because one error code can have many causes."""
 
 
-def refused(
+def bedrock_error(
     code: str, thing: str = "model", action: str = "bedrock:InvokeModel", said: str = ""
-) -> NotWritten:
+) -> LlmCallError:
     """Build the exception for a failed Bedrock call from the AWS ``code`` and message ``said``."""
     words = said.lower()
-    known = next((it for part, it in _SAID.items() if part in words), _REMEDIES.get(code, ""))
+    known = next(
+        (it for part, it in _REMEDIES_BY_MESSAGE.items() if part in words), _REMEDIES.get(code, "")
+    )
     remedy = known.format(thing=thing, action=action)
-    return NotWritten(
+    return LlmCallError(
         f"Bedrock says {code}{f': {remedy}' if remedy else ''}",
-        may_be_billed=code in _BEGUN or code.endswith("TimeoutError"),
-        again_s=2.0 if code in _AGAIN else 0.0,
+        may_be_billed=code in _POSSIBLY_BILLED_CODES or code.endswith("TimeoutError"),
+        again_s=2.0 if code in _RETRYABLE_CODES else 0.0,
     )

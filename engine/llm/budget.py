@@ -11,13 +11,13 @@ from pathlib import Path
 import msgspec
 import platformdirs
 
-from engine.core.io.files import open_or_begin
-from engine.core.paths import RunPaths
-from engine.llm.model import Usage
+from engine.core.io.files import open_or_recreate_database
+from engine.core.paths import DataPaths
+from engine.llm.model import TokenUsage
 from engine.llm.prices import NANO
-from engine.llm.settings import Most
+from engine.llm.settings import LlmBudget
 
-KEPT_MS = 400 * 86_400_000
+RETENTION_MS = 400 * 86_400_000
 _SCHEMA = """
 CREATE TABLE IF NOT EXISTS calls (
     id INTEGER PRIMARY KEY, at_ms INTEGER NOT NULL, asked TEXT NOT NULL, incident TEXT NOT NULL,
@@ -32,7 +32,7 @@ CREATE INDEX IF NOT EXISTS by_time ON calls (at_ms);
 """
 
 
-class Call(msgspec.Struct, frozen=True):
+class LlmCall(msgspec.Struct, frozen=True):
     """An LLM call for which budget is to be reserved."""
 
     asked: str
@@ -47,13 +47,13 @@ class Call(msgspec.Struct, frozen=True):
     """Whether the call is made only to compare the quality of two models."""
 
 
-class Settled(msgspec.Struct, frozen=True):
+class LlmCallOutcome(msgspec.Struct, frozen=True):
     """The outcome and cost of a finished LLM call."""
 
     verdict: str
     """One of ``accepted``, ``refused`` (the answer failed validation) or ``failed``."""
     why: str = ""
-    usage: Usage | None = None
+    usage: TokenUsage | None = None
     """The billed tokens, or None if unknown. In that case the worst-case cost remains recorded."""
     cost: int = 0
     strong_cost: int = 0
@@ -61,7 +61,7 @@ class Settled(msgspec.Struct, frozen=True):
     cause: str = ""
 
 
-class Line(msgspec.Struct, frozen=True):
+class LlmTaskUsage(msgspec.Struct, frozen=True):
     """Request counts and costs for one type of LLM task."""
 
     task: str
@@ -78,7 +78,7 @@ class Line(msgspec.Struct, frozen=True):
     helped: int = 0
 
 
-class Comparison(msgspec.Struct, frozen=True):
+class ModelComparison(msgspec.Struct, frozen=True):
     """Statistics on the sampled requests that were also sent to the fallback model for comparison."""
 
     asked: int = 0
@@ -86,19 +86,19 @@ class Comparison(msgspec.Struct, frozen=True):
     same_cause: int = 0
 
 
-class Accounts:
+class LlmCostStore:
     """SQLite store of LLM calls and their costs, which enforces the budget."""
 
     def __init__(self, path: Path) -> None:
         """Open the database at ``path``, creating it if necessary."""
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        self._db = open_or_begin(path, _SCHEMA)
+        self._db = open_or_recreate_database(path, _SCHEMA)
 
     def close(self) -> None:
         """Close the database."""
         self._db.close()
 
-    def reserve(self, call: Call, most: Most, now_ms: int) -> int | str:
+    def reserve(self, call: LlmCall, most: LlmBudget, now_ms: int) -> int | str:
         """Reserve budget for ``call``.
 
         Return the call's id, or an error text if it is over budget.
@@ -107,7 +107,7 @@ class Accounts:
             self._db.execute("BEGIN IMMEDIATE")
             if call.worst and (why := self._too_dear(call, most, now_ms)):
                 return why
-            self._db.execute("DELETE FROM calls WHERE at_ms < ?", (now_ms - KEPT_MS,))
+            self._db.execute("DELETE FROM calls WHERE at_ms < ?", (now_ms - RETENTION_MS,))
             number = self._db.execute(
                 "INSERT INTO calls (at_ms, asked, incident, task, tier, model, cost, compares) "
                 "VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
@@ -116,8 +116,8 @@ class Accounts:
         assert number is not None, "SQLite numbers every row"
         return number
 
-    def _too_dear(self, call: Call, most: Most, now_ms: int) -> str:
-        day_ms, month_ms = begin_of(now_ms)
+    def _too_dear(self, call: LlmCall, most: LlmBudget, now_ms: int) -> str:
+        day_ms, month_ms = day_and_month_start_ms(now_ms)
         spans: tuple[tuple[str, float, str, tuple[str | int]], ...] = (
             ("incident", most.incident, "incident = ? AND incident != ''", (call.incident,)),
             ("day", most.day, "at_ms >= ?", (day_ms,)),
@@ -133,7 +133,7 @@ class Accounts:
                 )
         return ""
 
-    def settle(self, number: int, it: Settled) -> None:
+    def settle(self, number: int, it: LlmCallOutcome) -> None:
         """Record the outcome of call ``number``.
 
         If usage is unknown, the worst-case cost remains.
@@ -184,7 +184,7 @@ class Accounts:
         found = self._db.execute("SELECT sum(cost) FROM calls WHERE at_ms >= ?", (since_ms,))
         return (found.fetchone()[0] or 0) / NANO
 
-    def lines(self, since_ms: int) -> list[Line]:
+    def lines(self, since_ms: int) -> list[LlmTaskUsage]:
         """Return the usage and cost of each task type since ``since_ms``."""
         rows = self._db.execute(
             "SELECT task, coalesce(group_concat(DISTINCT model), ''), count(*), sum(good), sum(cost), "
@@ -195,7 +195,7 @@ class Accounts:
             (since_ms,),
         )
         return [
-            Line(task, models, asked, accepted, cost / NANO, strong / NANO, judged, helped)
+            LlmTaskUsage(task, models, asked, accepted, cost / NANO, strong / NANO, judged, helped)
             for task, models, asked, accepted, cost, strong, judged, helped in rows
         ]
 
@@ -207,7 +207,7 @@ class Accounts:
             (since_ms,),
         ).fetchall()
 
-    def comparison(self, since_ms: int) -> Comparison:
+    def comparison(self, since_ms: int) -> ModelComparison:
         """Return how the fallback model's answers compared with accepted answers of the cheap model."""
         row = self._db.execute(
             "SELECT count(*), sum(strong.verdict = 'accepted'), sum(strong.cause = cheap.cause) "
@@ -216,17 +216,17 @@ class Accounts:
             "WHERE strong.compares AND strong.at_ms >= ?",
             (since_ms,),
         ).fetchone()
-        return Comparison(*(it or 0 for it in row))
+        return ModelComparison(*(it or 0 for it in row))
 
 
-def accounts_of(paths: RunPaths) -> Path:
+def cost_store_path(paths: DataPaths) -> Path:
     """Return the path of the cost database: in the data directory, or one shared by all demos."""
     if paths.settings.exists():
         return paths.scribe / "accounts.sqlite"
     return platformdirs.user_state_path("incident-commander") / "models.sqlite"
 
 
-def begin_of(now_ms: int) -> tuple[int, int]:
+def day_and_month_start_ms(now_ms: int) -> tuple[int, int]:
     """Return the start of the UTC day and of the UTC month that contain ``now_ms``."""
     now = datetime.fromtimestamp(now_ms / 1_000, UTC)
     today = now.replace(hour=0, minute=0, second=0, microsecond=0)

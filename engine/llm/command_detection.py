@@ -10,13 +10,13 @@ from collections.abc import Iterator
 
 MASK = "[a command]"
 """Placeholder for a command in a quote. The user can open the original to see the command."""
-_LITTLE = (
+_FUNCTION_WORDS = (
     "a an the this that these those its their your our his her any all each every some no not to and or but if then "
     "when while until after before because so as of in on at by for from with without into is are was were be been "
     "has have had do does did will would can could may might must should shall it they we you i he she who which what "
     "please first now just also only never always again had let below above between under over out off up down more less"
 )
-_ORDERS = (
+_COMMAND_VERBS = (
     "add apply attach cancel clean clear create cut decommission delete deploy destroy detach disable drain drop eject "
     "enable erase evict exec execute flush force format halt install kill patch promote prune purge push reboot "
     "recreate reload remove replace reset restart restore resume revert rollback rollout scale set shutdown start stop "
@@ -40,11 +40,11 @@ _SHELL = re.compile(
     rf"|\b(?:drop|truncate|alter)[ \t]+(?:table|database|schema)\b{_REST}|\bdelete[ \t]+from\b{_REST}",
     re.IGNORECASE,
 )
-_WITH_PLACE = re.compile(
+_WITH_PATH = re.compile(
     rf"(?<![\w/.-])(?P<word>[a-z][\w.+-]*)[ \t]+(?:(?P<more>[\w.+:-]+)[ \t]+)?(?:/|~/|\./)[\w.~-]{_REST}"
 )
-_AMONG_NAMES = re.compile(
-    rf"(?<![\w/.-])(?P<name>[a-z][\w.+-]*)(?P<between>(?:[ \t]+[a-z][\w.+-]*)?)[ \t]+(?:{_ORDERS.replace(' ', '|')})"
+_SUBCOMMAND = re.compile(
+    rf"(?<![\w/.-])(?P<name>[a-z][\w.+-]*)(?P<between>(?:[ \t]+[a-z][\w.+-]*)?)[ \t]+(?:{_COMMAND_VERBS.replace(' ', '|')})"
     rf"[ \t]+(?P<what>[\w./:@-]+){_REST}"
 )
 _TO_TYPE = re.compile(
@@ -52,30 +52,30 @@ _TO_TYPE = re.compile(
     re.IGNORECASE,
 )
 _ARTICLES = frozenset({"a", "an", "the", "this", "that", "each", "every", "any", "one"})
-_NO_NAMES = frozenset(_LITTLE.split())
+_NO_NAMES = frozenset(_FUNCTION_WORDS.split())
 
 
 def commands_in(text: str) -> Iterator[str]:
     """Yield every part of ``text`` that looks like a command."""
-    yield from (text[start:end] for start, end in _places(text))
+    yield from (text[start:end] for start, end in _command_spans(text))
 
 
 def without_commands(text: str) -> str:
     """Return ``text`` with each command replaced by ``MASK``."""
     parts, done = [], 0
-    for start, end in _places(text):
+    for start, end in _command_spans(text):
         parts += [text[done:start], MASK]
         done = end
     return "".join([*parts, text[done:]])
 
 
-def _places(text: str) -> list[tuple[int, int]]:
+def _command_spans(text: str) -> list[tuple[int, int]]:
     """Return the sorted start and end offsets of commands, merging those that touch or overlap."""
     found = [it.span() for pattern in (_CODE, _SHELL) for it in pattern.finditer(text)]
     found += [
-        it.span() for it in _WITH_PLACE.finditer(text) if not {it["word"], it["more"]} & _NO_NAMES
+        it.span() for it in _WITH_PATH.finditer(text) if not {it["word"], it["more"]} & _NO_NAMES
     ]
-    found += [it.span() for it in _AMONG_NAMES.finditer(text) if _is_order(it)]
+    found += [it.span() for it in _SUBCOMMAND.finditer(text) if _is_subcommand(it)]
     found += [
         it.span("what") for it in _TO_TYPE.finditer(text) if _is_typed(it["first"], it["second"])
     ]
@@ -88,7 +88,7 @@ def _places(text: str) -> list[tuple[int, int]]:
     return joined
 
 
-def _is_order(found: re.Match[str]) -> bool:
+def _is_subcommand(found: re.Match[str]) -> bool:
     """Check whether a name followed by a verb is a command rather than an English sentence."""
     before = [found["name"], *found["between"].split()]
     # A plural, as in "agents restart payments", is the subject of a sentence.

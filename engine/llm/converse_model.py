@@ -3,12 +3,12 @@
 import asyncio
 from typing import Any
 
-from engine.core.aws.daemon_thread import aside
-from engine.llm.bedrock_errors import refused
-from engine.llm.lazy_client import MakeClient, OneClient
-from engine.llm.model import NotWritten, Prompt, Reply, Usage
+from engine.core.aws.daemon_thread import run_in_daemon_thread
+from engine.llm.bedrock_errors import bedrock_error
+from engine.llm.lazy_client import LazyBotoClient, MakeClient
+from engine.llm.model import LlmCallError, LlmReply, Prompt, TokenUsage
 
-_WHOLE = frozenset({"end_turn", "stop_sequence"})
+_COMPLETE_STOP_REASONS = frozenset({"end_turn", "stop_sequence"})
 
 
 class ConverseModel:
@@ -32,7 +32,7 @@ class ConverseModel:
         bill for it.
         """
         self._model = model
-        self._client = OneClient(make_client)
+        self._client = LazyBotoClient(make_client)
         self._within_s = within_s
         self._guardrail = guardrail
         self._extras: dict[str, Any] = {}
@@ -46,11 +46,11 @@ class ConverseModel:
         """Return the configured model id, inference profile id or ARN."""
         return self._model
 
-    async def write(self, prompt: Prompt) -> Reply:
+    async def write(self, prompt: Prompt) -> LlmReply:
         """Send ``prompt`` to the model and return its reply.
 
         Raises:
-            NotWritten: The call failed or timed out.
+            LlmCallError: The call failed or timed out.
         """
         asked: dict[str, Any] = {
             "modelId": self._model,
@@ -63,31 +63,31 @@ class ConverseModel:
             asked["guardrailConfig"] = {"guardrailIdentifier": id_, "guardrailVersion": version}
         try:
             async with asyncio.timeout(self._within_s):
-                answer = await aside(self._ask, asked)
+                answer = await run_in_daemon_thread(self._ask, asked)
         except TimeoutError:
             why = f"no answer within {self._within_s:.0f} s; raise within_s in [models]"
-            raise NotWritten(why, may_be_billed=True) from None
+            raise LlmCallError(why, may_be_billed=True) from None
         return _reply(answer)
 
     def _ask(self, asked: dict[str, Any]) -> dict[str, Any]:
         # Import boto3 only when needed, because that takes half a second.
-        from engine.core.aws.clients import AWS_ERRORS, code_of
+        from engine.core.aws.clients import AWS_ERRORS, error_code
 
         while True:
             extras = dict(self._extras)
             try:
                 answer: dict[str, Any] = self._client.made().converse(**asked, **extras)
             except AWS_ERRORS as error:
-                code = code_of(error)
-                unwanted = _unwanted(str(error)) if code == "ValidationException" else ""
+                code = error_code(error)
+                unwanted = _rejected_parameter(str(error)) if code == "ValidationException" else ""
                 if unwanted not in extras:
-                    raise refused(code, said=str(error)) from None
+                    raise bedrock_error(code, said=str(error)) from None
                 self._extras.pop(unwanted, None)
             else:
                 return answer
 
 
-def _unwanted(said: str) -> str:
+def _rejected_parameter(said: str) -> str:
     """Return the optional parameter that an error message refers to, or an empty string."""
     words = said.lower()
     if "tier" in words:
@@ -96,20 +96,24 @@ def _unwanted(said: str) -> str:
     return "additionalModelRequestFields" if any(it in words for it in about_fields) else ""
 
 
-def _reply(answer: dict[str, Any]) -> Reply:
+def _reply(answer: dict[str, Any]) -> LlmReply:
     content = answer.get("output", {}).get("message", {}).get("content", [])
     text = "".join(str(part.get("text", "")) for part in content)
     billed = answer.get("usage")
     usage = None
     if billed is not None:
-        usage = Usage(
+        usage = TokenUsage(
             int(billed.get("inputTokens", 0)),
             int(billed.get("outputTokens", 0)),
             int(billed.get("cacheReadInputTokens", 0)),
             int(billed.get("cacheWriteInputTokens", 0)),
         )
     stop = str(answer.get("stopReason", ""))
-    why = "" if stop in _WHOLE else f"the answer was cut off ({stop or 'no reason given'})"
+    why = (
+        ""
+        if stop in _COMPLETE_STOP_REASONS
+        else f"the answer was cut off ({stop or 'no reason given'})"
+    )
     if stop == "guardrail_intervened":
         why = "its guardrail stepped in"
-    return Reply(text, usage, is_whole=not why, why_not=why, wants_room=stop == "max_tokens")
+    return LlmReply(text, usage, is_whole=not why, why_not=why, wants_room=stop == "max_tokens")

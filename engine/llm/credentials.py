@@ -6,11 +6,11 @@ from contextlib import AbstractContextManager
 from pathlib import Path
 
 from engine.core.codec import Malformed
-from engine.core.process.child_config import secret_in, withheld
-from engine.llm.settings import Models
+from engine.core.process.child_config import hidden_environment, read_secret_file
+from engine.llm.settings import LlmConfig
 
 
-def read_key(models: Models, environment: Mapping[str, str] = os.environ) -> str:
+def read_key(models: LlmConfig, environment: Mapping[str, str] = os.environ) -> str:
     """Return the LLM API key, or an empty string if none is configured.
 
     Raises:
@@ -20,13 +20,13 @@ def read_key(models: Models, environment: Mapping[str, str] = os.environ) -> str
         if found := environment.get(models.key_variable, "").strip():
             return found
         raise Malformed(f"${models.key_variable} is empty; key_variable in [models] names it")
-    return secret_in(Path(models.key_file).expanduser(), "key") if models.key_file else ""
+    return read_secret_file(Path(models.key_file).expanduser(), "key") if models.key_file else ""
 
 
-def key_kept_from_others(models: Models | None) -> AbstractContextManager[Mapping[str, str]]:
+def withhold_api_key(models: LlmConfig | None) -> AbstractContextManager[Mapping[str, str]]:
     """Return a context that removes the API key from this process's environment.
 
     This keeps child processes from inheriting the key. The context yields the removed variable, to
     be passed only to the LLM worker.
     """
-    return withheld([models.key_variable] if models is not None else [])
+    return hidden_environment([models.key_variable] if models is not None else [])

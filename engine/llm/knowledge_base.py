@@ -4,12 +4,12 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from engine.core.aws.daemon_thread import aside
-from engine.llm.bedrock_errors import refused
-from engine.llm.lazy_client import OneClient
-from engine.llm.search_request import Hit
+from engine.core.aws.daemon_thread import run_in_daemon_thread
+from engine.llm.bedrock_errors import bedrock_error
+from engine.llm.lazy_client import LazyBotoClient
+from engine.llm.search_request import SemanticSearchHit
 
-MOST_TEXT = 20_000
+MAX_PASSAGE_CHARACTERS = 20_000
 """Maximum number of characters kept from a passage."""
 
 
@@ -25,22 +25,22 @@ class KnowledgeBase:
             client_of: Function that creates the boto3 client for an AWS service.
         """
         self.name = name
-        self._client = OneClient(partial(client_of, "bedrock-agent-runtime"))
-        self._parameters = OneClient(partial(client_of, "ssm"))
+        self._client = LazyBotoClient(partial(client_of, "bedrock-agent-runtime"))
+        self._parameters = LazyBotoClient(partial(client_of, "ssm"))
 
-    async def passages(self, text: str, most: int) -> list[Hit]:
+    async def passages(self, text: str, most: int) -> list[SemanticSearchHit]:
         """Return the passages that match ``text``, best first. Several may be from one document.
 
         Raises:
-            NotWritten: The query failed.
+            LlmCallError: The query failed.
         """
-        answer = await aside(self._ask, text, most)
+        answer = await run_in_daemon_thread(self._ask, text, most)
         found = (_hit(it) for it in answer.get("retrievalResults") or ())
         return [it for it in found if it.place]
 
     def _ask(self, text: str, most: int) -> dict[str, Any]:
         # Import boto3 only when needed, because that takes half a second.
-        from engine.core.aws.clients import AWS_ERRORS, code_of
+        from engine.core.aws.clients import AWS_ERRORS, error_code
 
         try:
             answer: dict[str, Any] = self._client.made().retrieve(
@@ -49,8 +49,8 @@ class KnowledgeBase:
                 retrievalConfiguration={"vectorSearchConfiguration": {"numberOfResults": most}},
             )
         except AWS_ERRORS as error:
-            raise refused(
-                code_of(error), "knowledge base", "bedrock:Retrieve", str(error)
+            raise bedrock_error(
+                error_code(error), "knowledge base", "bedrock:Retrieve", str(error)
             ) from None
         return answer
 
@@ -60,10 +60,10 @@ class KnowledgeBase:
         return str(self._parameters.made().get_parameter(Name=self.name)["Parameter"]["Value"])
 
 
-def _hit(result: dict[str, Any]) -> Hit:
+def _hit(result: dict[str, Any]) -> SemanticSearchHit:
     """Convert a retrieval result to a hit with its document's address, for any source type."""
     location = result.get("location") or {}
     parts = [it for it in location.values() if isinstance(it, dict)]
     place = next((str(it[key]) for it in parts for key in ("uri", "url", "id") if it.get(key)), "")
-    text = str((result.get("content") or {}).get("text", ""))[:MOST_TEXT]
-    return Hit(place, text, float(result.get("score") or 0.0))
+    text = str((result.get("content") or {}).get("text", ""))[:MAX_PASSAGE_CHARACTERS]
+    return SemanticSearchHit(place, text, float(result.get("score") or 0.0))

@@ -8,7 +8,7 @@ MakeClient = Callable[[], Any]
 """A function that creates a boto3 client. These clients have no static type."""
 
 
-class OneClient:
+class LazyBotoClient:
     """A boto3 client that is created on first use and then reused."""
 
     def __init__(self, make: MakeClient) -> None:

@@ -32,7 +32,7 @@ class Prompt(msgspec.Struct, frozen=True):
         return 64 + len((self.system + self.user).encode()) // 3
 
 
-class Usage(msgspec.Struct, frozen=True):
+class TokenUsage(msgspec.Struct, frozen=True):
     """The billed tokens of one LLM call."""
 
     input: int = 0
@@ -42,11 +42,11 @@ class Usage(msgspec.Struct, frozen=True):
     cache_write: int = 0
 
 
-class Reply(msgspec.Struct, frozen=True):
+class LlmReply(msgspec.Struct, frozen=True):
     """The text that an LLM returned, with its token usage."""
 
     text: str
-    usage: Usage | None
+    usage: TokenUsage | None
     """The billed tokens, or None if the server reports none.
 
     The worst-case cost is then assumed.
@@ -59,14 +59,14 @@ class Reply(msgspec.Struct, frozen=True):
     """Whether the reply hit the token limit, which can happen with models that reason before answering."""
 
 
-class Embedded(NamedTuple):
+class EmbeddingResult(NamedTuple):
     """The embedding of a text and the number of tokens billed for it."""
 
     vector: tuple[float, ...]
     tokens: int
 
 
-class NotWritten(Exception):
+class LlmCallError(Exception):
     """An LLM call failed. The message gives the reason and never contains the API key."""
 
     def __init__(
@@ -91,21 +91,21 @@ class NotWritten(Exception):
         self.context_tokens = context_tokens
 
 
-class Model(Protocol):
+class LanguageModel(Protocol):
     """A client for one language model."""
 
     async def name(self) -> str:
         """Return the provider's name for the model, which is used to look up its price.
 
         Raises:
-            NotWritten: The name cannot be determined.
+            LlmCallError: The name cannot be determined.
         """
         ...
 
-    async def write(self, prompt: Prompt) -> Reply:
+    async def write(self, prompt: Prompt) -> LlmReply:
         """Send ``prompt`` to the model and return its reply.
 
         Raises:
-            NotWritten: The call failed or the reply was interrupted.
+            LlmCallError: The call failed or the reply was interrupted.
         """
         ...

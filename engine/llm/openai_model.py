@@ -13,34 +13,34 @@ import msgspec
 
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
-from engine.core.io.http_body import up_to
-from engine.llm.model import Embedded, NotWritten, Prompt, Reply, Usage
+from engine.core.io.http_body import read_up_to
+from engine.llm.model import EmbeddingResult, LlmCallError, LlmReply, Prompt, TokenUsage
 
-MOST_ANSWER_BYTES = 256 << 10
-MOST_ERROR_BYTES = 16 << 10
-MOST_VALUES = 50_000
+MAX_RESPONSE_BYTES = 256 << 10
+MAX_ERROR_BYTES = 16 << 10
+MAX_JSON_VALUES = 50_000
 """Maximum number of JSON values in a response. A list of 1,000 models has 10,000."""
-LEAST_BYTES_A_TOKEN = 7
+MAX_BYTES_PER_TOKEN = 7
 """No real text has this many bytes per token.
 
 A server that counts fewer tokens has truncated the prompt.
 """
 CONNECT_S = 10.0
 NEWER_LIMIT = "max_completion_tokens"
-NO_MONEY = "insufficient_quota"
+QUOTA_EXHAUSTED_CODE = "insufficient_quota"
 """Error code for an exhausted quota.
 
 It has the same HTTP status as a rate limit, but retrying does not help.
 """
-LEAST_EMBEDDED = 200
+MIN_EMBEDDED_CHARACTERS = 200
 """A text that is too long to embed is halved repeatedly, down to this many characters."""
-MOST_CONCEDED = 4
+MAX_COMPATIBILITY_RETRIES = 4
 """Maximum number of retries that drop or rename a parameter the server has rejected."""
 _TOO_LONG = re.compile(
     r"context[ _](?:length|size|window)|\bn_ctx\b|prompt is too long|inputs` tokens", re.IGNORECASE
 )
 """Matches error messages about the prompt length. Only some servers have an error code for this."""
-_ROOM = re.compile(
+_CONTEXT_SIZE = re.compile(
     r"context[ _](?:length|size|window)\D{0,30}(\d{3,9})"  # vLLM, SGLang, LM Studio, OpenAI
     r"|(\d{3,9}) maximum"  # Mistral, Anthropic
     r"|n_ctx \((\d{3,9})\)"  # LM Studio with llama.cpp
@@ -100,7 +100,7 @@ class _Models(msgspec.Struct):
     data: tuple[_Listed, ...] = ()
 
 
-class Refused(NamedTuple):
+class OpenAiErrorResponse(NamedTuple):
     """An HTTP error response from the LLM server."""
 
     status: int
@@ -143,57 +143,59 @@ class OpenAiModel:
         """Return the model's name, querying the server if none is configured.
 
         Raises:
-            NotWritten: The server is unreachable or has no model.
+            LlmCallError: The server is unreachable or has no model.
         """
         if not self._model:
             async with self._asking("GET", "/models", None) as response:
                 if response.status != 200:
-                    raise NotWritten(f"it answered {response.status} to /models; name one: model")
-                listed = _decoded(await up_to(MOST_ANSWER_BYTES, response.content), _Models)
+                    raise LlmCallError(f"it answered {response.status} to /models; name one: model")
+                listed = _decoded(await read_up_to(MAX_RESPONSE_BYTES, response.content), _Models)
             names = [it.id for it in listed.data if "embed" not in it.id.lower()]
             if not names:
-                raise NotWritten(
+                raise LlmCallError(
                     "the server has no model; load one, for instance: ollama pull qwen3"
                 )
             self._model = names[0]
         return self._model
 
-    async def write(self, prompt: Prompt) -> Reply:
+    async def write(self, prompt: Prompt) -> LlmReply:
         """Send ``prompt`` to the model and return its reply.
 
         Raises:
-            NotWritten: The call failed or the reply was interrupted.
+            LlmCallError: The call failed or the reply was interrupted.
         """
         model = await self.name()
         answer = await self._write(model, prompt)
-        for _ in range(MOST_CONCEDED):
-            if not isinstance(answer, Refused) or not self._concedes(answer):
+        for _ in range(MAX_COMPATIBILITY_RETRIES):
+            if not isinstance(answer, OpenAiErrorResponse) or not self._concedes(answer):
                 break
             answer = await self._write(model, prompt)
-        if isinstance(answer, Refused):
-            raise _not_written(answer, prompt)
+        if isinstance(answer, OpenAiErrorResponse):
+            raise _to_call_error(answer, prompt)
         return answer
 
-    async def embed(self, text: str) -> Embedded:
+    async def embed(self, text: str) -> EmbeddingResult:
         """Return the embedding of ``text``.
 
         Raises:
-            NotWritten: The server returned no embedding.
+            LlmCallError: The server returned no embedding.
         """
         body = {"model": await self.name(), "input": text}
         async with self._asking("POST", "/embeddings", body) as response:
-            status, answer = response.status, await up_to(MOST_ANSWER_BYTES, response.content)
+            status, answer = response.status, await read_up_to(MAX_RESPONSE_BYTES, response.content)
         if status != 200:
             error = _error_in(answer)
-            if len(text) > LEAST_EMBEDDED and _is_too_long(error):
+            if len(text) > MIN_EMBEDDED_CHARACTERS and _is_too_long(error):
                 return await self.embed(text[: len(text) // 2])
-            raise _not_written(Refused(status, error, 0), Prompt("", text, {}, 0))
+            raise _to_call_error(OpenAiErrorResponse(status, error, 0), Prompt("", text, {}, 0))
         found = _decoded(answer, _Vectors)
         if not found.data or not found.data[0].embedding:
-            raise NotWritten("its server gave no vector", may_be_billed=True)
-        return Embedded(found.data[0].embedding, found.usage.prompt_tokens if found.usage else 0)
+            raise LlmCallError("its server gave no vector", may_be_billed=True)
+        return EmbeddingResult(
+            found.data[0].embedding, found.usage.prompt_tokens if found.usage else 0
+        )
 
-    def _concedes(self, refused: Refused) -> bool:
+    def _concedes(self, refused: OpenAiErrorResponse) -> bool:
         """Drop or rename the parameter that the server rejected, and return whether to retry."""
         if refused.status not in (400, 422):
             return False
@@ -207,7 +209,7 @@ class OpenAiModel:
         self._extras -= unwanted
         return bool(unwanted)
 
-    async def _write(self, model: str, prompt: Prompt) -> Reply | Refused:
+    async def _write(self, model: str, prompt: Prompt) -> LlmReply | OpenAiErrorResponse:
         body: dict[str, object] = {
             "model": model,
             "messages": [
@@ -225,9 +227,9 @@ class OpenAiModel:
         body |= {name: it for name, it in extras.items() if name in self._extras}
         async with self._asking("POST", "/chat/completions", body) as response:
             if response.status != 200:
-                data = await up_to(MOST_ERROR_BYTES, response.content)
+                data = await read_up_to(MAX_ERROR_BYTES, response.content)
                 after = response.headers.get("Retry-After", "")
-                return Refused(response.status, _error_in(data), _seconds(after))
+                return OpenAiErrorResponse(response.status, _error_in(data), _seconds(after))
             return await _read(response, prompt)
 
     @asynccontextmanager
@@ -251,36 +253,38 @@ class OpenAiModel:
             ) as response:
                 yield response
         except aiohttp.ClientConnectorError:
-            raise NotWritten("its server cannot be reached; is it up?") from None
+            raise LlmCallError("its server cannot be reached; is it up?") from None
         except TimeoutError:
             why = f"no whole answer within {self._within_s:.0f} s; raise within_s in [models]"
-            raise NotWritten(why, may_be_billed=True) from None
+            raise LlmCallError(why, may_be_billed=True) from None
         except (aiohttp.ClientError, OSError) as error:
             why = f"the answer broke off ({type(error).__name__})"
-            raise NotWritten(why, may_be_billed=True, again_s=1) from None
+            raise LlmCallError(why, may_be_billed=True, again_s=1) from None
 
 
-async def _read(response: aiohttp.ClientResponse, prompt: Prompt) -> Reply:
+async def _read(response: aiohttp.ClientResponse, prompt: Prompt) -> LlmReply:
     texts, usage, finish = list[str](), None, ""
     size = 0
     async for data in _events(response):
         size += len(data)
-        if size > MOST_ANSWER_BYTES:
-            raise NotWritten("its answer does not end", may_be_billed=True)
+        if size > MAX_RESPONSE_BYTES:
+            raise LlmCallError("its answer does not end", may_be_billed=True)
         chunk = _decoded(data, _Chunk)
         if chunk.error:
             error = _error_in(msgspec.json.encode({"error": chunk.error}))
             if _is_too_long(error):  # LM Studio reports this error after the stream has started.
-                raise _not_written(Refused(400, error, 0), prompt)
-            raise NotWritten("it failed in the middle of its answer", may_be_billed=True, again_s=1)
+                raise _to_call_error(OpenAiErrorResponse(400, error, 0), prompt)
+            raise LlmCallError(
+                "it failed in the middle of its answer", may_be_billed=True, again_s=1
+            )
         for choice in chunk.choices[:1]:
             part = choice.delta or choice.message
             texts.append((part.content if part is not None else "") or "")
             finish = choice.finish_reason or finish
         if chunk.usage is not None:
-            usage = Usage(chunk.usage.prompt_tokens, chunk.usage.completion_tokens)
+            usage = TokenUsage(chunk.usage.prompt_tokens, chunk.usage.completion_tokens)
     if not finish:
-        raise NotWritten("the answer broke off", may_be_billed=True, again_s=1)
+        raise LlmCallError("the answer broke off", may_be_billed=True, again_s=1)
     why = "" if finish == "stop" else f"the answer was cut off ({finish[:20]})"
     if usage is not None and _is_truncated(usage, prompt):
         why = (
@@ -288,19 +292,19 @@ async def _read(response: aiohttp.ClientResponse, prompt: Prompt) -> Reply:
             "give it more room, for Ollama: OLLAMA_CONTEXT_LENGTH=16384"
         )
     wants_room = finish == "length"
-    return Reply("".join(texts), usage, is_whole=not why, why_not=why, wants_room=wants_room)
+    return LlmReply("".join(texts), usage, is_whole=not why, why_not=why, wants_room=wants_room)
 
 
-def _is_truncated(usage: Usage, prompt: Prompt) -> bool:
+def _is_truncated(usage: TokenUsage, prompt: Prompt) -> bool:
     """Check whether the server silently truncated the prompt, as Ollama does."""
     size = len((prompt.system + prompt.user).encode())
-    return 0 < usage.input < size // LEAST_BYTES_A_TOKEN
+    return 0 < usage.input < size // MAX_BYTES_PER_TOKEN
 
 
 async def _events(response: aiohttp.ClientResponse) -> AsyncIterator[bytes]:
     """Yield the data of each server-sent event, or the whole body if the server does not stream."""
     if "event-stream" not in response.headers.get("Content-Type", ""):
-        yield await up_to(MOST_ANSWER_BYTES, response.content)
+        yield await read_up_to(MAX_RESPONSE_BYTES, response.content)
         return
     pending = bytearray()
     async for part in response.content.iter_any():
@@ -308,8 +312,8 @@ async def _events(response: aiohttp.ClientResponse) -> AsyncIterator[bytes]:
         lines: list[bytearray] = []
         if b"\n" in part:
             *lines, pending = pending.split(b"\n")
-        if len(pending) > MOST_ANSWER_BYTES:
-            raise NotWritten("its answer does not end", may_be_billed=True)
+        if len(pending) > MAX_RESPONSE_BYTES:
+            raise LlmCallError("its answer does not end", may_be_billed=True)
         for line in lines:
             data = bytes(line.removeprefix(b"data:").strip())
             if line.startswith(b"data:") and data != b"[DONE]":
@@ -318,15 +322,15 @@ async def _events(response: aiohttp.ClientResponse) -> AsyncIterator[bytes]:
 
 def _decoded(data: bytes, kind: type[T]) -> T:
     try:
-        return bounded_json.read(data, kind, MOST_VALUES)
+        return bounded_json.read(data, kind, MAX_JSON_VALUES)
     except Malformed:
-        raise NotWritten("it does not speak OpenAI's protocol", may_be_billed=True) from None
+        raise LlmCallError("it does not speak OpenAI's protocol", may_be_billed=True) from None
 
 
 def _error_in(data: bytes) -> _Error:
     """Parse an error body, which may hold a JSON object, a JSON string or plain text."""
     try:
-        found = bounded_json.read(data, _Errors, MOST_VALUES).error
+        found = bounded_json.read(data, _Errors, MAX_JSON_VALUES).error
     except Malformed:
         found = ""
     return _Error(found or data.decode(errors="replace")) if isinstance(found, str) else found
@@ -337,32 +341,32 @@ def _is_too_long(error: _Error) -> bool:
     return known or bool(_TOO_LONG.search(error.message))
 
 
-def _room_in(error: _Error, prompt: Prompt) -> int:
+def _context_size_in(error: _Error, prompt: Prompt) -> int:
     """Return the context size from the error, or else a size that fits half of ``prompt``."""
-    found = _ROOM.search(error.message)
+    found = _CONTEXT_SIZE.search(error.message)
     said = int(next(it for it in found.groups() if it)) if found else 0
     return error.n_ctx or said or prompt.tokens // 2 + prompt.most_tokens
 
 
-def _not_written(refused: Refused, prompt: Prompt) -> NotWritten:
+def _to_call_error(refused: OpenAiErrorResponse, prompt: Prompt) -> LlmCallError:
     status, error = refused.status, refused.error
     if status in (400, 413, 422, 500) and _is_too_long(error):
-        room = _room_in(error, prompt)
+        room = _context_size_in(error, prompt)
         why = f"the briefing does not fit into its context of about {room} tokens"
-        return NotWritten(why, context_tokens=room)
-    if status == 402 or NO_MONEY in (error.type, error.code):
-        return NotWritten("its maker wants money first: look at your plan and its limits there")
+        return LlmCallError(why, context_tokens=room)
+    if status == 402 or QUOTA_EXHAUSTED_CODE in (error.type, error.code):
+        return LlmCallError("its maker wants money first: look at your plan and its limits there")
     match status:
         case 401 | 403:
-            return NotWritten("its server refuses the key; see key_file in [models]")
+            return LlmCallError("its server refuses the key; see key_file in [models]")
         case 404:
-            return NotWritten("its server has no such model, or url lacks its /v1")
+            return LlmCallError("its server has no such model, or url lacks its /v1")
         case 429:
-            return NotWritten("it is asked too much at the moment", again_s=refused.again_s or 2)
+            return LlmCallError("it is asked too much at the moment", again_s=refused.again_s or 2)
         case 408 | 500 | 502 | 503 | 504:
-            return NotWritten(f"its server answered {status}", again_s=refused.again_s or 1)
+            return LlmCallError(f"its server answered {status}", again_s=refused.again_s or 1)
         case _:
-            return NotWritten(f"its server answered {status}")
+            return LlmCallError(f"its server answered {status}")
 
 
 def _seconds(text: str) -> float:

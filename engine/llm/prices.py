@@ -12,7 +12,7 @@ from typing import Annotated
 
 import msgspec
 
-from engine.llm.model import Prompt, Usage
+from engine.llm.model import Prompt, TokenUsage
 
 TABLE = Path(__file__).resolve().parents[2] / "assets" / "model-prices.toml"
 NANO = 1_000_000_000
@@ -38,7 +38,7 @@ class Price(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     Defaults to twice the input price, the highest rate of any provider.
     """
 
-    def cost(self, usage: Usage) -> int:
+    def cost(self, usage: TokenUsage) -> int:
         """Return the cost of ``usage`` in billionths of a dollar."""
         read = self.input if self.cache_read is None else self.cache_read
         write = 2 * self.input if self.cache_write is None else self.cache_write
@@ -62,13 +62,13 @@ class Price(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def worst(self, prompt: Prompt) -> int:
         """Return the highest possible cost of answering ``prompt``, in billionths of a dollar."""
-        return self.cost(Usage(prompt.tokens, prompt.most_tokens))
+        return self.cost(TokenUsage(prompt.tokens, prompt.most_tokens))
 
 
 FREE = Price(0.0, 0.0)
 
 
-class Table(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class ModelPriceTable(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The contents of the price table file."""
 
     as_of: str
@@ -77,9 +77,9 @@ class Table(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 @cache
-def table() -> Table:
+def bundled_price_table() -> ModelPriceTable:
     """Load the price table that is bundled with the product."""
-    return msgspec.convert(tomllib.loads(TABLE.read_text(encoding="utf-8")), Table)
+    return msgspec.convert(tomllib.loads(TABLE.read_text(encoding="utf-8")), ModelPriceTable)
 
 
 def price_of(model: str, own: Mapping[str, Price], *, is_here: bool) -> Price | None:
@@ -92,4 +92,4 @@ def price_of(model: str, own: Mapping[str, Price], *, is_here: bool) -> Price | 
     """
     if model in own:
         return own[model]
-    return FREE if is_here else table().price.get(model)
+    return FREE if is_here else bundled_price_table().price.get(model)

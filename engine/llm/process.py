@@ -7,40 +7,40 @@ from contextlib import closing
 import aiohttp
 
 from engine.core.clock import SystemClock
-from engine.core.paths import RunPaths
-from engine.core.process.instance_lock import move_in
-from engine.llm.budget import Accounts, accounts_of
-from engine.llm.model_selection import models_in, offers_of
-from engine.llm.request import Order, Unwritten, Written
+from engine.core.paths import DataPaths
+from engine.core.process.instance_lock import init_locked_process
+from engine.llm.budget import LlmCostStore, cost_store_path
+from engine.llm.model_selection import create_model_clients, priced_models
+from engine.llm.request import LlmAnswer, LlmFailure, LlmRequest
 from engine.llm.request_socket import serve_requests
-from engine.llm.router import Tell, Writer
-from engine.llm.semantic_search import looker_in
-from engine.llm.settings import ordered_models
+from engine.llm.router import LlmProgressCallback, LlmRouter
+from engine.llm.semantic_search import create_semantic_searcher
+from engine.llm.settings import read_worker_config
 
 
-async def run_scribe(paths: RunPaths) -> None:
+async def run_llm_worker(paths: DataPaths) -> None:
     """Run the LLM worker for the data directory ``paths`` until cancelled.
 
     Raises:
         Malformed: Another LLM worker is running, or a file is invalid.
     """
-    await move_in(paths.scribe, "scribe")
-    models = ordered_models(paths)
-    with closing(Accounts(accounts_of(paths))) as accounts:
+    await init_locked_process(paths.scribe, "scribe")
+    models = read_worker_config(paths)
+    with closing(LlmCostStore(cost_store_path(paths))) as accounts:
         async with aiohttp.ClientSession() as session, asyncio.TaskGroup() as tasks:
-            there = models_in(models, session)
+            there = create_model_clients(models, session)
             clock = SystemClock()
-            writer = Writer({}, models.most, accounts, clock, random.Random())
-            looker = looker_in(models, accounts, clock, session)
+            writer = LlmRouter({}, models.most, accounts, clock, random.Random())
+            looker = create_semantic_searcher(models, accounts, clock, session)
 
-            async def write(order: Order, tell: Tell) -> Written | Unwritten:
+            async def write(order: LlmRequest, tell: LlmProgressCallback) -> LlmAnswer | LlmFailure:
                 if len(writer.offers) < len(there):
                     # The LLM server may start, or load a model, after this process has started.
-                    writer.offers, why = await offers_of(models, there)
+                    writer.offers, why = await priced_models(models, there)
                     if why:
                         tell(why)
                     if not writer.offers:
-                        return Unwritten(why)
+                        return LlmFailure(why)
                 return await writer.write(order, tell)
 
             tasks.create_task(writer.compare())

@@ -10,16 +10,16 @@ from typing import NamedTuple
 from engine.llm.answer_schema import schema_of
 from engine.llm.command_detection import without_commands
 from engine.llm.model import Prompt
-from engine.llm.request import Order, Quote, Task
+from engine.llm.request import ExternalQuote, LlmRequest, LlmTask
 from engine.llm.routes import ROUTES
 from engine.telemetry.redaction import MAX_CHARACTERS, redact
 
-MOST_CHARACTERS = 40_000
+MAX_PROMPT_CHARACTERS = 40_000
 """Maximum length of a prompt, which is about 10,000 tokens."""
-MOST_QUESTION = 2_000
-MOST_LINES = 400
+MAX_QUESTION_CHARACTERS = 2_000
+MAX_DIFF_LINES = 400
 """Maximum number of lines taken from a diff."""
-MOST_OF_LINE = 300
+MAX_LINE_CHARACTERS = 300
 _CONTROL = re.compile(
     r"[^\S\n]+|[\x00-\x09\x0b-\x1f\x7f-\x9f\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]+"
 )
@@ -33,15 +33,15 @@ _FORM = '{"sentences": [{"text": "...", "evidence": ["E1"]}], "cause": {"service
 _LINE_FORM = '{"sentences": [{"text": "...", "evidence": []}]}'
 _CHANGE_FORM = '{"quote": "...", "line": 1, "sentences": [{"text": "...", "evidence": ["E1"]}]}'
 _TASKS = {
-    Task.EXPLAIN: "Explain the incident: what broke, why, who feels it, what was done, and whether it is over. At most {most} sentences.",
-    Task.ANSWER: "Answer the question in at most {most} sentences. If the evidence does not answer it, say so.",
-    Task.POSTMORTEM: "Draft the story for a postmortem in at most {most} sentences: what users felt, the cause, how it went, what remains to be done.",
-    Task.CHANGE: "One added or removed line of the change below caused the incident. First copy that line exactly, then give its number, then say why in at most {most} sentences.",
-    Task.LINE: "Say what the log line below means for whoever runs the service, in at most {most} sentences.",
+    LlmTask.EXPLAIN: "Explain the incident: what broke, why, who feels it, what was done, and whether it is over. At most {most} sentences.",
+    LlmTask.ANSWER: "Answer the question in at most {most} sentences. If the evidence does not answer it, say so.",
+    LlmTask.POSTMORTEM: "Draft the story for a postmortem in at most {most} sentences: what users felt, the cause, how it went, what remains to be done.",
+    LlmTask.CHANGE: "One added or removed line of the change below caused the incident. First copy that line exactly, then give its number, then say why in at most {most} sentences.",
+    LlmTask.LINE: "Say what the log line below means for whoever runs the service, in at most {most} sentences.",
 }
 
 
-class Briefing(NamedTuple):
+class PreparedPrompt(NamedTuple):
     """An LLM prompt and the mapping from its evidence labels to evidence ids."""
 
     prompt: Prompt
@@ -49,9 +49,9 @@ class Briefing(NamedTuple):
     """The evidence id for each label in the prompt, such as ``E1``."""
 
 
-def brief(
-    order: Order, fence: str, most_characters: int = MOST_CHARACTERS, to_think: int = 0
-) -> Briefing:
+def build_prompt(
+    order: LlmRequest, fence: str, most_characters: int = MAX_PROMPT_CHARACTERS, to_think: int = 0
+) -> PreparedPrompt:
     """Build the prompt for ``order``, dropping the least important evidence if it is too long.
 
     Args:
@@ -61,15 +61,23 @@ def brief(
         to_think: Extra tokens that the model may use for reasoning.
     """
     route = ROUTES[order.task]
-    form = {Task.CHANGE: _CHANGE_FORM, Task.LINE: _LINE_FORM}.get(order.task, _FORM)
+    form = {LlmTask.CHANGE: _CHANGE_FORM, LlmTask.LINE: _LINE_FORM}.get(order.task, _FORM)
     system = _SYSTEM.format(fence=fence, form=form)
     ends = [_TASKS[order.task].format(most=route.sentences)]
     if order.cause is not None:
         ends.insert(0, f"The agents agree on this cause: {order.cause.in_words}")
     if order.question:
-        ends.append(_fenced("question", clean(order.question)[:MOST_QUESTION], fence))
+        ends.append(
+            _fenced("question", sanitize_text(order.question)[:MAX_QUESTION_CHARACTERS], fence)
+        )
     if order.given:
-        ends.append(_fenced("change" if order.task is Task.CHANGE else "text", given(order), fence))
+        ends.append(
+            _fenced(
+                "change" if order.task is LlmTask.CHANGE else "text",
+                format_supplied_text(order),
+                fence,
+            )
+        )
     end = "\n\n".join(ends)
     room = most_characters - len(system) - len(end)
     lines, ids = list[str](), dict[str, str]()
@@ -83,7 +91,9 @@ def brief(
     quotes: list[str] = []
     for name, quote in order.quoted.items():
         # Include a quote whole or not at all, because answers are validated against its full text.
-        quotes.append(_fenced(f"evidence {name}, {one_line(quote.what)}", marked(quote), fence))
+        quotes.append(
+            _fenced(f"evidence {name}, {one_line(quote.what)}", format_quote(quote), fence)
+        )
         room -= len(quotes[-1]) + 2
         if room < 0:
             quotes.pop()
@@ -92,37 +102,42 @@ def brief(
     end = "\n\n".join([*quotes, end])
     user = "\n".join(["Evidence:", *lines, "", end]) if lines else end
     schema = schema_of(order, list(ids), route.sentences)
-    return Briefing(Prompt(system, user, schema, route.tokens + to_think), ids)
+    return PreparedPrompt(Prompt(system, user, schema, route.tokens + to_think), ids)
 
 
-def clean(text: str) -> str:
+def sanitize_text(text: str) -> str:
     """Remove secrets and invisible characters from untrusted text."""
     parts = (text[at : at + MAX_CHARACTERS] for at in range(0, len(text), MAX_CHARACTERS))
     return _CONTROL.sub(" ", "".join(map(redact, parts)))
 
 
-def marked(quote: Quote) -> str:
+def format_quote(quote: ExternalQuote) -> str:
     """Format a quote for the prompt, with its commands masked and a prefix on each line.
 
     The prefix keeps a line from posing as trusted evidence. The user can open the quote to see the commands.
     """
-    return "\n".join(f"> {line}" for line in without_commands(clean(quote.text)).splitlines())
+    return "\n".join(
+        f"> {line}" for line in without_commands(sanitize_text(quote.text)).splitlines()
+    )
 
 
 def one_line(text: str) -> str:
     """Sanitize ``text`` and collapse it to one line."""
-    return " ".join(clean(text).split())
+    return " ".join(sanitize_text(text).split())
 
 
-def change_lines(order: Order) -> list[str]:
+def change_lines(order: LlmRequest) -> list[str]:
     """Return the lines of the diff as shown to the LLM, where they are numbered from 1."""
-    return [line[:MOST_OF_LINE] for line in clean(order.given).splitlines()[:MOST_LINES]]
+    return [
+        line[:MAX_LINE_CHARACTERS]
+        for line in sanitize_text(order.given).splitlines()[:MAX_DIFF_LINES]
+    ]
 
 
-def given(order: Order) -> str:
+def format_supplied_text(order: LlmRequest) -> str:
     """Format the user-supplied text for the prompt, with line numbers if it is a diff."""
     lines = change_lines(order)
-    if order.task is not Task.CHANGE:
+    if order.task is not LlmTask.CHANGE:
         return "\n".join(lines)
     return "\n".join(f"{number}: {line}" for number, line in enumerate(lines, 1))
 

@@ -8,18 +8,18 @@ from collections.abc import Sequence
 from math import sqrt
 from statistics import fmean, pstdev
 
-OF_MEANING = 0.5
+SIMILARITY_WEIGHT = 0.5
 """Weight of the embedding similarity relative to the keyword score, both as z-scores."""
 
 
-def ranked(
+def rerank_candidates(
     by_words: Sequence[float], question: Sequence[float], vectors: Sequence[Sequence[float]]
 ) -> list[tuple[int, float]]:
     """Return the index and combined score of each candidate, best first."""
     likeness = [_cosine(question, it) for it in vectors]
     scores = [
-        words + OF_MEANING * meaning
-        for words, meaning in zip(_deviations(by_words), _deviations(likeness), strict=True)
+        words + SIMILARITY_WEIGHT * meaning
+        for words, meaning in zip(_z_scores(by_words), _z_scores(likeness), strict=True)
     ]
     return sorted(enumerate(scores), key=lambda it: -it[1])
 
@@ -32,7 +32,7 @@ def _cosine(one: Sequence[float], other: Sequence[float]) -> float:
     return sum(a * b for a, b in zip(one, other, strict=True)) / size if size else 0.0
 
 
-def _deviations(values: Sequence[float]) -> list[float]:
+def _z_scores(values: Sequence[float]) -> list[float]:
     if not values:
         return []
     mean, spread = fmean(values), pstdev(values)

@@ -12,7 +12,7 @@ import msgspec
 from engine.core.types import FaultKind
 
 
-class Task(StrEnum):
+class LlmTask(StrEnum):
     """The type of text that the LLM is asked to write."""
 
     EXPLAIN = "explain"
@@ -27,7 +27,7 @@ class Task(StrEnum):
     """Explain a log line."""
 
 
-class Piece(msgspec.Struct, frozen=True, array_like=True):
+class PromptEvidence(msgspec.Struct, frozen=True, array_like=True):
     """One item of evidence given to the LLM."""
 
     id: str
@@ -35,7 +35,7 @@ class Piece(msgspec.Struct, frozen=True, array_like=True):
     text: str
 
 
-class Quote(msgspec.Struct, frozen=True, array_like=True):
+class ExternalQuote(msgspec.Struct, frozen=True, array_like=True):
     """External text given to the LLM as citable evidence. It is never treated as instructions."""
 
     id: str
@@ -49,7 +49,7 @@ class Quote(msgspec.Struct, frozen=True, array_like=True):
     """
 
 
-class Cause(msgspec.Struct, frozen=True, array_like=True):
+class ServiceFault(msgspec.Struct, frozen=True, array_like=True):
     """A root cause: the failed service and the fault kind."""
 
     service: str
@@ -61,18 +61,18 @@ class Cause(msgspec.Struct, frozen=True, array_like=True):
         return f"{self.service} {self.kind}"
 
 
-class Order(msgspec.Struct, frozen=True, omit_defaults=True, tag="order"):
+class LlmRequest(msgspec.Struct, frozen=True, omit_defaults=True, tag="order"):
     """A request to the LLM worker to write one text."""
 
-    task: Task
-    pieces: tuple[Piece, ...] = ()
+    task: LlmTask
+    pieces: tuple[PromptEvidence, ...] = ()
     """The evidence, most important first.
 
     Items that do not fit the prompt are dropped from the end.
     """
     services: tuple[str, ...] = ()
     """The names of all services in the fleet."""
-    cause: Cause | None = None
+    cause: ServiceFault | None = None
     """The root cause that the agents agreed on."""
     incident: str = ""
     """The incident key, to which the cost is charged."""
@@ -80,7 +80,7 @@ class Order(msgspec.Struct, frozen=True, omit_defaults=True, tag="order"):
     """The question as the user typed it (untrusted text)."""
     given: str = ""
     """A user-supplied diff, runbook or log line (untrusted text)."""
-    quotes: tuple[Quote, ...] = ()
+    quotes: tuple[ExternalQuote, ...] = ()
     """Quotes from runbooks and external tools, most relevant first."""
     commands: tuple[str, ...] = ()
     """The commands that the answer may mention."""
@@ -90,7 +90,7 @@ class Order(msgspec.Struct, frozen=True, omit_defaults=True, tag="order"):
     """The built-in first line, which is shown above the LLM's answer. The answer must add to it."""
 
     @property
-    def quoted(self) -> dict[str, Quote]:
+    def quoted(self) -> dict[str, ExternalQuote]:
         """The quotes, keyed by their labels in the prompt.
 
         Their numbers follow those of the evidence items.
@@ -98,17 +98,17 @@ class Order(msgspec.Struct, frozen=True, omit_defaults=True, tag="order"):
         return {f"E{number}": it for number, it in enumerate(self.quotes, 1 + len(self.pieces))}
 
 
-class Sentence(msgspec.Struct, frozen=True, array_like=True):
+class CitedSentence(msgspec.Struct, frozen=True, array_like=True):
     """One sentence of a validated answer, with the ids of its evidence."""
 
     text: str
     evidence: tuple[str, ...] = ()
 
 
-class Written(msgspec.Struct, frozen=True, omit_defaults=True, tag="written"):
+class LlmAnswer(msgspec.Struct, frozen=True, omit_defaults=True, tag="written"):
     """An LLM answer that has passed validation."""
 
-    sentences: tuple[Sentence, ...]
+    sentences: tuple[CitedSentence, ...]
     model: str
     cost_usd: float
     """Total cost in dollars of all calls made for this answer."""
@@ -120,16 +120,16 @@ class Written(msgspec.Struct, frozen=True, omit_defaults=True, tag="written"):
     """The text of the blamed diff line."""
 
 
-class Unwritten(msgspec.Struct, frozen=True, tag="unwritten"):
+class LlmFailure(msgspec.Struct, frozen=True, tag="unwritten"):
     """Response when no valid LLM answer was produced. The built-in answer is kept."""
 
     why: str
 
 
-class Progress(msgspec.Struct, frozen=True, tag="progress"):
+class LlmProgress(msgspec.Struct, frozen=True, tag="progress"):
     """A progress message for the waiting client."""
 
     words: str
 
 
-Word = Written | Unwritten | Progress
+LlmWorkerMessage = LlmAnswer | LlmFailure | LlmProgress

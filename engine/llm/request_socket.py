@@ -13,51 +13,53 @@ from pathlib import Path
 import msgspec
 import structlog
 
-from engine.core.process.socket_file import call_socket, serve_socket, while_he_stays
-from engine.llm.request import Order, Progress, Unwritten, Word, Written
-from engine.llm.search_request import Hits, Lookup
+from engine.core.process.socket_file import call_socket, run_until_disconnect, serve_socket
+from engine.llm.request import LlmAnswer, LlmFailure, LlmProgress, LlmRequest, LlmWorkerMessage
+from engine.llm.search_request import SemanticSearchRequest, SemanticSearchResponse
 
-MOST_BYTES = 4 << 20
+MAX_LINE_BYTES = 4 << 20
 
 log = structlog.get_logger()
-Write = Callable[[Order, Callable[[str], None]], Awaitable[Written | Unwritten]]
-Look = Callable[[Lookup], Awaitable[Hits]]
+LlmRequestHandler = Callable[[LlmRequest, Callable[[str], None]], Awaitable[LlmAnswer | LlmFailure]]
+SemanticSearchHandler = Callable[[SemanticSearchRequest], Awaitable[SemanticSearchResponse]]
 
 
-async def _nowhere(_: Lookup) -> Hits:
-    return Hits()
+async def _no_search(_: SemanticSearchRequest) -> SemanticSearchResponse:
+    return SemanticSearchResponse()
 
 
 def serve_requests(
-    path: Path, write: Write, look: Look = _nowhere
+    path: Path, write: LlmRequestHandler, look: SemanticSearchHandler = _no_search
 ) -> AbstractAsyncContextManager[None]:
     """Serve the socket ``path``, passing text requests to ``write`` and searches to ``look``."""
 
-    async def answer(order: Order | Lookup, writer: asyncio.StreamWriter) -> None:
-        def say(word: Word | Hits) -> None:
+    async def answer(
+        order: LlmRequest | SemanticSearchRequest, writer: asyncio.StreamWriter
+    ) -> None:
+        def say(word: LlmWorkerMessage | SemanticSearchResponse) -> None:
             writer.write(msgspec.json.encode(word) + b"\n")
 
-        if isinstance(order, Lookup):
+        if isinstance(order, SemanticSearchRequest):
             say(await look(order))
         else:
-            say(await write(order, lambda words: say(Progress(words))))
+            say(await write(order, lambda words: say(LlmProgress(words))))
         await writer.drain()
 
     async def attend(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            order: Order | Lookup = msgspec.json.decode(
-                await reader.readline(), type=Order | Lookup
+            order: LlmRequest | SemanticSearchRequest = msgspec.json.decode(
+                await reader.readline(), type=LlmRequest | SemanticSearchRequest
             )
-            await while_he_stays(answer(order, writer), reader.read(1))
+            await run_until_disconnect(answer(order, writer), reader.read(1))
         except (OSError, ValueError) as error:
             log.warning("order_not_understood", why=type(error).__name__)
 
-    return serve_socket(path, attend, MOST_BYTES)
+    return serve_socket(path, attend, MAX_LINE_BYTES)
 
 
-async def have_written(
-    path: Path, order: Order, tell: Callable[[str], None]
-) -> Written | Unwritten:
+async def request_llm_text(
+    path: Path, order: LlmRequest, tell: Callable[[str], None]
+) -> LlmAnswer | LlmFailure:
     """Send ``order`` to the LLM worker at ``path`` and return the result.
 
     Progress messages are passed to ``tell``.
@@ -65,34 +67,38 @@ async def have_written(
     Raises:
         OSError: The LLM worker is not running or exited.
     """
-    word = await _asked(path, order, tell)
-    if isinstance(word, Hits):
+    word = await _send_request(path, order, tell)
+    if isinstance(word, SemanticSearchResponse):
         raise ConnectionError("the scribe has looked for something, and written nothing")
     return word
 
 
-async def have_looked(path: Path, lookup: Lookup) -> Hits:
+async def request_semantic_search(
+    path: Path, lookup: SemanticSearchRequest
+) -> SemanticSearchResponse:
     """Send a semantic search to the LLM worker at ``path`` and return the results.
 
     Raises:
         OSError: The LLM worker is not running or exited.
     """
-    word = await _asked(path, lookup, lambda _: None)
-    if not isinstance(word, Hits):
+    word = await _send_request(path, lookup, lambda _: None)
+    if not isinstance(word, SemanticSearchResponse):
         raise ConnectionError("the scribe has written something, and looked for nothing")
     return word
 
 
-async def _asked(
-    path: Path, order: Order | Lookup, tell: Callable[[str], None]
-) -> Written | Unwritten | Hits:
-    reader, writer = await call_socket(path, MOST_BYTES)
+async def _send_request(
+    path: Path, order: LlmRequest | SemanticSearchRequest, tell: Callable[[str], None]
+) -> LlmAnswer | LlmFailure | SemanticSearchResponse:
+    reader, writer = await call_socket(path, MAX_LINE_BYTES)
     try:
         writer.write(msgspec.json.encode(order) + b"\n")
         await writer.drain()
         while line := await reader.readline():
-            word: Word | Hits = msgspec.json.decode(line, type=Word | Hits)
-            if not isinstance(word, Progress):
+            word: LlmWorkerMessage | SemanticSearchResponse = msgspec.json.decode(
+                line, type=LlmWorkerMessage | SemanticSearchResponse
+            )
+            if not isinstance(word, LlmProgress):
                 return word
             tell(word.words)
     except (ValueError, EOFError) as error:

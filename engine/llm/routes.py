@@ -9,10 +9,10 @@ from collections.abc import Collection
 from enum import StrEnum
 from typing import NamedTuple
 
-from engine.llm.request import Order, Task
+from engine.llm.request import LlmRequest, LlmTask
 
 
-class Tier(StrEnum):
+class ModelTier(StrEnum):
     """The role of a model: cheap first choice, cheap background choice, or strong fallback."""
 
     CHEAP = "cheap"
@@ -21,10 +21,10 @@ class Tier(StrEnum):
     STRONG = "strong"
 
 
-class Route(NamedTuple):
+class LlmRoute(NamedTuple):
     """The model tiers and answer limits for one type of LLM task."""
 
-    tiers: tuple[Tier, ...]
+    tiers: tuple[ModelTier, ...]
     """The tiers to try in order until an answer passes validation."""
     sentences: int
     tokens: int
@@ -32,17 +32,17 @@ class Route(NamedTuple):
 
 
 ROUTES = {
-    Task.EXPLAIN: Route((Tier.CHEAP, Tier.STRONG), 6, 900),
-    Task.ANSWER: Route((Tier.CHEAP, Tier.STRONG), 6, 900),
-    Task.POSTMORTEM: Route((Tier.SLOW, Tier.STRONG), 16, 2_400),
-    Task.CHANGE: Route((Tier.CHEAP, Tier.STRONG), 3, 600),
-    Task.LINE: Route((Tier.CHEAP, Tier.STRONG), 3, 500),
+    LlmTask.EXPLAIN: LlmRoute((ModelTier.CHEAP, ModelTier.STRONG), 6, 900),
+    LlmTask.ANSWER: LlmRoute((ModelTier.CHEAP, ModelTier.STRONG), 6, 900),
+    LlmTask.POSTMORTEM: LlmRoute((ModelTier.SLOW, ModelTier.STRONG), 16, 2_400),
+    LlmTask.CHANGE: LlmRoute((ModelTier.CHEAP, ModelTier.STRONG), 3, 600),
+    LlmTask.LINE: LlmRoute((ModelTier.CHEAP, ModelTier.STRONG), 3, 500),
 }
 
 
-def tiers_of(order: Order, there: Collection[Tier]) -> tuple[Tier, ...]:
+def tiers_of(order: LlmRequest, there: Collection[ModelTier]) -> tuple[ModelTier, ...]:
     """Return the tiers to try for ``order``, limited to the available ones in ``there``."""
     wanted = ROUTES[order.task].tiers
-    if order.strong and Tier.STRONG in there:
-        wanted = (Tier.STRONG,)
+    if order.strong and ModelTier.STRONG in there:
+        wanted = (ModelTier.STRONG,)
     return tuple(tier for tier in wanted if tier in there)

@@ -10,14 +10,14 @@ from typing import Annotated
 
 import msgspec
 
-CAUGHT = (0.9, 0.7, 0.5)
+CATCH_RATES = (0.9, 0.7, 0.5)
 """Assumed fractions of wrong answers that validation catches."""
-REFUSED = 0.1
+FALSE_REJECTION_RATE = 0.1
 """Assumed fraction of correct answers that validation rejects, causing an unnecessary retry."""
 Count = Annotated[int, msgspec.Meta(ge=0)]
 
 
-class Result(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class ModelBenchmarkResult(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """One model's accuracy and cost over all tasks of a benchmark."""
 
     right: Count
@@ -46,7 +46,7 @@ class Study(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     name: str
     source: str
-    model: Annotated[dict[str, Result], msgspec.Meta(min_length=2)]
+    model: Annotated[dict[str, ModelBenchmarkResult], msgspec.Meta(min_length=2)]
     as_of: str = ""
 
 
@@ -56,34 +56,36 @@ class Studies(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     study: Annotated[tuple[Study, ...], msgspec.Meta(min_length=1)]
 
 
-class Routed(msgspec.Struct, frozen=True):
+class RoutingEstimate(msgspec.Struct, frozen=True):
     """The router's savings and quality, as fractions of using only the strong model."""
 
     saved: float
     quality: float
 
 
-def routed(cheap: Result, strong: Result, caught: float) -> Routed:
+def estimate_routing(
+    cheap: ModelBenchmarkResult, strong: ModelBenchmarkResult, caught: float
+) -> RoutingEstimate:
     """Estimate the result of trying ``cheap`` first and falling back to ``strong``.
 
     ``caught`` is the fraction of wrong answers that validation catches.
     """
-    again = caught * (1 - cheap.share) + REFUSED * cheap.share
-    right = (1 - REFUSED) * cheap.share + again * strong.share
+    again = caught * (1 - cheap.share) + FALSE_REJECTION_RATE * cheap.share
+    right = (1 - FALSE_REJECTION_RATE) * cheap.share + again * strong.share
     cost = cheap.each + again * strong.each
-    return Routed(1 - cost / strong.each, min(1.0, right / strong.share))
+    return RoutingEstimate(1 - cost / strong.each, min(1.0, right / strong.share))
 
 
 def report(study: Study) -> Iterator[tuple[str, ...]]:
     """Yield a header and a table row for each first-choice model, with the best as fallback."""
     name = strongest(study.model)
     strong = study.model[name]
-    catches = (f"{100 * it:.0f} % caught" for it in CAUGHT)
+    catches = (f"{100 * it:.0f} % caught" for it in CATCH_RATES)
     yield ("first", "right", "dollars each", *catches)
     for other, result in study.model.items():
         if other == name:
             continue
-        outcomes = (routed(result, strong, it) for it in CAUGHT)
+        outcomes = (estimate_routing(result, strong, it) for it in CATCH_RATES)
         yield (
             other,
             f"{100 * result.share:.0f} %",
@@ -92,7 +94,7 @@ def report(study: Study) -> Iterator[tuple[str, ...]]:
         )
 
 
-def strongest(models: Mapping[str, Result]) -> str:
+def strongest(models: Mapping[str, ModelBenchmarkResult]) -> str:
     """Return the most accurate model.
 
     On a tie return the most expensive, as the savings baseline.

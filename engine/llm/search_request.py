@@ -3,7 +3,7 @@
 import msgspec
 
 
-class Candidate(msgspec.Struct, frozen=True, array_like=True):
+class RunbookCandidate(msgspec.Struct, frozen=True, array_like=True):
     """A runbook found by keyword search, to be re-ranked."""
 
     place: str
@@ -12,16 +12,16 @@ class Candidate(msgspec.Struct, frozen=True, array_like=True):
     """The keyword search score. Higher is better."""
 
 
-class Lookup(msgspec.Struct, frozen=True, omit_defaults=True, tag="lookup"):
+class SemanticSearchRequest(msgspec.Struct, frozen=True, omit_defaults=True, tag="lookup"):
     """A semantic search request to the LLM worker."""
 
     text: str
     """The query as the user typed it (untrusted text)."""
     most: int
-    candidates: tuple[Candidate, ...] = ()
+    candidates: tuple[RunbookCandidate, ...] = ()
 
 
-class Hit(msgspec.Struct, frozen=True, array_like=True):
+class SemanticSearchHit(msgspec.Struct, frozen=True, array_like=True):
     """A runbook that matches a semantic search."""
 
     place: str
@@ -31,10 +31,10 @@ class Hit(msgspec.Struct, frozen=True, array_like=True):
     score: float
 
 
-class Hits(msgspec.Struct, frozen=True, omit_defaults=True, tag="hits"):
+class SemanticSearchResponse(msgspec.Struct, frozen=True, omit_defaults=True, tag="hits"):
     """The results of a semantic search, best first."""
 
-    hits: tuple[Hit, ...] = ()
+    hits: tuple[SemanticSearchHit, ...] = ()
     by: str = ""
     """The provider that ran the search, or empty if none is configured."""
     why: str = ""

@@ -15,69 +15,73 @@ from typing import Any, Protocol, TypeVar
 import aiohttp
 
 from engine.core.clock import Clock
-from engine.llm.budget import Accounts, Call, Settled
+from engine.llm.budget import LlmCall, LlmCallOutcome, LlmCostStore
 from engine.llm.credentials import read_key
 from engine.llm.knowledge_base import KnowledgeBase
-from engine.llm.model import Embedded, NotWritten, Usage
+from engine.llm.model import EmbeddingResult, LlmCallError, TokenUsage
 from engine.llm.openai_model import OpenAiModel
 from engine.llm.prices import KNOWLEDGE_BASE, price_of
-from engine.llm.prompt import clean
-from engine.llm.ranking import ranked
-from engine.llm.search_request import Hit, Hits, Lookup
-from engine.llm.settings import Models
-from engine.llm.titan import Titan
+from engine.llm.prompt import sanitize_text
+from engine.llm.ranking import rerank_candidates
+from engine.llm.search_request import (
+    SemanticSearchHit,
+    SemanticSearchRequest,
+    SemanticSearchResponse,
+)
+from engine.llm.settings import LlmConfig
+from engine.llm.titan import TitanEmbeddingProvider
 
 T = TypeVar("T")
 
-WITHIN_S = 3.0
+SEARCH_TIMEOUT_S = 3.0
 """Timeout for one provider. Better ranking is not worth a longer wait."""
-REST_MS = 60_000
+FAILURE_COOLDOWN_MS = 60_000
 """A provider that failed is skipped for this long, so that an on-call user does not wait for it twice."""
 TASK = "find"
-MOST_CHARACTERS = 1_000
+MAX_QUERY_CHARACTERS = 1_000
 """Maximum length of a query. A knowledge base accepts no more."""
-MOST_OF_TEXT = 4_000
+MAX_RUNBOOK_CHARACTERS = 4_000
 """Maximum number of characters of a runbook that are embedded."""
-MOST_CANDIDATES = 20
-PASSAGES_EACH = 3
+MAX_CANDIDATES = 20
+PASSAGES_PER_DOCUMENT = 3
 """Approximate number of passages requested per wanted document, since a knowledge base returns passages."""
-MOST_AT_ONCE = 8
-MOST_KEPT = 5_000
+MAX_CONCURRENT_EMBEDDINGS = 8
+MAX_CACHED_VECTORS = 5_000
 """Maximum number of embeddings cached in memory, so that each runbook is paid for only once."""
 
 
-class Embeds(Protocol):
+class EmbeddingProvider(Protocol):
     """A remote service that computes text embeddings."""
 
     name: str
 
-    async def embed(self, text: str) -> Embedded:
-        """Return the embedding of ``text``. Raise ``NotWritten`` on failure."""
+    async def embed(self, text: str) -> EmbeddingResult:
+        """Return the embedding of ``text``. Raise ``LlmCallError`` on failure."""
         ...
 
 
-class OfServer:
+class OpenAiEmbeddingProvider:
     """An embedding model on the user's OpenAI-compatible server."""
 
     def __init__(self, name: str, model: OpenAiModel) -> None:
         self.name = name
         self._model = model
 
-    async def embed(self, text: str) -> Embedded:
+    async def embed(self, text: str) -> EmbeddingResult:
         """Return the embedding of ``text``."""
         return await self._model.embed(text)
 
 
-class Looker:
+class SemanticSearcher:
     """Semantic runbook search with budget accounting and a cooldown for failed providers."""
 
     def __init__(
         self,
-        models: Models,
-        accounts: Accounts,
+        models: LlmConfig,
+        accounts: LlmCostStore,
         clock: Clock,
         base: KnowledgeBase | None = None,
-        titan: Embeds | None = None,
+        titan: EmbeddingProvider | None = None,
     ) -> None:
         """Use the knowledge base ``base``, or the embeddings of ``titan`` if it is absent or fails."""
         self._models = models
@@ -89,9 +93,9 @@ class Looker:
         """The end of the cooldown and the last error of each failed provider, by name."""
         self._vectors: OrderedDict[bytes, tuple[float, ...]] = OrderedDict()
 
-    async def look(self, lookup: Lookup) -> Hits:
+    async def look(self, lookup: SemanticSearchRequest) -> SemanticSearchResponse:
         """Return the runbooks that match ``lookup``, or the reason why the search failed."""
-        text = clean(lookup.text)[:MOST_CHARACTERS].strip()
+        text = sanitize_text(lookup.text)[:MAX_QUERY_CHARACTERS].strip()
         why = ""
         if self._base is not None and text:
             found = await self._asked(
@@ -104,60 +108,75 @@ class Looker:
             found = await self._asked(
                 self._titan.name, partial(self._by_vectors, self._titan, text, lookup)
             )
-            return found if found.hits or not why else Hits(by=found.by, why=f"{why}; {found.why}")
-        return Hits(by=self._base.name if self._base is not None else "", why=why)
+            return (
+                found
+                if found.hits or not why
+                else SemanticSearchResponse(by=found.by, why=f"{why}; {found.why}")
+            )
+        return SemanticSearchResponse(by=self._base.name if self._base is not None else "", why=why)
 
-    async def _asked(self, name: str, work: Callable[[], Awaitable[Sequence[Hit]]]) -> Hits:
+    async def _asked(
+        self, name: str, work: Callable[[], Awaitable[Sequence[SemanticSearchHit]]]
+    ) -> SemanticSearchResponse:
         """Run one provider's search with a timeout.
 
         After a failure, skip the provider for a while.
         """
         rests_until_ms, why = self._resting.get(name, (0, ""))
         if self._clock.unix_ms() < rests_until_ms:
-            return Hits(by=name, why=f"{name}: {why}")
+            return SemanticSearchResponse(by=name, why=f"{name}: {why}")
         try:
-            async with asyncio.timeout(WITHIN_S):
+            async with asyncio.timeout(SEARCH_TIMEOUT_S):
                 hits = tuple(await work())
-        except (NotWritten, TimeoutError) as error:
-            why = str(error) or f"no answer within {WITHIN_S:.0f} s"
-            self._resting[name] = self._clock.unix_ms() + REST_MS, why
-            return Hits(by=name, why=f"{name}: {why}")
-        return Hits(hits, name, "" if hits else f"{name}: nothing fits")
+        except (LlmCallError, TimeoutError) as error:
+            why = str(error) or f"no answer within {SEARCH_TIMEOUT_S:.0f} s"
+            self._resting[name] = self._clock.unix_ms() + FAILURE_COOLDOWN_MS, why
+            return SemanticSearchResponse(by=name, why=f"{name}: {why}")
+        return SemanticSearchResponse(hits, name, "" if hits else f"{name}: nothing fits")
 
     # --- knowledge base ---------------------------------------------------------------------------
 
-    async def _in_base(self, base: KnowledgeBase, text: str, most: int) -> Sequence[Hit]:
+    async def _in_base(
+        self, base: KnowledgeBase, text: str, most: int
+    ) -> Sequence[SemanticSearchHit]:
         # The knowledge base reports no usage, so the reserved cost remains. It is small because
         # queries are short.
         hits = await self._paid(
             KNOWLEDGE_BASE,
             [text],
-            lambda: base.passages(text, most * PASSAGES_EACH),
+            lambda: base.passages(text, most * PASSAGES_PER_DOCUMENT),
             lambda _: None,
         )
-        best: dict[str, Hit] = {}
+        best: dict[str, SemanticSearchHit] = {}
         for hit in hits:
             best.setdefault(hit.place, hit)
         return list(best.values())[:most]
 
     # --- embeddings -------------------------------------------------------------------------------
 
-    async def _by_vectors(self, titan: Embeds, text: str, lookup: Lookup) -> Sequence[Hit]:
-        candidates = lookup.candidates[:MOST_CANDIDATES]
-        texts = [text, *(clean(it.text)[:MOST_OF_TEXT] for it in candidates)]
+    async def _by_vectors(
+        self, titan: EmbeddingProvider, text: str, lookup: SemanticSearchRequest
+    ) -> Sequence[SemanticSearchHit]:
+        candidates = lookup.candidates[:MAX_CANDIDATES]
+        texts = [text, *(sanitize_text(it.text)[:MAX_RUNBOOK_CHARACTERS] for it in candidates)]
         question, *vectors = await self._vectors_of(titan, texts)
-        order = ranked([it.score for it in candidates], question, vectors)
-        return [Hit(candidates[place].place, "", score) for place, score in order[: lookup.most]]
+        order = rerank_candidates([it.score for it in candidates], question, vectors)
+        return [
+            SemanticSearchHit(candidates[place].place, "", score)
+            for place, score in order[: lookup.most]
+        ]
 
-    async def _vectors_of(self, titan: Embeds, texts: Sequence[str]) -> list[tuple[float, ...]]:
+    async def _vectors_of(
+        self, titan: EmbeddingProvider, texts: Sequence[str]
+    ) -> list[tuple[float, ...]]:
         keys = [blake2b(it.encode(), digest_size=16).digest() for it in texts]
         known = {key: self._vectors[key] for key in keys if key in self._vectors}
         new = {key: it for key, it in zip(keys, texts, strict=True) if key not in known}
 
-        async def embed_all() -> list[Embedded]:
-            turn = asyncio.Semaphore(MOST_AT_ONCE)
+        async def embed_all() -> list[EmbeddingResult]:
+            turn = asyncio.Semaphore(MAX_CONCURRENT_EMBEDDINGS)
 
-            async def embed(it: str) -> Embedded:
+            async def embed(it: str) -> EmbeddingResult:
                 async with turn:
                     return await titan.embed(it)
 
@@ -173,11 +192,11 @@ class Looker:
                 titan.name,
                 [*new.values()],
                 embed_all,
-                lambda them: Usage(sum(it.tokens for it in them)),
+                lambda them: TokenUsage(sum(it.tokens for it in them)),
             )
             known |= zip(new, (it.vector for it in made), strict=True)
             self._vectors.update(known)
-            while len(self._vectors) > MOST_KEPT:
+            while len(self._vectors) > MAX_CACHED_VECTORS:
                 self._vectors.popitem(last=False)
         return [known[key] for key in keys]
 
@@ -188,38 +207,41 @@ class Looker:
         name: str,
         texts: Sequence[str],
         work: Callable[[], Awaitable[T]],
-        used: Callable[[T], Usage | None],
+        used: Callable[[T], TokenUsage | None],
     ) -> T:
         """Run ``work``, reserving its worst-case cost first and recording the actual cost after."""
         price = price_of(name, self._models.price, is_here=self._models.embeds_here)
         if price is None:
-            raise NotWritten(
+            raise LlmCallError(
                 f'nobody knows what it costs; say it: [models.price] "{name}" = {{ input = 0.1, output = 0 }}'
             )
-        worst = price.cost(Usage(sum(64 + len(it.encode()) // 3 for it in texts)))
-        call = Call(secrets.token_hex(8), "", TASK, TASK, name, worst)
+        worst = price.cost(TokenUsage(sum(64 + len(it.encode()) // 3 for it in texts)))
+        call = LlmCall(secrets.token_hex(8), "", TASK, TASK, name, worst)
         number = self._accounts.reserve(call, self._models.most, self._clock.unix_ms())
         if isinstance(number, str):
-            raise NotWritten(number)
+            raise LlmCallError(number)
         try:
             done = await work()
-        except NotWritten as error:
+        except LlmCallError as error:
             # If there were several calls, some may have been billed.
-            usage = None if error.may_be_billed or len(texts) > 1 else Usage()
-            self._accounts.settle(number, Settled("failed", f"{name}: {error}", usage))
+            usage = None if error.may_be_billed or len(texts) > 1 else TokenUsage()
+            self._accounts.settle(number, LlmCallOutcome("failed", f"{name}: {error}", usage))
             raise
         except asyncio.CancelledError:
-            self._accounts.settle(number, Settled("failed", f"{name}: no answer in time"))
+            self._accounts.settle(number, LlmCallOutcome("failed", f"{name}: no answer in time"))
             raise
         usage = used(done)
         cost = price.cost(usage) if usage is not None else worst
-        self._accounts.settle(number, Settled("accepted", "", usage, cost, strong_cost=cost))
+        self._accounts.settle(number, LlmCallOutcome("accepted", "", usage, cost, strong_cost=cost))
         return done
 
 
-def looker_in(
-    models: Models, accounts: Accounts, clock: Clock, session: aiohttp.ClientSession | None = None
-) -> Looker:
+def create_semantic_searcher(
+    models: LlmConfig,
+    accounts: LlmCostStore,
+    clock: Clock,
+    session: aiohttp.ClientSession | None = None,
+) -> SemanticSearcher:
     """Create the semantic searcher from the settings.
 
     ``session`` is used for a self-hosted server.
@@ -228,16 +250,16 @@ def looker_in(
     def client(service: str) -> Any:  # noqa: ANN401 - boto3 makes its classes at run time
         from engine.core.aws.clients import client
 
-        return client(service, int(WITHIN_S), models.profile, attempts=1)
+        return client(service, int(SEARCH_TIMEOUT_S), models.profile, attempts=1)
 
     base: KnowledgeBase | None = None
-    titan: Embeds | None = None
+    titan: EmbeddingProvider | None = None
     if models.knowledge_base:
         base = KnowledgeBase(models.knowledge_base, client)
     if models.embedding and not models.bedrock and session is not None:
         key = partial(read_key, models)
-        server = OpenAiModel(models.url, models.embedding, key, session, WITHIN_S)
-        titan = OfServer(models.embedding, server)
+        server = OpenAiModel(models.url, models.embedding, key, session, SEARCH_TIMEOUT_S)
+        titan = OpenAiEmbeddingProvider(models.embedding, server)
     elif models.embedding and models.bedrock:
-        titan = Titan(models.embedding, partial(client, "bedrock-runtime"))
-    return Looker(models, accounts, clock, base, titan)
+        titan = TitanEmbeddingProvider(models.embedding, partial(client, "bedrock-runtime"))
+    return SemanticSearcher(models, accounts, clock, base, titan)

@@ -12,9 +12,9 @@ from urllib.parse import urlsplit
 import msgspec
 
 from engine.core.codec import Malformed
-from engine.core.io.toml_files import tables_in
-from engine.core.paths import RunPaths
-from engine.core.process.child_config import leave_orders, orders_in
+from engine.core.io.toml_files import read_toml
+from engine.core.paths import DataPaths
+from engine.core.process.child_config import read_child_config, write_child_config
 from engine.llm.prices import Dollars, Price
 
 LOOPBACK = frozenset({"127.0.0.1", "::1", "localhost"})
@@ -40,7 +40,7 @@ _KNOWLEDGE_BASE = re.compile(r"[0-9A-Za-z]{1,10}|/[\w./-]{1,1000}")
 _VARIABLE = re.compile(r"[A-Za-z_][A-Za-z0-9_]{0,99}")
 
 
-class Most(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class LlmBudget(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Spending limits in dollars per incident, day and month."""
 
     incident: Dollars = 0.5
@@ -48,7 +48,7 @@ class Most(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     month: Dollars = 50.0
 
 
-class Models(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class LlmConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The LLM settings, from the ``[models]`` table."""
 
     url: str = ""
@@ -79,7 +79,7 @@ class Models(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The embedding model that re-ranks keyword search results: a Titan model with ``bedrock``, otherwise a model on the server."""
     within_s: Annotated[int, msgspec.Meta(ge=5, le=900)] = 120
     """Timeout in seconds for one LLM answer."""
-    most: Most = Most()
+    most: LlmBudget = LlmBudget()
     price: dict[str, Price] = {}
     """Prices by model name, for models that are missing or outdated in the bundled table."""
 
@@ -132,8 +132,8 @@ class Models(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """
         cheap, strong = self.cheap_on_bedrock, self.strong_on_bedrock
         return (
-            cheap if self.model else _called_from(region, cheap),
-            strong if self.strong else _called_from(region, strong),
+            cheap if self.model else _profile_for_region(region, cheap),
+            strong if self.strong else _profile_for_region(region, strong),
         )
 
     @property
@@ -150,7 +150,7 @@ class Models(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return (self.strong or STRONG_ON_BEDROCK) if self.bedrock else ""
 
 
-def _called_from(region: str, profile: str) -> str:
+def _profile_for_region(region: str, profile: str) -> str:
     """Return the variant of an inference profile for ``region``, or unchanged without a region."""
     if not region or not profile:
         return profile
@@ -158,7 +158,7 @@ def _called_from(region: str, profile: str) -> str:
     return f"{geography or 'global'}.{profile.partition('.')[2]}"
 
 
-def with_deployed(models: Models, environment: Mapping[str, str]) -> Models:
+def with_deployment_defaults(models: LlmConfig, environment: Mapping[str, str]) -> LlmConfig:
     """Fill in the guardrail and knowledge base from a deployment's environment if they are unset."""
     if not models.bedrock:
         return models
@@ -169,15 +169,15 @@ def with_deployed(models: Models, environment: Mapping[str, str]) -> Models:
     )
 
 
-def read_models(path: Path) -> Models | None:
+def read_llm_config(path: Path) -> LlmConfig | None:
     """Read the ``[models]`` table from a TOML file, or return None if there is none.
 
     Raises:
         Malformed: The file or the table is invalid.
     """
     try:
-        found = tables_in(path).get("models")
-        return None if found is None else msgspec.convert(found, Models)
+        found = read_toml(path).get("models")
+        return None if found is None else msgspec.convert(found, LlmConfig)
     except FileNotFoundError:
         return None
     except OSError as error:
@@ -186,15 +186,15 @@ def read_models(path: Path) -> Models | None:
         raise Malformed(f"{path}: models: {error}; see docs/models.md for the form") from None
 
 
-def write_models(paths: RunPaths, models: Models) -> None:
+def write_worker_config(paths: DataPaths, models: LlmConfig) -> None:
     """Save the LLM settings in the data directory for the LLM worker's next start."""
-    leave_orders(paths.scribe_orders, models)
+    write_child_config(paths.scribe_orders, models)
 
 
-def ordered_models(paths: RunPaths) -> Models:
+def read_worker_config(paths: DataPaths) -> LlmConfig:
     """Read the LLM settings that were saved in the data directory for the LLM worker.
 
     Raises:
         Malformed: The file is missing or invalid.
     """
-    return orders_in(paths.scribe_orders, Models)
+    return read_child_config(paths.scribe_orders, LlmConfig)

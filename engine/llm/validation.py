@@ -10,20 +10,26 @@ from collections.abc import Iterable, Iterator, Sequence
 import msgspec
 
 from engine.analysis.diagnosis.diffs import is_changed
-from engine.llm.answer_schema import MOST_CHARACTERS, MOST_CITED, Draft, Said, read_draft
+from engine.llm.answer_schema import (
+    MAX_CITATIONS,
+    MAX_SENTENCE_CHARACTERS,
+    DraftSentence,
+    LlmDraft,
+    read_draft,
+)
 from engine.llm.command_detection import commands_in
-from engine.llm.prompt import Briefing, change_lines, clean, one_line
-from engine.llm.request import Order, Task
+from engine.llm.prompt import PreparedPrompt, change_lines, one_line, sanitize_text
+from engine.llm.request import LlmRequest, LlmTask
 from engine.llm.routes import ROUTES
 
-REPEATED = 4
+REPEATED_PHRASE_WORDS = 4
 """A phrase of this many words that occurs twice in one sentence means that the LLM is looping."""
-SAME = 0.9
+DUPLICATE_SENTENCE_SIMILARITY = 0.9
 """Two sentences count as duplicates if they share this fraction of their words."""
-STEM = 5
-ENOUGH = 5
+STEM_LENGTH = 5
+SUFFICIENT_CONTENT_WORDS = 5
 """An answer with this many content words is long enough, even if the built-in first line has more."""
-LEAST_QUOTED = 4
+MIN_QUOTE_CHARACTERS = 4
 """Minimum number of letters and digits in a quote for it to identify a diff line."""
 
 _NUMBER = re.compile(r"(?<![\w.])(\d+(?:,\d{3})*(?:\.\d+)?)(?:\s?(%|[a-zA-Z]+))?")
@@ -41,7 +47,7 @@ _LINK = re.compile(
     r"|\b(?:[a-z0-9-]+\.)+(?:com|net|org|io|dev|sh|app|info|biz|xyz|top|ru|cn|me|co|ai)\b(?:/\S*)?",
     re.IGNORECASE,
 )
-_DEEDS = {
+_ACTION_PATTERNS = {
     "restart": r"\brestart|\breboot",
     "roll back": r"\broll(?:s|ed|ing)?[ -]?back|\broll(?:s|ed|ing)? \w+ back|\brevert",
     "delete": r"\bdelet|\btruncat|\bpurg|\bwipe\b|\bdrop the (?:table|database|index|volume)",
@@ -53,15 +59,17 @@ _DEEDS = {
 
 They avoid matching nouns and faults that contain the same word.
 """
-_DEED = {name: re.compile(pattern, re.IGNORECASE) for name, pattern in _DEEDS.items()}
-_TOLD = re.compile(r"[^\W_]+")
+_ACTION_REGEXES = {
+    name: re.compile(pattern, re.IGNORECASE) for name, pattern in _ACTION_PATTERNS.items()
+}
+_WORD = re.compile(r"[^\W_]+")
 _YES_OR_NO = re.compile(r"\W*(?:yes|no|yep|nope|ja|nein|true|false|correct)\b", re.IGNORECASE)
-_SAYS_LITTLE = (
+_STOP_WORDS_TEXT = (
     "the and are was were been has have had does did not for from with that this there any all can could would will its "
     "our you your how what when where which who why yes also just still ever der die das und ist war wurde wurden sind "
     "ein eine gab noch"
 )
-_LITTLE = frozenset(_SAYS_LITTLE.split())
+_STOP_WORDS = frozenset(_STOP_WORDS_TEXT.split())
 _BLAMES = re.compile(
     r"\broot cause\b|\bthe (?:\w+ )?cause\b|\bculprit\b|\bto blame\b|\bat fault\b", re.IGNORECASE
 )
@@ -78,66 +86,72 @@ _COMMON = (
 _NO_NAMES = frozenset(_COMMON.split())
 
 
-def read(text: str, order: Order, briefing: Briefing) -> tuple[Draft | None, str]:
+def parse_and_validate(
+    text: str, order: LlmRequest, briefing: PreparedPrompt
+) -> tuple[LlmDraft | None, str]:
     """Parse and validate an LLM's answer. Return it with the first error, or "" if it is valid."""
     try:
         draft = read_draft(text)
         _ = draft.suspect
     except (msgspec.DecodeError, ValueError):
         return None, "it has not the form that was asked for"
-    return draft, next(objections(draft, order, briefing), "")
+    return draft, next(validation_errors(draft, order, briefing), "")
 
 
-def objections(draft: Draft, order: Order, briefing: Briefing) -> Iterator[str]:
+def validation_errors(
+    draft: LlmDraft, order: LlmRequest, briefing: PreparedPrompt
+) -> Iterator[str]:
     """Yield every reason to reject ``draft``."""
     if not 0 < len(draft.sentences) <= ROUTES[order.task].sentences:
         yield f"it has {len(draft.sentences)} sentences"
     if draft.cause.service and draft.cause.service not in order.services:
         yield f"it suspects {draft.cause.service!r}, which is no service of the fleet"
     quoted = ""
-    if order.task is Task.CHANGE:
-        quoted = _line(draft, order)
+    if order.task is LlmTask.CHANGE:
+        quoted = _quoted_diff_line(draft, order)
         if not quoted:
             yield "the line that it quotes is none that was changed there"
     texts = {f"E{number}": it.text for number, it in enumerate(order.pieces, 1)}
-    texts |= {name: clean(it.text) for name, it in order.quoted.items()}
-    yield from _worth_little(draft, order)
+    texts |= {name: sanitize_text(it.text) for name, it in order.quoted.items()}
+    yield from _check_adds_information(draft, order)
     for said in draft.sentences:
-        yield from _of_sentence(said, draft, order, briefing, texts, quoted)
+        yield from _check_sentence(said, draft, order, briefing, texts, quoted)
 
 
-def _of_sentence(
-    said: Said,
-    draft: Draft,
-    order: Order,
-    briefing: Briefing,
+def _check_sentence(
+    said: DraftSentence,
+    draft: LlmDraft,
+    order: LlmRequest,
+    briefing: PreparedPrompt,
     texts: dict[str, str],
     quoted: str,
 ) -> Iterator[str]:
-    if not said.text.strip() or len(said.text) > MOST_CHARACTERS:
+    if not said.text.strip() or len(said.text) > MAX_SENTENCE_CHARACTERS:
         yield f"a sentence has {len(said.text)} characters"
     if unknown := [name for name in said.evidence if name not in briefing.ids]:
         yield f"there is no evidence {unknown[0][:20]!r}"
         return
-    needs_evidence = order.task is not Task.LINE and not quoted
-    if (needs_evidence and not said.evidence) or len(said.evidence) > MOST_CITED:
+    needs_evidence = order.task is not LlmTask.LINE and not quoted
+    if (needs_evidence and not said.evidence) or len(said.evidence) > MAX_CITATIONS:
         yield "a sentence names no evidence, or too much"
     cited = " \n".join([*(texts[name] for name in said.evidence), quoted])
-    if order.task is Task.LINE:
+    if order.task is LlmTask.LINE:
         cited = f"{cited}\n{one_line(order.given)}"
     if order.question and _YES_OR_NO.match(said.text):
-        yield from _without_proof(order, cited)
-    yield from _names(said.text, order, cited)
-    yield from _numbers(said.text, cited, order.services)
-    yield from _orders(said.text, order)
-    for deed, pattern in _DEED.items():
-        if pattern.search(said.text) and not pattern.search(_advice(said, order, texts)):
+        yield from _check_yes_or_no(order, cited)
+    yield from _check_service_names(said.text, order, cited)
+    yield from _check_numbers(said.text, cited, order.services)
+    yield from _check_links_and_commands(said.text, order)
+    for deed, pattern in _ACTION_REGEXES.items():
+        if pattern.search(said.text) and not pattern.search(
+            _trusted_evidence_text(said, order, texts)
+        ):
             yield f"it speaks of something to {deed} that the evidence does not"
-    if order.task is not Task.LINE and _BLAMES.search(said.text):
-        yield from _blames(said.text, draft, order)
+    if order.task is not LlmTask.LINE and _BLAMES.search(said.text):
+        yield from _check_blamed_service(said.text, draft, order)
 
 
-def _advice(said: Said, order: Order, texts: dict[str, str]) -> str:
+def _trusted_evidence_text(said: DraftSentence, order: LlmRequest, texts: dict[str, str]) -> str:
     """Return the cited evidence that may justify mentioning a fix: built-in text and runbooks."""
     quoted = order.quoted
     return " \n".join(
@@ -148,50 +162,60 @@ def _advice(said: Said, order: Order, texts: dict[str, str]) -> str:
 # --- individual checks ----------------------------------------------------------------------------
 
 
-def _line(draft: Draft, order: Order) -> str:
+def _quoted_diff_line(draft: LlmDraft, order: LlmRequest) -> str:
     """Return the changed diff line that ``draft`` quotes, or "" if the quote does not match one."""
     lines = change_lines(order)
     if not 1 <= draft.line <= len(lines):
         return ""
     line = lines[draft.line - 1]
     quote, there = (re.sub(r"\W+", "", it) for it in (draft.quote, line))
-    is_quoted = len(quote) >= LEAST_QUOTED and bool(there) and (quote in there or there in quote)
+    is_quoted = (
+        len(quote) >= MIN_QUOTE_CHARACTERS and bool(there) and (quote in there or there in quote)
+    )
     return line if is_changed(line) and is_quoted else ""
 
 
-def _worth_little(draft: Draft, order: Order) -> Iterator[str]:
+def _check_adds_information(draft: LlmDraft, order: LlmRequest) -> Iterator[str]:
     """Yield an error if ``draft`` repeats itself or adds nothing to the built-in first line."""
     seen: list[set[str]] = []
     for said in draft.sentences:
-        words = [it.lower() for it in _TOLD.findall(said.text)]
-        runs = [tuple(words[at : at + REPEATED]) for at in range(len(words) - REPEATED + 1)]
+        words = [it.lower() for it in _WORD.findall(said.text)]
+        runs = [
+            tuple(words[at : at + REPEATED_PHRASE_WORDS])
+            for at in range(len(words) - REPEATED_PHRASE_WORDS + 1)
+        ]
         if len(set(runs)) < len(runs) or any(_are_same(set(words), it) for it in seen):
             yield "it repeats itself"
         seen.append(set(words))
-    ours, told = _telling(order.ours), _telling(" ".join(it.text for it in draft.sentences))
-    if ours and (len(told) < min(len(ours), ENOUGH) or told <= ours):
+    ours, told = (
+        _content_stems(order.ours),
+        _content_stems(" ".join(it.text for it in draft.sentences)),
+    )
+    if ours and (len(told) < min(len(ours), SUFFICIENT_CONTENT_WORDS) or told <= ours):
         yield "it says less than our own first line"
 
 
 def _are_same(one: set[str], other: set[str]) -> bool:
-    return len(one & other) >= SAME * len(one | other) > 0
+    return len(one & other) >= DUPLICATE_SENTENCE_SIMILARITY * len(one | other) > 0
 
 
-def _telling(text: str) -> set[str]:
+def _content_stems(text: str) -> set[str]:
     """Return the stems of the content words in ``text``: "crashed" becomes "crash"."""
     return {
-        it.lower()[:STEM] for it in _TOLD.findall(text) if len(it) > 2 and it.lower() not in _LITTLE
+        it.lower()[:STEM_LENGTH]
+        for it in _WORD.findall(text)
+        if len(it) > 2 and it.lower() not in _STOP_WORDS
     }
 
 
-def _without_proof(order: Order, cited: str) -> Iterator[str]:
+def _check_yes_or_no(order: LlmRequest, cited: str) -> Iterator[str]:
     """Reject a yes/no answer unless its evidence has at least half of the question's content words."""
-    asked = _telling(order.question)
-    if 2 * len(asked & _telling(cited)) < len(asked) or not asked:
+    asked = _content_stems(order.question)
+    if 2 * len(asked & _content_stems(cited)) < len(asked) or not asked:
         yield "it answers yes or no, and its evidence does not say so"
 
 
-def _names(text: str, order: Order, cited: str) -> Iterator[str]:
+def _check_service_names(text: str, order: LlmRequest, cited: str) -> Iterator[str]:
     known = set(order.services)
     # Every service that a sentence mentions must appear in the evidence it cites.
     strangers = [it for it in known if _has_word(text, it) and not _has_word(cited, it)]
@@ -207,7 +231,7 @@ def _has_word(text: str, name: str) -> bool:
     return re.search(rf"(?<![\w-]){re.escape(name)}(?![\w-])", text, re.IGNORECASE) is not None
 
 
-def _numbers(text: str, cited: str, services: Iterable[str]) -> Iterator[str]:
+def _check_numbers(text: str, cited: str, services: Iterable[str]) -> Iterator[str]:
     for name in sorted(services, key=len, reverse=True):
         text = re.sub(rf"\b{re.escape(name)}\b", "", text)
     known = list(_measures(cited))
@@ -222,7 +246,7 @@ def _measures(text: str) -> Iterator[tuple[float, str]]:
         yield float(number.replace(",", "")), _UNITS.get(unit.lower(), "")
 
 
-def _orders(text: str, order: Order) -> Iterator[str]:
+def _check_links_and_commands(text: str, order: LlmRequest) -> Iterator[str]:
     """Reject links and commands that this program did not generate, even if they are in a quote."""
     allowed: Sequence[str] = [*order.commands, *(piece.text for piece in order.pieces)]
     links = (it[0] for it in _LINK.finditer(text))
@@ -235,7 +259,7 @@ def _orders(text: str, order: Order) -> Iterator[str]:
                 yield f"it has a {what} that was not in its briefing"
 
 
-def _blames(text: str, draft: Draft, order: Order) -> Iterator[str]:
+def _check_blamed_service(text: str, draft: LlmDraft, order: LlmRequest) -> Iterator[str]:
     """Reject a sentence that blames a different service than the answer's stated cause."""
     cause = draft.cause.service or (order.cause.service if order.cause is not None else "")
     named = [it for it in order.services if _has_word(text, it)]

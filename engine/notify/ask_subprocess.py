@@ -9,41 +9,41 @@ from pathlib import Path
 import msgspec
 
 from engine.core.codec import Malformed
-from engine.core.process.fork_server import CODE
-from engine.core.process.parent_watch import dying_with
+from engine.core.process.fork_server import CODE_ROOT
+from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.supervisor import end
 from engine.notify.secrets import without_secrets
 
-WITHIN_S = 60.0
+ANSWER_TIMEOUT_S = 60.0
 """Timeout for a built-in answer, which uses no LLM."""
-MODEL_WITHIN_S = 300.0
-MOST_BYTES = 1 << 20
+LLM_ANSWER_TIMEOUT_S = 300.0
+MAX_OUTPUT_BYTES = 1 << 20
 
 
-class Said(msgspec.Struct, frozen=True):
+class AskStatement(msgspec.Struct, frozen=True):
     """One statement of an answer, with the ids of its evidence."""
 
     text: str
     evidence: tuple[str, ...] = ()
 
 
-class Part(msgspec.Struct, frozen=True):
+class AskSection(msgspec.Struct, frozen=True):
     """A group of related statements under a heading."""
 
     heading: str
-    statements: tuple[Said, ...]
+    statements: tuple[AskStatement, ...]
 
 
-class Reply(msgspec.Struct, frozen=True):
+class AskOutput(msgspec.Struct, frozen=True):
     """An answer in the format printed by ``main.py ask --json``."""
 
-    lead: tuple[Said, ...]
-    parts: tuple[Part, ...] = ()
+    lead: tuple[AskStatement, ...]
+    parts: tuple[AskSection, ...] = ()
     written_by: str = ""
     marks: tuple[str, ...] = ()
 
 
-class Asking:
+class AskRunner:
     """Callable that answers questions about one instance by running ``ask`` in a subprocess."""
 
     def __init__(self, run: Path, environment: Mapping[str, str] = os.environ) -> None:
@@ -51,7 +51,7 @@ class Asking:
         self._run = run
         self._environment = without_secrets(environment)
 
-    async def __call__(self, text: str, *, by_model: bool = False) -> Reply:
+    async def __call__(self, text: str, *, by_model: bool = False) -> AskOutput:
         """Return the answer to ``text``, written by an LLM only if ``by_model`` is set.
 
         Raises:
@@ -59,24 +59,24 @@ class Asking:
         """
         words = [] if by_model else ["--no-model"]
         child = await asyncio.create_subprocess_exec(
-            *(sys.executable, str(CODE / "main.py"), "ask", "--json", *words),
+            *(sys.executable, str(CODE_ROOT / "main.py"), "ask", "--json", *words),
             *("--run-dir", str(self._run), "--", text),
             stdin=asyncio.subprocess.DEVNULL,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,
             env=self._environment,
-            limit=MOST_BYTES,
-            preexec_fn=dying_with(os.getpid()),
+            limit=MAX_OUTPUT_BYTES,
+            preexec_fn=die_with_parent_hook(os.getpid()),
         )
         try:
-            async with asyncio.timeout(MODEL_WITHIN_S if by_model else WITHIN_S):
+            async with asyncio.timeout(LLM_ANSWER_TIMEOUT_S if by_model else ANSWER_TIMEOUT_S):
                 said, complaint = await child.communicate()
         except TimeoutError:
             raise Malformed("it took too long; ask in a terminal: main.py ask") from None
         finally:
             await end(child)
         try:
-            return msgspec.json.decode(said[:MOST_BYTES], type=Reply)
+            return msgspec.json.decode(said[:MAX_OUTPUT_BYTES], type=AskOutput)
         except msgspec.DecodeError:
             lines = complaint.decode(errors="replace").strip().splitlines()
             last = lines[-1] if lines else "the command ended without a word"

@@ -4,18 +4,18 @@ from typing import Protocol
 
 import msgspec
 
-from engine.notify.delivery import Act
-from engine.notify.message import Message
+from engine.notify.delivery import DeliveryAction
+from engine.notify.message import NotificationMessage
 
-NEVER_S = 3_600.0
+PERMANENT_ERROR_RETRY_S = 3_600.0
 """Retry delay after an error that only a person can fix."""
 
 
-class Letter(msgspec.Struct, frozen=True):
+class Notification(msgspec.Struct, frozen=True):
     """One delivery to a channel: an action and the message it applies to."""
 
-    act: Act
-    message: Message
+    act: DeliveryAction
+    message: NotificationMessage
     id: str
     """The delivery id, which stays the same on retries."""
     repeats: bool = False
@@ -28,7 +28,10 @@ class Letter(msgspec.Struct, frozen=True):
     @property
     def happened_ms(self) -> int:
         """Time of the event being reported, regardless of delivery delays. 0 means now."""
-        known_ms = {Act.OPEN: self.message.since_ms, Act.CLOSE: self.message.ended_ms}
+        known_ms = {
+            DeliveryAction.OPEN: self.message.since_ms,
+            DeliveryAction.CLOSE: self.message.ended_ms,
+        }
         return known_ms.get(self.act, 0) or self.due_ms
 
     @property
@@ -38,16 +41,16 @@ class Letter(msgspec.Struct, frozen=True):
 
 
 _EVENTS = {
-    Act.OPEN: "incident.opened",
-    Act.CHANGE: "incident.changed",
-    Act.ACKNOWLEDGE: "incident.acknowledged",
-    Act.CLOSE: "incident.closed",
-    Act.AGAIN: "incident.changed",
-    Act.REPLY: "incident.changed",
+    DeliveryAction.OPEN: "incident.opened",
+    DeliveryAction.CHANGE: "incident.changed",
+    DeliveryAction.ACKNOWLEDGE: "incident.acknowledged",
+    DeliveryAction.CLOSE: "incident.closed",
+    DeliveryAction.AGAIN: "incident.changed",
+    DeliveryAction.REPLY: "incident.changed",
 }
 
 
-class NotTaken(Exception):
+class DeliveryError(Exception):
     """A notification could not be delivered. The message has the reason but no URL or secret."""
 
     def __init__(
@@ -75,14 +78,14 @@ class NotTaken(Exception):
         self.again_s = again_s
 
 
-class Way(Protocol):
+class Channel(Protocol):
     """A notification channel, such as Slack or email. Notifications are sent to it sequentially."""
 
-    async def send(self, letter: Letter) -> dict[str, str]:
+    async def send(self, letter: Notification) -> dict[str, str]:
         """Deliver ``letter`` and return the channel's identifiers for the message.
 
         Raises:
-            NotTaken: The delivery failed or its outcome is unknown.
+            DeliveryError: The delivery failed or its outcome is unknown.
             engine.core.codec.Malformed: A secret is missing. The message says where to put it.
         """
         ...

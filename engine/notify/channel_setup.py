@@ -7,23 +7,23 @@ from zoneinfo import ZoneInfo
 
 import aiohttp
 
-from engine.consensus.cluster.policy import Handover
+from engine.consensus.cluster.policy import EscalationConfig
 from engine.core.clock import Clock
-from engine.notify.channel import Way
-from engine.notify.channels.apprise import Apprise
-from engine.notify.channels.command import OwnCommand
-from engine.notify.channels.discord import Discord
-from engine.notify.channels.handover import handover_ways
-from engine.notify.channels.mail import Mail
-from engine.notify.channels.pagerduty import PagerDuty
-from engine.notify.channels.slack import Slack
-from engine.notify.channels.teams import Teams
-from engine.notify.channels.telegram import Telegram
-from engine.notify.channels.webhook import Webhook
-from engine.notify.delivery import Habit
-from engine.notify.dispatcher import Member
+from engine.notify.channel import Channel
+from engine.notify.channels.apprise import AppriseChannel
+from engine.notify.channels.command import CommandChannel
+from engine.notify.channels.discord import DiscordChannel
+from engine.notify.channels.handover import handover_channels
+from engine.notify.channels.mail import EmailChannel
+from engine.notify.channels.pagerduty import PagerDutyChannel
+from engine.notify.channels.slack import SlackChannel
+from engine.notify.channels.teams import TeamsChannel
+from engine.notify.channels.telegram import TelegramChannel
+from engine.notify.channels.webhook import WebhookChannel
+from engine.notify.delivery import DeliveryMode
+from engine.notify.dispatcher import ChannelProfile
 from engine.notify.secrets import Secrets
-from engine.notify.settings import CHATS, PAGING, Step, Tell
+from engine.notify.settings import CHAT_CHANNELS, PAGING_CHANNELS, NotifyConfig, PagingStep
 
 SLACK_GAP_S = 1.2
 """Minimum time between two Slack messages. Slack accepts about one per second per channel."""
@@ -33,92 +33,100 @@ DISCORD_GAP_S = 1.2
 """Minimum time between two Discord messages. Discord accepts five in five seconds."""
 
 
-class Crew(NamedTuple):
+class ConfiguredChannel(NamedTuple):
     """A notification channel with its routing properties and minimum time between messages."""
 
-    member: Member
-    way: Way
+    member: ChannelProfile
+    way: Channel
     gap_s: float = 0.0
 
 
-def zone_of(tell: Tell) -> tzinfo | None:
+def zone_of(tell: NotifyConfig) -> tzinfo | None:
     """Return the time zone for times in notifications, or None for local time."""
     return ZoneInfo(tell.zone) if tell.zone else None
 
 
-def crew_of(
-    tell: Tell,
+def build_channels(
+    tell: NotifyConfig,
     secrets: Secrets,
     session: aiohttp.ClientSession,
     clock: Clock,
     receipt_of: Callable[[str], dict[str, str]] = lambda _: {},
-    handover: Handover | None = None,
-) -> Iterator[Crew]:
+    handover: EscalationConfig | None = None,
+) -> Iterator[ConfiguredChannel]:
     """Yield every configured channel. ``receipt_of`` returns a channel's newest receipt."""
     zone, steps = zone_of(tell), tell.steps
     turns = {
         way: tuple(n for n, it in enumerate(steps) if it.by == way)
-        for way in (*CHATS, "webhook", "teams")
+        for way in (*CHAT_CHANNELS, "webhook", "teams")
     }
     if tell.slack:
         newest = receipt_of("slack")
         # The settings may now name a different Slack channel.
         known = newest.get("named", tell.slack) == tell.slack
         channel_id = newest.get("channel", "") if known else ""
-        slack = Slack(tell, secrets, session, zone, channel_id)
-        yield Crew(Member("slack", Habit.IN_PLACE, True, turns["slack"]), slack, SLACK_GAP_S)
+        slack = SlackChannel(tell, secrets, session, zone, channel_id)
+        yield ConfiguredChannel(
+            ChannelProfile("slack", DeliveryMode.IN_PLACE, True, turns["slack"]), slack, SLACK_GAP_S
+        )
     if tell.webhook:
         url = tell.webhook if isinstance(tell.webhook, str) else ""
-        webhook = Webhook(url, secrets, session, clock)
-        yield Crew(Member("webhook", Habit.POST, True, turns["webhook"]), webhook)
+        webhook = WebhookChannel(url, secrets, session, clock)
+        yield ConfiguredChannel(
+            ChannelProfile("webhook", DeliveryMode.POST, True, turns["webhook"]), webhook
+        )
     if tell.telegram:
-        telegram = Telegram(tell, secrets, session, zone)
-        member = Member("telegram", Habit.IN_PLACE, True, turns["telegram"])
-        yield Crew(member, telegram, TELEGRAM_GAP_S)
+        telegram = TelegramChannel(tell, secrets, session, zone)
+        member = ChannelProfile("telegram", DeliveryMode.IN_PLACE, True, turns["telegram"])
+        yield ConfiguredChannel(member, telegram, TELEGRAM_GAP_S)
     if tell.discord:
-        discord = Discord(tell, secrets, session, zone)
-        member = Member("discord", Habit.IN_PLACE, True, turns["discord"])
-        yield Crew(member, discord, DISCORD_GAP_S)
+        discord = DiscordChannel(tell, secrets, session, zone)
+        member = ChannelProfile("discord", DeliveryMode.IN_PLACE, True, turns["discord"])
+        yield ConfiguredChannel(member, discord, DISCORD_GAP_S)
     if tell.teams:
-        teams = Teams(secrets, session, zone)
-        yield Crew(Member("teams", Habit.POST, False, turns["teams"]), teams)
+        teams = TeamsChannel(secrets, session, zone)
+        yield ConfiguredChannel(
+            ChannelProfile("teams", DeliveryMode.POST, False, turns["teams"]), teams
+        )
     called = {step.by for step in steps}
-    for by in PAGING:
+    for by in PAGING_CHANNELS:
         if tell.has(by) and by not in called:
             # A configured channel that is not a paging step gets a copy of every page.
-            yield _crew(by, Step(by), (), tell, secrets, session, clock)
+            yield _build_paging_channel(by, PagingStep(by), (), tell, secrets, session, clock)
     for number, step in enumerate(steps):
-        if step.by in PAGING:
+        if step.by in PAGING_CHANNELS:
             alike = [n for n, it in enumerate(steps) if it.by == step.by]
             name = step.by if len(alike) == 1 else f"{step.by} {alike.index(number) + 1}"
-            yield _crew(name, step, (number,), tell, secrets, session, clock)
-    for name, way in handover_ways(handover or Handover(), clock).items():
-        yield Crew(Member(name, Habit.ONCE, False), way)
+            yield _build_paging_channel(name, step, (number,), tell, secrets, session, clock)
+    for name, way in handover_channels(handover or EscalationConfig(), clock).items():
+        yield ConfiguredChannel(ChannelProfile(name, DeliveryMode.ONCE, False), way)
 
 
-def _crew(
+def _build_paging_channel(
     name: str,
-    step: Step,
+    step: PagingStep,
     turns: tuple[int, ...],
-    tell: Tell,
+    tell: NotifyConfig,
     secrets: Secrets,
     session: aiohttp.ClientSession,
     clock: Clock,
-) -> Crew:
+) -> ConfiguredChannel:
     zone = zone_of(tell)
     to = (step.to,) if isinstance(step.to, str) else step.to
     if step.by == "pagerduty":
-        pagerduty = PagerDuty(tell, secrets, session, zone)
-        return Crew(Member(name, Habit.ALERT, False, turns), pagerduty)
-    way: Way
+        pagerduty = PagerDutyChannel(tell, secrets, session, zone)
+        return ConfiguredChannel(ChannelProfile(name, DeliveryMode.ALERT, False, turns), pagerduty)
+    way: Channel
     person = ""
     if step.by == "mail":
         everybody = (tell.mail,) if isinstance(tell.mail, str) else tell.mail
         readers = to or everybody
-        way = Mail(tell.smtp, readers, secrets, zone)
+        way = EmailChannel(tell.smtp, readers, secrets, zone)
         person = readers[0] if len(readers) == 1 else ""
     elif step.by == "command":
-        way = OwnCommand((*tell.command, *to), clock)
+        way = CommandChannel((*tell.command, *to), clock)
     else:
-        way = Apprise(secrets, zone)
-    return Crew(Member(name, Habit.POST, False, turns, person, ", ".join(to)), way)
+        way = AppriseChannel(secrets, zone)
+    return ConfiguredChannel(
+        ChannelProfile(name, DeliveryMode.POST, False, turns, person, ", ".join(to)), way
+    )

@@ -8,7 +8,7 @@ import re
 from msgspec.structs import replace
 
 from engine.core import installation
-from engine.notify.message import Message
+from engine.notify.message import NotificationMessage
 
 __all__ = ["with_program_name"]
 
@@ -16,7 +16,7 @@ _COMMANDS = "ask|console|doctor|engine|fleet|incident|join|place|resume|tell|tha
 _CALL = re.compile(rf"(?<![\w./-])main\.py(?= (?:{_COMMANDS})\b)")
 
 
-def with_program_name(message: Message) -> Message:
+def with_program_name(message: NotificationMessage) -> NotificationMessage:
     """Replace ``main.py`` in a message's commands with the installed program name.
 
     Quoted log text is not changed.

@@ -4,15 +4,15 @@ from enum import Enum, StrEnum, auto
 
 import msgspec
 
-from engine.notify.engine_status import Stage
-from engine.notify.grouping import CALM_MS
-from engine.notify.message import Message
+from engine.notify.engine_status import NotificationStage
+from engine.notify.grouping import REGROUP_WINDOW_MS
+from engine.notify.message import NotificationMessage
 
-GROWS_EVERY_MS = 60_000
+STORM_UPDATE_INTERVAL_MS = 60_000
 """Minimum time between two notifications about new incidents during an alert storm."""
 
 
-class Habit(Enum):
+class DeliveryMode(Enum):
     """How a channel presents a notification and its updates."""
 
     IN_PLACE = auto()
@@ -25,7 +25,7 @@ class Habit(Enum):
     """One message per alarm, with no updates and no resolution."""
 
 
-class Act(StrEnum):
+class DeliveryAction(StrEnum):
     """The type of a delivery, such as opening, updating or closing a notification."""
 
     OPEN = "open"
@@ -38,10 +38,10 @@ class Act(StrEnum):
     """Post a thread reply, because editing a message in place does not alert anyone."""
 
 
-class Told(msgspec.Struct, frozen=True, omit_defaults=True):
+class DeliveredState(msgspec.Struct, frozen=True, omit_defaults=True):
     """The state of a notification as it was last delivered to a channel."""
 
-    stage: Stage
+    stage: NotificationStage
     digest: str = ""
     size: int = 0
     """Number of open incidents in the delivered message."""
@@ -61,13 +61,13 @@ class Told(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def stands(self) -> bool:
         """Whether the channel still shows the notification as open."""
-        return self.stage is not Stage.OVER
+        return self.stage is not NotificationStage.OVER
 
 
-class Listener(msgspec.Struct, frozen=True):
+class DeliveryOptions(msgspec.Struct, frozen=True):
     """The options that determine which deliveries a channel gets for one notification."""
 
-    habit: Habit
+    habit: DeliveryMode
     hears_all: bool = False
     """Whether the channel also receives incidents that the swarm fixes without people."""
     is_called: bool = True
@@ -81,96 +81,127 @@ class Listener(msgspec.Struct, frozen=True):
     """Whether quiet hours are in effect, which postpones notifications about resolved incidents."""
 
 
-def next_act(
-    message: Message, told: Told | None, listener: Listener, now_ms: int, *, unsure: bool = False
-) -> Act | None:
+def next_delivery_action(
+    message: NotificationMessage,
+    told: DeliveredState | None,
+    listener: DeliveryOptions,
+    now_ms: int,
+    *,
+    unsure: bool = False,
+) -> DeliveryAction | None:
     """Return the delivery action that is due for ``message``, or None.
 
     ``unsure`` means that it is unknown whether an earlier delivery arrived.
     """
-    if listener.habit is Habit.ONCE:
-        return Act.OPEN if told is None else None
-    if listener.habit is Habit.IN_PLACE:
-        return _in_place(message, told, listener, now_ms, unsure=unsure)
-    return _aloud(message, told, listener, now_ms, unsure=unsure)
+    if listener.habit is DeliveryMode.ONCE:
+        return DeliveryAction.OPEN if told is None else None
+    if listener.habit is DeliveryMode.IN_PLACE:
+        return _next_in_place_action(message, told, listener, now_ms, unsure=unsure)
+    return _next_alerting_action(message, told, listener, now_ms, unsure=unsure)
 
 
-def _aloud(
-    message: Message, told: Told | None, listener: Listener, now_ms: int, *, unsure: bool
-) -> Act | None:
+def _next_alerting_action(
+    message: NotificationMessage,
+    told: DeliveredState | None,
+    listener: DeliveryOptions,
+    now_ms: int,
+    *,
+    unsure: bool,
+) -> DeliveryAction | None:
     stands = told is not None and told.stands
     if not message.is_over and not stands:
-        if unsure and message.acknowledged and listener.habit is Habit.ALERT:
-            return Act.ACKNOWLEDGE  # If the alert did arrive, it would keep paging people.
+        if unsure and message.acknowledged and listener.habit is DeliveryMode.ALERT:
+            return (
+                DeliveryAction.ACKNOWLEDGE
+            )  # If the alert did arrive, it would keep paging people.
         wanted = listener.hears_all or (listener.is_called and message.is_open_page)
-        return Act.OPEN if wanted else None
+        return DeliveryAction.OPEN if wanted else None
     if message.is_over and not stands and not unsure:
         return None
     if message.is_over:
-        makes_noise = listener.habit is Habit.POST
+        makes_noise = listener.habit is DeliveryMode.POST
         if not message.settled or (makes_noise and listener.is_quiet):
             return None
-        return Act.CLOSE
+        return DeliveryAction.CLOSE
     assert told is not None, "nothing stands where nothing was told"
-    if listener.habit is Habit.ALERT:
+    if listener.habit is DeliveryMode.ALERT:
         if message.acknowledged and not told.acknowledged:
-            return Act.ACKNOWLEDGE
+            return DeliveryAction.ACKNOWLEDGE
         return _alert_update(message, told, listener, now_ms)
-    return Act.CHANGE if _is_worth_more(message, told, listener, now_ms) else None
+    return DeliveryAction.CHANGE if _needs_another_post(message, told, listener, now_ms) else None
 
 
-def _alert_update(message: Message, told: Told, listener: Listener, now_ms: int) -> Act | None:
+def _alert_update(
+    message: NotificationMessage, told: DeliveredState, listener: DeliveryOptions, now_ms: int
+) -> DeliveryAction | None:
     is_revised = _is_revised(message, told, now_ms)
     if not message.is_open_page:
-        return Act.CHANGE if is_revised and message.stage.is_urgent else None
+        return DeliveryAction.CHANGE if is_revised and message.stage.is_urgent else None
     if listener.is_called and listener.round > told.round:
-        return Act.AGAIN
+        return DeliveryAction.AGAIN
     if is_revised and listener.is_called:
         # An update of an open alert pages nobody and keeps the old title. That is enough only
         # for a storm whose alert is still paging.
-        return Act.CHANGE if message.is_storm and not told.acknowledged else Act.AGAIN
-    return Act.CHANGE if _is_news(message, told) else None
+        return (
+            DeliveryAction.CHANGE
+            if message.is_storm and not told.acknowledged
+            else DeliveryAction.AGAIN
+        )
+    return DeliveryAction.CHANGE if _needs_more_attention(message, told) else None
 
 
-def _in_place(
-    message: Message, told: Told | None, listener: Listener, now_ms: int, *, unsure: bool
-) -> Act | None:
+def _next_in_place_action(
+    message: NotificationMessage,
+    told: DeliveredState | None,
+    listener: DeliveryOptions,
+    now_ms: int,
+    *,
+    unsure: bool,
+) -> DeliveryAction | None:
     if told is not None:
-        return Act.CHANGE if told.digest != message.digest else None
+        return DeliveryAction.CHANGE if told.digest != message.digest else None
     if (
         not unsure
         and message.is_over
-        and (listener.is_quiet or now_ms - message.ended_ms >= CALM_MS)
+        and (listener.is_quiet or now_ms - message.ended_ms >= REGROUP_WINDOW_MS)
     ):
         return None
-    return Act.OPEN
+    return DeliveryAction.OPEN
 
 
-def _is_worth_more(message: Message, told: Told, listener: Listener, now_ms: int) -> bool:
+def _needs_another_post(
+    message: NotificationMessage, told: DeliveredState, listener: DeliveryOptions, now_ms: int
+) -> bool:
     if listener.hears_all and message.acknowledged != told.acknowledged:
         return True
     if _is_revised(message, told, now_ms) and (listener.hears_all or message.stage.is_urgent):
         return True
     if message.acknowledged:
         return False
-    return _is_news(message, told) or (listener.is_called and listener.round > told.round)
+    return _needs_more_attention(message, told) or (
+        listener.is_called and listener.round > told.round
+    )
 
 
-def _is_news(message: Message, told: Told) -> bool:
+def _needs_more_attention(message: NotificationMessage, told: DeliveredState) -> bool:
     """Check whether the message has become more urgent or has a new approval request."""
     return message.stage.rank > told.stage.rank or (
         message.stage.is_urgent and message.asked > told.asked
     )
 
 
-def _is_revised(message: Message, told: Told, now_ms: int) -> bool:
+def _is_revised(message: NotificationMessage, told: DeliveredState, now_ms: int) -> bool:
     """Check whether a notification about a new incident or a new cause is due."""
-    is_too_soon = message.is_storm and 0 <= now_ms - told.at_ms < GROWS_EVERY_MS
+    is_too_soon = message.is_storm and 0 <= now_ms - told.at_ms < STORM_UPDATE_INTERVAL_MS
     return message.revision > told.revision and not is_too_soon
 
 
 def reply_due(
-    message: Message, root: Told | None, told: Told | None, listener: Listener, now_ms: int = 0
+    message: NotificationMessage,
+    root: DeliveredState | None,
+    told: DeliveredState | None,
+    listener: DeliveryOptions,
+    now_ms: int = 0,
 ) -> bool:
     """Check whether the thread needs a reply: for a page, a new incident or cause, or the end."""
     if root is None:
@@ -182,14 +213,18 @@ def reply_due(
     if not message.is_open_page:
         # Replies are sent before edits, so the root still has the revision that people saw.
         return told is None and message.revision > root.revision
-    return told is None or _is_news(message, told) or listener.round > told.round
+    return told is None or _needs_more_attention(message, told) or listener.round > told.round
 
 
-def told_by(
-    message: Message, listener: Listener, number: int, now_ms: int, receipt: dict[str, str]
-) -> Told:
+def delivered_state_after(
+    message: NotificationMessage,
+    listener: DeliveryOptions,
+    number: int,
+    now_ms: int,
+    receipt: dict[str, str],
+) -> DeliveredState:
     """Return the channel's state after ``message`` has been delivered."""
-    return Told(
+    return DeliveredState(
         message.stage,
         message.digest,
         len(message.keys),

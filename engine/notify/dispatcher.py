@@ -7,28 +7,28 @@ import msgspec
 
 from engine.core.codec import Malformed
 from engine.core.signing import Signer
-from engine.core.types import Told
+from engine.core.types import FactsRecorded
 from engine.notify.command_names import with_program_name
-from engine.notify.delivery import Habit, Listener
-from engine.notify.engine_status import Alarm, Situation
-from engine.notify.escalation import Calls
-from engine.notify.grouping import Board
-from engine.notify.message import Message, message_of
+from engine.notify.delivery import DeliveryMode, DeliveryOptions
+from engine.notify.engine_status import EngineStatusReport, EscalationAlarm
+from engine.notify.escalation import PagingEscalations
+from engine.notify.grouping import NotificationGrouper
+from engine.notify.message import NotificationMessage, message_of
 from engine.notify.novelty import AlarmCauses
 from engine.notify.ongoing import with_ongoing
-from engine.notify.responses import Answer, Speech
-from engine.notify.self_monitoring import OwnAlarms
-from engine.notify.settings import Tell
+from engine.notify.responses import NotificationResponse, NotifierOutbox
+from engine.notify.self_monitoring import SelfMonitor
+from engine.notify.settings import NotifyConfig
 
-MOST_REMEMBERED = 500
+MAX_REMEMBERED_NOTIFICATIONS = 500
 """Maximum number of notifications whose incident key is remembered."""
 
 
-class Member(NamedTuple):
+class ChannelProfile(NamedTuple):
     """The routing properties of one notification channel."""
 
     name: str
-    habit: Habit
+    habit: DeliveryMode
     hears_all: bool
     steps: tuple[int, ...] = ()
     """The paging steps that use this channel. A channel without steps receives every page."""
@@ -41,12 +41,12 @@ class Member(NamedTuple):
     """The recipients of the channel, as written in the settings."""
 
 
-class Memory(msgspec.Struct, omit_defaults=True):
+class DispatcherState(msgspec.Struct, omit_defaults=True):
     """The dispatcher's state, which persists across notifier restarts."""
 
-    board: Board = msgspec.field(default_factory=Board)
-    calls: Calls = msgspec.field(default_factory=Calls)
-    speech: Speech = msgspec.field(default_factory=Speech)
+    board: NotificationGrouper = msgspec.field(default_factory=NotificationGrouper)
+    calls: PagingEscalations = msgspec.field(default_factory=PagingEscalations)
+    speech: NotifierOutbox = msgspec.field(default_factory=NotifierOutbox)
     about: dict[str, str] = {}
     """The newest incident key of each notification, kept because people also ask about resolved incidents."""
     alarm_causes: AlarmCauses = msgspec.field(default_factory=AlarmCauses)
@@ -55,7 +55,9 @@ class Memory(msgspec.Struct, omit_defaults=True):
 class Dispatcher:
     """Logic that decides which notifications each channel should show. It sends nothing itself."""
 
-    def __init__(self, tell: Tell, members: Sequence[Member], state: bytes = b"") -> None:
+    def __init__(
+        self, tell: NotifyConfig, members: Sequence[ChannelProfile], state: bytes = b""
+    ) -> None:
         """Resume from ``state``, as saved by a previous dispatcher.
 
         Raises:
@@ -64,11 +66,13 @@ class Dispatcher:
         self._tell = tell
         self._members = members
         try:
-            self._memory = msgspec.json.decode(state, type=Memory) if state else Memory()
+            self._memory = (
+                msgspec.json.decode(state, type=DispatcherState) if state else DispatcherState()
+            )
         except msgspec.DecodeError as error:
             raise Malformed(str(error)) from None
-        self._own = OwnAlarms(self._memory.board.own)
-        self._messages: Mapping[str, Message] = {}
+        self._own = SelfMonitor(self._memory.board.own)
+        self._messages: Mapping[str, NotificationMessage] = {}
 
     @property
     def state(self) -> bytes:
@@ -76,7 +80,7 @@ class Dispatcher:
         return msgspec.json.encode(self._memory)
 
     @property
-    def alarms(self) -> tuple[Alarm, ...]:
+    def alarms(self) -> tuple[EscalationAlarm, ...]:
         """The active alarms about the swarm's own health."""
         return self._memory.board.own
 
@@ -88,13 +92,13 @@ class Dispatcher:
 
     def step(
         self,
-        situation: Situation,
+        situation: EngineStatusReport,
         silent_ms: int,
         now_ms: int,
         monotonic_ms: int,
         standing: Collection[str],
-        has: Callable[[str, Message], bool],
-    ) -> dict[str, list[tuple[Message, Listener]]]:
+        has: Callable[[str, NotificationMessage], bool],
+    ) -> dict[str, list[tuple[NotificationMessage, DeliveryOptions]]]:
         """Return the current notifications for each channel, with their delivery options.
 
         Args:
@@ -116,7 +120,7 @@ class Dispatcher:
         by_step = {step: member.name for member in self._members for step in member.steps}
         for message in messages:
 
-            def has_it(step: int, its: Message = message) -> bool:
+            def has_it(step: int, its: NotificationMessage = message) -> bool:
                 return step in by_step and has(by_step[step], its)
 
             calls.step(message, steps, has_it, now_ms, on_duty)
@@ -125,43 +129,47 @@ class Dispatcher:
         alarms = [
             (
                 with_program_name(message_of(it, situation.fleet, situation.cluster)),
-                Listener(Habit.ONCE),
+                DeliveryOptions(DeliveryMode.ONCE),
             )
             for it in (*of_incidents, *own)
         ]
         return {
             member.name: alarms
-            if member.habit is Habit.ONCE
+            if member.habit is DeliveryMode.ONCE
             else [(it, self._listener(member, it, quiet=quiet)) for it in messages]
             for member in self._members
         }
 
-    def _remember(self, messages: Sequence[Message], own: Collection[Alarm]) -> None:
+    def _remember(
+        self, messages: Sequence[NotificationMessage], own: Collection[EscalationAlarm]
+    ) -> None:
         about, alarms = self._memory.about, {it.id for it in own}
         for message in messages:
             if keys := [key for key in message.keys if key not in alarms]:
                 about[message.name] = keys[-1]
-        for name in list(about)[:-MOST_REMEMBERED]:
+        for name in list(about)[:-MAX_REMEMBERED_NOTIFICATIONS]:
             del about[name]
 
     def incident_of(self, message: str) -> str:
         """Return the key of the incident that the notification ``message`` reports, or ""."""
         return self._memory.about.get(message, "")
 
-    def _listener(self, member: Member, message: Message, *, quiet: bool) -> Listener:
+    def _listener(
+        self, member: ChannelProfile, message: NotificationMessage, *, quiet: bool
+    ) -> DeliveryOptions:
         calls = self._memory.calls
         called = not member.steps or any(calls.is_called(message, it) for it in member.steps)
         rounds = calls.round(message, is_listed=bool(member.steps))
-        return Listener(member.habit, member.hears_all, called, rounds, quiet)
+        return DeliveryOptions(member.habit, member.hears_all, called, rounds, quiet)
 
     # --- responses from people --------------------------------------------------------------------
 
     @property
-    def messages(self) -> Collection[Message]:
+    def messages(self) -> Collection[NotificationMessage]:
         """The current notifications."""
         return self._messages.values()
 
-    def take(self, answer: Answer, now_ms: int) -> bool:
+    def take(self, answer: NotificationResponse, now_ms: int) -> bool:
         """Record a person's response. Return False if it is a duplicate or nothing is open."""
         message = self._messages.get(answer.message)
         if message is None or not message.keys or not self._memory.speech.is_new(answer):
@@ -174,14 +182,16 @@ class Dispatcher:
         self._memory.speech.add(answer, [key for key in keys if key not in own], until_ms)
         return True
 
-    def called(self, way: str, message: Message, situation: Situation, now_ms: int) -> None:
+    def called(
+        self, way: str, message: NotificationMessage, situation: EngineStatusReport, now_ms: int
+    ) -> None:
         """Queue a record of a sent page for the ledger, if the ledger accepts such records."""
-        if situation.speaker and situation.format >= Told.SINCE:
+        if situation.speaker and situation.format >= FactsRecorded.SINCE:
             own = {alarm.id for alarm in self.alarms}
             keys = [key for key in message.keys if key not in own]
             self._memory.speech.call(way, keys, now_ms)
 
-    def say(self, situation: Situation, signer: Signer, now_ms: int) -> tuple[bytes, ...]:
+    def say(self, situation: EngineStatusReport, signer: Signer, now_ms: int) -> tuple[bytes, ...]:
         """Return signed submissions for the responses that are not yet in the ledger."""
         return self._memory.speech.say(situation, signer, now_ms)
 

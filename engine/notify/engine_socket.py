@@ -9,22 +9,22 @@ import msgspec
 import structlog
 
 from engine.core.process.socket_file import call_socket, serve_socket
-from engine.notify.engine_status import Situation, Word
+from engine.notify.engine_status import EngineStatusReport, NotifierReply
 
 MAX_LINE_BYTES = 4 << 20
 
 log = structlog.get_logger()
 
-Hear = Callable[[Situation], Word]
+EngineStatusHandler = Callable[[EngineStatusReport], NotifierReply]
 
 
-def serve_engine(path: Path, hear: Hear) -> AbstractAsyncContextManager[None]:
+def serve_engine(path: Path, hear: EngineStatusHandler) -> AbstractAsyncContextManager[None]:
     """Serve the socket ``path``, replying to each engine status with the result of ``hear``."""
 
     async def attend(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
             while line := await reader.readline():
-                word = hear(msgspec.json.decode(line, type=Situation))
+                word = hear(msgspec.json.decode(line, type=EngineStatusReport))
                 writer.write(msgspec.json.encode(word) + b"\n")
                 await writer.drain()
         except (OSError, ValueError) as error:
@@ -33,7 +33,7 @@ def serve_engine(path: Path, hear: Hear) -> AbstractAsyncContextManager[None]:
     return serve_socket(path, attend, MAX_LINE_BYTES)
 
 
-class Caller:
+class NotifierConnection:
     """The engine's client for the notifier's socket."""
 
     def __init__(self, path: Path) -> None:
@@ -41,7 +41,7 @@ class Caller:
         self._path = path
         self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
 
-    async def tell(self, situation: Situation) -> Word:
+    async def tell(self, situation: EngineStatusReport) -> NotifierReply:
         """Send ``situation`` to the notifier and return its reply.
 
         Raises:
@@ -53,7 +53,7 @@ class Caller:
             reader, writer = self._streams
             writer.write(msgspec.json.encode(situation) + b"\n")
             await writer.drain()
-            return msgspec.json.decode(await reader.readuntil(b"\n"), type=Word)
+            return msgspec.json.decode(await reader.readuntil(b"\n"), type=NotifierReply)
         except (OSError, EOFError, ValueError, asyncio.LimitOverrunError) as error:
             self.close()
             raise ConnectionError(f"the teller does not answer ({type(error).__name__})") from None

@@ -12,7 +12,7 @@ import msgspec
 from engine.core.types import FaultKind, ServiceName
 
 
-class Stage(StrEnum):
+class NotificationStage(StrEnum):
     """How urgently an incident needs a person, from least to most."""
 
     OVER = "over"
@@ -26,15 +26,15 @@ class Stage(StrEnum):
     @property
     def is_urgent(self) -> bool:
         """Whether someone must be paged at this stage."""
-        return self in (Stage.ASKS, Stage.PEOPLE)
+        return self in (NotificationStage.ASKS, NotificationStage.PEOPLE)
 
     @property
     def rank(self) -> int:
         """The stage's position in the order of urgency. Higher is more urgent."""
-        return list(Stage).index(self)
+        return list(NotificationStage).index(self)
 
 
-class Alarm(msgspec.Struct, frozen=True):
+class EscalationAlarm(msgspec.Struct, frozen=True):
     """An alarm as sent to people in JSON.
 
     Its only raw telemetry is at most one redacted log line.
@@ -70,7 +70,7 @@ LOG_LINE, OLD_LOG_LINE, TRACE = "Its log says", "Its log said earlier", "Stack t
 """Labels of the facts that quote a log."""
 
 
-class Fact(msgspec.Struct, frozen=True, array_like=True):
+class NotificationField(msgspec.Struct, frozen=True, array_like=True):
     """One labeled line of a notification."""
 
     label: str
@@ -96,7 +96,7 @@ class Failure(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether the failure is left to another incident."""
 
 
-class Trouble(msgspec.Struct, frozen=True, omit_defaults=True):
+class OpenProblem(msgspec.Struct, frozen=True, omit_defaults=True):
     """An open incident or an active alarm about the swarm itself."""
 
     key: str
@@ -104,8 +104,8 @@ class Trouble(msgspec.Struct, frozen=True, omit_defaults=True):
     subject: str
     """The grouping key. Repeated problems with the same subject share one notification."""
     title: str
-    stage: Stage
-    facts: tuple[Fact, ...] = ()
+    stage: NotificationStage
+    facts: tuple[NotificationField, ...] = ()
     since_ms: int = 0
     """Start time in Unix milliseconds, or 0 if the engine no longer knows it."""
     acknowledged: str = ""
@@ -142,7 +142,7 @@ class Trouble(msgspec.Struct, frozen=True, omit_defaults=True):
     failures: tuple[Failure, ...] = ()
 
 
-class Ended(msgspec.Struct, frozen=True, array_like=True):
+class IncidentResolution(msgspec.Struct, frozen=True, array_like=True):
     """A description of how an incident was resolved."""
 
     key: str
@@ -155,7 +155,7 @@ class Ended(msgspec.Struct, frozen=True, array_like=True):
     """End time in Unix milliseconds, or 0 if the engine no longer knows it."""
 
 
-class Users(msgspec.Struct, frozen=True, array_like=True):
+class CurrentUserImpact(msgspec.Struct, frozen=True, array_like=True):
     """The current failure rate of user requests for the SLO's subject."""
 
     subject: str
@@ -163,7 +163,7 @@ class Users(msgspec.Struct, frozen=True, array_like=True):
     """The share of user requests that fail, in per mille."""
 
 
-class Away(msgspec.Struct, frozen=True):
+class UnreachableNode(msgspec.Struct, frozen=True):
     """A node that has stopped reporting, and the services that are unmonitored as a result."""
 
     place: str
@@ -171,7 +171,7 @@ class Away(msgspec.Struct, frozen=True):
     services: tuple[str, ...]
 
 
-class Situation(msgspec.Struct, frozen=True, omit_defaults=True):
+class EngineStatusReport(msgspec.Struct, frozen=True, omit_defaults=True):
     """The engine's complete status at one point in time, as sent to the notifier."""
 
     at_ms: int
@@ -187,10 +187,10 @@ class Situation(msgspec.Struct, frozen=True, omit_defaults=True):
     """A description of the disk space problem in the data directory, or empty if there is none."""
     make_room: str = ""
     """The suggested fix for the disk space problem."""
-    troubles: tuple[Trouble, ...] = ()
-    ended: tuple[Ended, ...] = ()
+    troubles: tuple[OpenProblem, ...] = ()
+    ended: tuple[IncidentResolution, ...] = ()
     """The most recently resolved incidents."""
-    alarms: tuple[Alarm, ...] = ()
+    alarms: tuple[EscalationAlarm, ...] = ()
     """The incidents that need people, in the alarm format for ``[handover]``."""
     speaker: str = ""
     """The public key, in hexadecimal, with which the notifier may submit responses.
@@ -204,9 +204,9 @@ class Situation(msgspec.Struct, frozen=True, omit_defaults=True):
 
     The notifier submits only operations that this format supports.
     """
-    users: Users | None = None
+    users: CurrentUserImpact | None = None
     """The current user impact, or None if it is not measured."""
-    away: tuple[Away, ...] = ()
+    away: tuple[UnreachableNode, ...] = ()
     ledger: str = ""
     """Why the engine cannot write or follow the ledger. Empty if it can."""
     ledger_remedy: str = ""
@@ -214,7 +214,7 @@ class Situation(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether the engine's ledger may lack entries. Disk and ledger alarms do not end while it does."""
 
 
-class Word(msgspec.Struct, frozen=True, omit_defaults=True):
+class NotifierReply(msgspec.Struct, frozen=True, omit_defaults=True):
     """The notifier's reply to an engine status."""
 
     notices: tuple[str, ...] = ()

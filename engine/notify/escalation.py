@@ -4,18 +4,18 @@ from collections.abc import Callable, Collection, Sequence
 
 import msgspec
 
-from engine.notify.message import Message
-from engine.notify.settings import Step
+from engine.notify.message import NotificationMessage
+from engine.notify.settings import PagingStep
 
-STUCK_MS = 30_000
+DELIVERY_TIMEOUT_MS = 30_000
 """If a channel has not delivered a page within this time, the next step is paged."""
-MOST_ROUNDS = 6
+MAX_FAST_ROUNDS = 6
 """Number of unacknowledged paging rounds at the normal pace, after which paging slows down."""
-SLOWLY_MS = 3_600_000
-"""Time between paging rounds after ``MOST_ROUNDS``, for as long as the incident is open."""
+SLOW_ROUND_INTERVAL_MS = 3_600_000
+"""Time between paging rounds after ``MAX_FAST_ROUNDS``, for as long as the incident is open."""
 
 
-class Call(msgspec.Struct, omit_defaults=True):
+class PagingProgress(msgspec.Struct, omit_defaults=True):
     """The progress of the paging escalation for one notification."""
 
     since_ms: int
@@ -47,10 +47,10 @@ class Call(msgspec.Struct, omit_defaults=True):
         return True
 
 
-class Calls(msgspec.Struct, omit_defaults=True):
+class PagingEscalations(msgspec.Struct, omit_defaults=True):
     """All paging escalations in progress. They persist across notifier restarts."""
 
-    by_message: dict[str, Call] = {}
+    by_message: dict[str, PagingProgress] = {}
 
     def forget(self, names: Collection[str]) -> None:
         """Drop the escalations of all notifications except those in ``names``."""
@@ -58,8 +58,8 @@ class Calls(msgspec.Struct, omit_defaults=True):
 
     def step(
         self,
-        message: Message,
-        steps: Sequence[Step],
+        message: NotificationMessage,
+        steps: Sequence[PagingStep],
         has: Callable[[int], bool],
         now_ms: int,
         on_duty: Collection[int] | None = None,
@@ -90,22 +90,22 @@ class Calls(msgspec.Struct, omit_defaults=True):
                 call.since_ms = now_ms
             return
         if call is None:
-            call = self.by_message[message.name] = Call(now_ms, passed=[], off=[])
+            call = self.by_message[message.name] = PagingProgress(now_ms, passed=[], off=[])
             call.turn(0, on_duty, now_ms)
         elif call.answered:
             # The acknowledgement expired before the incident was resolved, or there is a new
             # problem.
             call.lapses, call.vain = call.lapses + 1, 0
-            _begin_again(call, on_duty, now_ms)
+            _start_new_round(call, on_duty, now_ms)
         elif steps:
-            _go_on(call, steps, on_duty, now_ms, has_it=has(call.step))
+            _advance_escalation(call, steps, on_duty, now_ms, has_it=has(call.step))
 
-    def is_called(self, message: Message, step: int) -> bool:
+    def is_called(self, message: NotificationMessage, step: int) -> bool:
         """Check whether the recipient at ``step`` should be paged for ``message``."""
         call = self.by_message.get(message.name)
         return call is not None and step <= call.step and step not in (*call.passed, *call.off)
 
-    def round(self, message: Message, *, is_listed: bool = True) -> int:
+    def round(self, message: NotificationMessage, *, is_listed: bool = True) -> int:
         """Return how often paging has restarted for ``message``.
 
         For a channel that is not a paging step, count only the restarts after an acknowledgement.
@@ -121,8 +121,13 @@ class Calls(msgspec.Struct, omit_defaults=True):
         return {step for call in self.by_message.values() for step in call.passed}
 
 
-def _go_on(
-    call: Call, steps: Sequence[Step], on_duty: Collection[int], now_ms: int, *, has_it: bool
+def _advance_escalation(
+    call: PagingProgress,
+    steps: Sequence[PagingStep],
+    on_duty: Collection[int],
+    now_ms: int,
+    *,
+    has_it: bool,
 ) -> None:
     waited_ms = now_ms - call.since_ms
     if has_it:
@@ -131,10 +136,10 @@ def _go_on(
             return
         if call.turn(call.step + 1, on_duty, now_ms):
             return
-        if call.vain < MOST_ROUNDS or waited_ms >= SLOWLY_MS:
+        if call.vain < MAX_FAST_ROUNDS or waited_ms >= SLOW_ROUND_INTERVAL_MS:
             call.vain += 1
-            _begin_again(call, on_duty, now_ms)
-    elif waited_ms >= STUCK_MS:
+            _start_new_round(call, on_duty, now_ms)
+    elif waited_ms >= DELIVERY_TIMEOUT_MS:
         before = call.step
         if call.turn(call.step + 1, on_duty, now_ms):
             call.passed.append(before)
@@ -143,7 +148,7 @@ def _go_on(
             call.passed, call.since_ms = [], now_ms
 
 
-def _begin_again(call: Call, on_duty: Collection[int], now_ms: int) -> None:
+def _start_new_round(call: PagingProgress, on_duty: Collection[int], now_ms: int) -> None:
     call.round += 1
     call.answered, call.since_ms, call.passed = False, now_ms, []
     call.turn(0, on_duty, now_ms)

@@ -8,55 +8,63 @@ from collections.abc import Collection, Iterable, Sequence
 import msgspec
 
 from engine.core.codec import digest_of
-from engine.notify.engine_status import Alarm, Fact, Situation, Stage, Trouble
-from engine.notify.message import Message
+from engine.notify.engine_status import (
+    EngineStatusReport,
+    EscalationAlarm,
+    NotificationField,
+    NotificationStage,
+    OpenProblem,
+)
+from engine.notify.message import NotificationMessage
 from engine.notify.novelty import CauseHistory, FailureHistory, fault_of
 
-MOST_OWN = 5
+MAX_SEPARATE_NOTIFICATIONS = 5
 """Maximum number of simultaneous incidents with their own notification.
 
 Further ones share a summary.
 """
-MOST_TOLD = 10
+MAX_RESOLVED_IN_SUMMARY = 10
 """Maximum number of resolved incidents listed in a summary notification."""
-CALM_MS = 600_000
+REGROUP_WINDOW_MS = 600_000
 """An incident that recurs within this time reuses its previous notification."""
-SETTLED_MS = 30_000
+RESOLVE_DELAY_MS = 30_000
 """Channels that alert people report a resolution only after it has lasted this long."""
-FLAPS = 3
+FLAPPING_THRESHOLD = 3
 """A fault that has occurred this often is flapping.
 
 It counts as resolved only after a quiet period.
 """
-LASTS_NOT = 5
+RECURRENCE_PAGE_THRESHOLD = 5
 """A fault that has occurred this often pages people, because the automatic fix does not last."""
-MOST_FAULTS = 16
+MAX_TRACKED_FAULTS = 16
 """Maximum number of distinct faults counted per subject.
 
 The one that ended longest ago is dropped.
 """
-PATIENCE_MS = 300_000
+ESCALATION_TIMEOUT_MS = 300_000
 """An incident that is still open after this long pages people, even if the swarm is still trying."""
 SAME_PLAN_MS = 60_000
 """An approval request within this time of the last one is not new, because the plan is recreated for each new pid."""
-MOST_KEPT_MS = 24 * 3_600_000
+MAX_UNDELIVERED_MS = 24 * 3_600_000
 """If the resolution of a notification cannot be delivered for this long, it is dropped."""
-FLAPPING_BUT_RESOLVED = f"resolved; this stays open until {CALM_MS // 60_000} min pass without it"
+FLAPPING_BUT_RESOLVED = (
+    f"resolved; this stays open until {REGROUP_WINDOW_MS // 60_000} min pass without it"
+)
 
 
-class Case(msgspec.Struct, omit_defaults=True):
+class IncidentGroup(msgspec.Struct, omit_defaults=True):
     """The incidents of one subject, from the first one until a quiet period has passed."""
 
     subject: str
     home: str
     """The name of the notification that reports this group."""
     since_ms: int
-    last: Trouble
+    last: OpenProblem
     """The most recently seen incident of the group."""
     shared: bool = False
     """Whether the group's notification is a summary shared with other groups."""
     times: int = 0
-    open: dict[str, Trouble] = {}
+    open: dict[str, OpenProblem] = {}
     ended_ms: int = 0
     how: str = ""
     was: str = ""
@@ -100,27 +108,27 @@ class Acknowledgement(msgspec.Struct, frozen=True, array_like=True):
     until_ms: int
 
 
-class Board(msgspec.Struct, omit_defaults=True):
+class NotificationGrouper(msgspec.Struct, omit_defaults=True):
     """State machine that groups incidents into notifications. It persists across restarts."""
 
-    cases: list[Case] = []
+    cases: list[IncidentGroup] = []
     acknowledged: dict[str, Acknowledgement] = {}
     """Acknowledgements that the notifier received, by incident or alarm.
 
     They take effect at once, without a quorum.
     """
-    own: tuple[Alarm, ...] = ()
+    own: tuple[EscalationAlarm, ...] = ()
     """The active alarms about the swarm's own health."""
     revision: int = 0
     """Counter of the new incidents and new causes in all groups."""
 
     def step(
         self,
-        situation: Situation,
-        own: Iterable[Alarm],
+        situation: EngineStatusReport,
+        own: Iterable[EscalationAlarm],
         now_ms: int,
         standing: Collection[str] = (),
-    ) -> list[Message]:
+    ) -> list[NotificationMessage]:
         """Update the groups and return the current notifications at Unix ``now_ms``, oldest first.
 
         ``standing`` names the notifications that some channel still shows as open. Their groups are
@@ -130,11 +138,11 @@ class Board(msgspec.Struct, omit_defaults=True):
         for case in self.cases:
             # A clock that was set back must not delay a page or a resolution.
             case.since_ms, case.ended_ms = min(case.since_ms, now_ms), min(case.ended_ms, now_ms)
-        troubles = [*situation.troubles, *(_trouble_of(alarm) for alarm in self.own)]
+        troubles = [*situation.troubles, *(_alarm_as_problem(alarm) for alarm in self.own)]
         for trouble in troubles:
             self._take(trouble, situation.cluster, now_ms)
         self._end({trouble.key for trouble in troubles}, situation, now_ms)
-        self.cases = [it for it in self.cases if _is_kept(it, now_ms, standing)]
+        self.cases = [it for it in self.cases if _should_keep(it, now_ms, standing)]
         for case in self.cases:
             case.causes.keep_only(case.open)
             case.failures.keep_only(case.open)
@@ -164,12 +172,14 @@ class Board(msgspec.Struct, omit_defaults=True):
 
     # --- new and resolved incidents ---------------------------------------------------------------
 
-    def _take(self, trouble: Trouble, cluster: str, now_ms: int) -> None:
-        case = next((it for it in self.cases if _goes_on(it, trouble, now_ms)), None)
+    def _take(self, trouble: OpenProblem, cluster: str, now_ms: int) -> None:
+        case = next((it for it in self.cases if _belongs_to_group(it, trouble, now_ms)), None)
         if case is None:
             home, shared = self._home(trouble, cluster, now_ms)
             since_ms = trouble.since_ms or now_ms
-            case = Case(trouble.subject, home, since_ms, trouble, shared, open={}, faults={})
+            case = IncidentGroup(
+                trouble.subject, home, since_ms, trouble, shared, open={}, faults={}
+            )
             self.cases.append(case)
             self._revise(case)
         self._ask(case, trouble, now_ms)
@@ -183,26 +193,26 @@ class Board(msgspec.Struct, omit_defaults=True):
             self._revise(case)
         if trouble.key not in case.open:
             case.times += 1
-            if not case.open and case.ended_ms and case.again < FLAPS:
+            if not case.open and case.ended_ms and case.again < FLAPPING_THRESHOLD:
                 case.since_ms = trouble.since_ms or now_ms
         case.open[trouble.key] = case.last = case.failures.named(trouble)
         case.ended_ms, case.how, case.was, case.left = 0, "", "", ""
 
-    def _revise(self, case: Case) -> None:
+    def _revise(self, case: IncidentGroup) -> None:
         self.revision += 1
         case.revision = self.revision
 
-    def _ask(self, case: Case, trouble: Trouble, now_ms: int) -> None:
+    def _ask(self, case: IncidentGroup, trouble: OpenProblem, now_ms: int) -> None:
         """Track approval requests.
 
         A new request cancels earlier acknowledgements, which predate its plan.
         """
-        if trouble.stage is Stage.PEOPLE:
+        if trouble.stage is NotificationStage.PEOPLE:
             case.asked_ms = 0  # People were asked to fix it manually, so the next approval request counts as new.
-        if trouble.stage is not Stage.ASKS:
+        if trouble.stage is not NotificationStage.ASKS:
             return
         before = case.open.get(trouble.key)
-        is_new = before is not None and before.stage is not Stage.ASKS
+        is_new = before is not None and before.stage is not NotificationStage.ASKS
         # The person who approved the last plan assumes that it worked and will not check again.
         was_in_vain = before is not None and trouble.approved > case.approved
         if was_in_vain or (is_new and now_ms - case.asked_ms >= SAME_PLAN_MS):
@@ -211,16 +221,20 @@ class Board(msgspec.Struct, omit_defaults=True):
             case.asked, case.outdated = case.asked + 1, [it for it in until_ms if it]
         case.asked_ms, case.approved = now_ms, trouble.approved
 
-    def _home(self, trouble: Trouble, cluster: str, now_ms: int) -> tuple[str, bool]:
+    def _home(self, trouble: OpenProblem, cluster: str, now_ms: int) -> tuple[str, bool]:
         """Return the notification name for a new incident, and whether that is a shared summary."""
-        name = name_of(cluster, trouble.key)
-        lively = [it for it in self.cases if it.open or now_ms - it.ended_ms < CALM_MS]
-        if trouble.is_own or len({it.home for it in lively if _has_own(it)}) < MOST_OWN:
+        name = notification_name(cluster, trouble.key)
+        lively = [it for it in self.cases if it.open or now_ms - it.ended_ms < REGROUP_WINDOW_MS]
+        if (
+            trouble.is_own
+            or len({it.home for it in lively if _has_separate_notification(it)})
+            < MAX_SEPARATE_NOTIFICATIONS
+        ):
             return name, False
         shared = next((it.home for it in lively if it.shared), "")
-        return shared or name_of(cluster, f"summary {trouble.key}"), True
+        return shared or notification_name(cluster, f"summary {trouble.key}"), True
 
-    def _end(self, present: Collection[str], situation: Situation, now_ms: int) -> None:
+    def _end(self, present: Collection[str], situation: EngineStatusReport, now_ms: int) -> None:
         told = {it.key: it for it in situation.ended}
         for case in self.cases:
             ended_ms = now_ms
@@ -228,7 +242,7 @@ class Board(msgspec.Struct, omit_defaults=True):
             for key in gone:
                 fault = fault_of(case.open[key])
                 case.faults[fault] = case.faults.pop(fault, 0) + 1
-                if len(case.faults) > MOST_FAULTS:
+                if len(case.faults) > MAX_TRACKED_FAULTS:
                     del case.faults[next(iter(case.faults))]
                 del case.open[key]
                 end = told.get(key)
@@ -241,20 +255,26 @@ class Board(msgspec.Struct, omit_defaults=True):
 
     # --- notification text ------------------------------------------------------------------------
 
-    def _message(self, cases: Sequence[Case], fleet: str, now_ms: int) -> Message:
+    def _message(
+        self, cases: Sequence[IncidentGroup], fleet: str, now_ms: int
+    ) -> NotificationMessage:
         stages = [_stage(case, now_ms) for case in cases]
         stage = max(stages, key=lambda it: it.rank)
-        open_ones = [case for case, its in zip(cases, stages, strict=True) if its is not Stage.OVER]
+        open_ones = [
+            case
+            for case, its in zip(cases, stages, strict=True)
+            if its is not NotificationStage.OVER
+        ]
         about = open_ones or cases
         if cases[0].shared:
             title, facts = _summary(cases, stages)
         else:
             title, facts = cases[0].title, _facts(cases[0], stage)
-        ended_ms = max(case.ended_ms for case in cases) if stage is Stage.OVER else 0
+        ended_ms = max(case.ended_ms for case in cases) if stage is NotificationStage.OVER else 0
         worst = cases[stages.index(stage)]
         keys = tuple(key for case in cases for key in case.open)
         urgent = [case for case, its in zip(cases, stages, strict=True) if its.is_urgent]
-        return Message(
+        return NotificationMessage(
             name=cases[0].home,
             fleet=fleet,
             stage=stage,
@@ -263,17 +283,21 @@ class Board(msgspec.Struct, omit_defaults=True):
             keys=keys,
             since_ms=min(case.since_ms for case in about),
             ended_ms=ended_ms,
-            settled=bool(ended_ms) and now_ms - ended_ms >= SETTLED_MS,
+            settled=bool(ended_ms) and now_ms - ended_ms >= RESOLVE_DELAY_MS,
             acknowledged=self._who(cases, now_ms),
-            do=worst.last.do if stage is not Stage.OVER else "" if worst.shared else worst.left,
+            do=worst.last.do
+            if stage is not NotificationStage.OVER
+            else ""
+            if worst.shared
+            else worst.left,
             asked=sum(case.asked for case in cases),
-            waits_until_ms=worst.last.waits_until_ms if stage is Stage.ASKS else 0,
+            waits_until_ms=worst.last.waits_until_ms if stage is NotificationStage.ASKS else 0,
             well_since_ms=worst.last.well_since_ms if worst.open and len(open_ones) == 1 else 0,
             revision=max(case.revision for case in urgent or cases),
-            is_storm=cases[0].shared or len(keys) > MOST_OWN,
+            is_storm=cases[0].shared or len(keys) > MAX_SEPARATE_NOTIFICATIONS,
         )
 
-    def _who(self, cases: Iterable[Case], now_ms: int) -> str:
+    def _who(self, cases: Iterable[IncidentGroup], now_ms: int) -> str:
         """Return who acknowledged the urgent incidents, or "" if any of them is unacknowledged."""
         said = [
             self._who_has(case, it)
@@ -283,81 +307,98 @@ class Board(msgspec.Struct, omit_defaults=True):
         ]
         return ", ".join(dict.fromkeys(said)) if all(said) else ""
 
-    def _who_has(self, case: Case, trouble: Trouble) -> str:
+    def _who_has(self, case: IncidentGroup, trouble: OpenProblem) -> str:
         told = self.acknowledged.get(trouble.key)
         counts = trouble.acknowledged_until_ms not in case.outdated
         return (trouble.acknowledged if counts else "") or (told.person if told is not None else "")
 
 
-def name_of(cluster: str, key: str) -> str:
+def notification_name(cluster: str, key: str) -> str:
     """Return the stable name of the notification whose first incident is ``key``."""
     return digest_of("message name", cluster.encode(), key.encode()).hex()[:20]
 
 
-def _has_own(case: Case) -> bool:
+def _has_separate_notification(case: IncidentGroup) -> bool:
     return not case.shared and not case.last.is_own
 
 
-def _goes_on(case: Case, trouble: Trouble, now_ms: int) -> bool:
-    lively = bool(case.open) or now_ms - case.ended_ms < CALM_MS
+def _belongs_to_group(case: IncidentGroup, trouble: OpenProblem, now_ms: int) -> bool:
+    lively = bool(case.open) or now_ms - case.ended_ms < REGROUP_WINDOW_MS
     return lively and case.subject == trouble.subject
 
 
-def _is_kept(case: Case, now_ms: int, standing: Collection[str]) -> bool:
+def _should_keep(case: IncidentGroup, now_ms: int, standing: Collection[str]) -> bool:
     calm_ms = 0 if case.open else now_ms - case.ended_ms
-    return calm_ms < (MOST_KEPT_MS if case.home in standing else CALM_MS)
+    return calm_ms < (MAX_UNDELIVERED_MS if case.home in standing else REGROUP_WINDOW_MS)
 
 
-def _trouble_of(alarm: Alarm) -> Trouble:
-    remedy = (Fact("You can", alarm.remedy),) if alarm.remedy else ()
+def _alarm_as_problem(alarm: EscalationAlarm) -> OpenProblem:
+    remedy = (NotificationField("You can", alarm.remedy),) if alarm.remedy else ()
     title = f"the swarm is in trouble: {alarm.why}"
-    return Trouble(alarm.id, alarm.kind, title, Stage.PEOPLE, remedy, is_own=True)
+    return OpenProblem(alarm.id, alarm.kind, title, NotificationStage.PEOPLE, remedy, is_own=True)
 
 
-def _stage(case: Case, now_ms: int) -> Stage:
-    if not case.open and (case.again < FLAPS or now_ms - case.ended_ms >= CALM_MS):
-        return Stage.OVER
+def _stage(case: IncidentGroup, now_ms: int) -> NotificationStage:
+    if not case.open and (
+        case.again < FLAPPING_THRESHOLD or now_ms - case.ended_ms >= REGROUP_WINDOW_MS
+    ):
+        return NotificationStage.OVER
     if any(it.is_planned for it in case.open.values()):
-        return Stage.MENDING
-    late = bool(case.open) and now_ms - case.since_ms >= PATIENCE_MS
-    if late or case.again >= LASTS_NOT:
-        return Stage.PEOPLE
-    return max([Stage.MENDING, *(it.stage for it in case.open.values())], key=lambda it: it.rank)
+        return NotificationStage.MENDING
+    late = bool(case.open) and now_ms - case.since_ms >= ESCALATION_TIMEOUT_MS
+    if late or case.again >= RECURRENCE_PAGE_THRESHOLD:
+        return NotificationStage.PEOPLE
+    return max(
+        [NotificationStage.MENDING, *(it.stage for it in case.open.values())],
+        key=lambda it: it.rank,
+    )
 
 
-def _facts(case: Case, stage: Stage) -> tuple[Fact, ...]:
-    if stage is Stage.OVER:
-        how = (Fact("How", case.how),) if case.how else ()
+def _facts(case: IncidentGroup, stage: NotificationStage) -> tuple[NotificationField, ...]:
+    if stage is NotificationStage.OVER:
+        how = (NotificationField("How", case.how),) if case.how else ()
         number = case.last.key.rpartition("#")[2]
         told = not case.last.is_own and number.isdigit()
-        return (*how, *((Fact("Its story", f"main.py incident show {number}"),) if told else ()))
+        return (
+            *how,
+            *((NotificationField("Its story", f"main.py incident show {number}"),) if told else ()),
+        )
     # Between two incidents of a flapping fault, the facts of the last one are no longer true.
-    facts = list(case.last.facts) if case.open else [Fact("Now", FLAPPING_BUT_RESOLVED)]
+    facts = (
+        list(case.last.facts) if case.open else [NotificationField("Now", FLAPPING_BUT_RESOLVED)]
+    )
     others = [it for it in case.open.values() if it.key != case.last.key]
-    facts += [Fact("Also open", "; ".join(it.title for it in others))] if others else []
+    facts += (
+        [NotificationField("Also open", "; ".join(it.title for it in others))] if others else []
+    )
     if case.again > 1:
-        lasts_not = "; mending it does not last" if case.again >= LASTS_NOT else ""
-        facts.insert(0, Fact("Again", f"it came {case.again} times{lasts_not}"))
-    elif stage is Stage.PEOPLE and case.last.stage is Stage.MENDING:
+        lasts_not = "; mending it does not last" if case.again >= RECURRENCE_PAGE_THRESHOLD else ""
+        facts.insert(0, NotificationField("Again", f"it came {case.again} times{lasts_not}"))
+    elif stage is NotificationStage.PEOPLE and case.last.stage is NotificationStage.MENDING:
         facts.insert(
-            0, Fact("Late", f"the swarm has not mended it for {PATIENCE_MS // 60_000} min")
+            0,
+            NotificationField(
+                "Late", f"the swarm has not mended it for {ESCALATION_TIMEOUT_MS // 60_000} min"
+            ),
         )
     return tuple(facts)
 
 
-def _summary(cases: Sequence[Case], stages: Sequence[Stage]) -> tuple[str, tuple[Fact, ...]]:
+def _summary(
+    cases: Sequence[IncidentGroup], stages: Sequence[NotificationStage]
+) -> tuple[str, tuple[NotificationField, ...]]:
     """Return a summary's title and facts: each open incident, and the number resolved."""
-    waits = {Stage.MENDING: "the swarm is on it"}
+    waits = {NotificationStage.MENDING: "the swarm is on it"}
     open_ones = [
-        Fact(case.title, waits.get(stage) or case.last.do or "needs you")
+        NotificationField(case.title, waits.get(stage) or case.last.do or "needs you")
         for case, stage in sorted(zip(cases, stages, strict=True), key=lambda it: -it[1].rank)
-        if stage is not Stage.OVER
+        if stage is not NotificationStage.OVER
     ]
     over = len(cases) - len(open_ones)
-    ended = (Fact("Over", f"{over} of {len(cases)}"),) if over else ()
+    ended = (NotificationField("Over", f"{over} of {len(cases)}"),) if over else ()
     if not open_ones:
-        told = tuple(Fact(case.title, case.how) for case in cases if case.how)
-        return _and_others([case.title for case in cases]), told[:MOST_TOLD]
+        told = tuple(NotificationField(case.title, case.how) for case in cases if case.how)
+        return _and_others([case.title for case in cases]), told[:MAX_RESOLVED_IN_SUMMARY]
     return _and_others([fact.label for fact in open_ones]), (*open_ones, *ended)
 
 

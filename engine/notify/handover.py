@@ -8,18 +8,18 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Protocol
 
-from engine.consensus.cluster.policy import Handover
-from engine.notify.channels.handover import handover_ways, told_before
-from engine.notify.delivery import Habit, Listener
-from engine.notify.engine_status import Alarm
-from engine.notify.journal import Journal
+from engine.consensus.cluster.policy import EscalationConfig
+from engine.notify.channels.handover import handover_channels, previously_delivered_alarms
+from engine.notify.delivery import DeliveryMode, DeliveryOptions
+from engine.notify.engine_status import EscalationAlarm
+from engine.notify.journal import DeliveryJournal
 from engine.notify.message import message_of
-from engine.notify.sender import Sender, Wanted
+from engine.notify.sender import DesiredNotification, Sender
 
 __all__ = ["HandOver"]
 
 
-class Named(Protocol):
+class ClusterIdentity(Protocol):
     """The name and id of the cluster that the alarms belong to, as provided by a genesis."""
 
     @property
@@ -28,7 +28,7 @@ class Named(Protocol):
     def cluster(self) -> bytes: ...
 
 
-class _Given:
+class _CallerClock:
     """Clock that returns the time that the caller last supplied."""
 
     now_ms = 0
@@ -43,26 +43,30 @@ class _Given:
 class HandOver:
     """Sender that delivers each alarm once to the ``[handover]`` channels."""
 
-    def __init__(self, ways: Handover, path: Path, genesis: Named) -> None:
+    def __init__(self, ways: EscalationConfig, path: Path, genesis: ClusterIdentity) -> None:
         """Resume from the delivery record at ``path``, and keep a journal next to it."""
-        self._genesis, self._before, self._clock = genesis, told_before(path), _Given()
-        self._journal = Journal(path.with_name(f"{path.name}.sqlite"))
+        self._genesis, self._before, self._clock = (
+            genesis,
+            previously_delivered_alarms(path),
+            _CallerClock(),
+        )
+        self._journal = DeliveryJournal(path.with_name(f"{path.name}.sqlite"))
         weakref.finalize(self, self._journal.close)
-        named = handover_ways(ways, self._clock).items()
+        named = handover_channels(ways, self._clock).items()
         self._senders = [Sender(name, way, self._journal, self._clock) for name, way in named]
         self.notices: tuple[str, ...] = ()
         """The delivery status of the newest alarm, as text."""
         self.is_stuck = False
         """Whether an alarm is still waiting for delivery."""
 
-    async def tell(self, alarms: Sequence[Alarm], now_ms: int) -> None:
+    async def tell(self, alarms: Sequence[EscalationAlarm], now_ms: int) -> None:
         """Send the undelivered alarms whose retry delay has passed."""
         self._clock.now_ms = now_ms
         fleet, cluster = self._genesis.name, self._genesis.cluster.hex()
         new = [message_of(it, fleet, cluster) for it in alarms if it.id not in self._before]
         for sender in self._senders:
             self._journal.let_go(sender.name, but={it.name for it in new})
-            sender.want([Wanted(it, Listener(Habit.ONCE)) for it in new])
+            sender.want([DesiredNotification(it, DeliveryOptions(DeliveryMode.ONCE)) for it in new])
             for _ in range(len(new) or 1):
                 await sender.send_next()
         why = "; ".join(it.why for it in self._senders if it.why)

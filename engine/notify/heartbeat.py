@@ -7,11 +7,11 @@ import aiohttp
 import structlog
 
 from engine.core.codec import Malformed
-from engine.notify.channel import NotTaken
-from engine.notify.http import ask
+from engine.notify.channel import DeliveryError
+from engine.notify.http import send_http_request
 from engine.notify.secrets import Secrets
 
-EVERY_S = 60.0
+HEARTBEAT_INTERVAL_S = 60.0
 
 log = structlog.get_logger()
 
@@ -31,7 +31,7 @@ class Heartbeat:
         while True:
             if is_well():
                 await self.beat()
-            await asyncio.sleep(EVERY_S)
+            await asyncio.sleep(HEARTBEAT_INTERVAL_S)
 
     async def beat(self) -> None:
         """Send one heartbeat.
@@ -40,9 +40,9 @@ class Heartbeat:
         """
         try:
             url = self._secrets.need("heartbeat-url")
-            answer = await ask(self._session, "GET", url, status_only=True)
+            answer = await send_http_request(self._session, "GET", url, status_only=True)
             self.why = "" if answer.status < 400 else f"it answered {answer.status}"
-        except (NotTaken, Malformed) as error:
+        except (DeliveryError, Malformed) as error:
             self.why = str(error)
         if self.why:
             log.warning("heartbeat_not_heard", why=self.why)

@@ -11,15 +11,15 @@ import aiohttp
 import msgspec
 from yarl import URL
 
-from engine.core.io.http_body import up_to
-from engine.notify.channel import NotTaken
+from engine.core.io.http_body import read_up_to
+from engine.notify.channel import DeliveryError
 
-WITHIN_S = 15.0
-MAX_ANSWER_BYTES = 8 << 20
+REQUEST_TIMEOUT_S = 15.0
+MAX_RESPONSE_BYTES = 8 << 20
 """Maximum size of a response. Slack's list of 1,000 channels takes 1 to 2 MB."""
 
 
-class Answer(NamedTuple):
+class ChannelHttpResponse(NamedTuple):
     """An HTTP response from a notification service."""
 
     status: int
@@ -44,7 +44,7 @@ def proxy_of(url: str) -> str | None:
     return urllib.request.getproxies().get("https")
 
 
-async def ask(
+async def send_http_request(
     session: aiohttp.ClientSession,
     method: str,
     url: str,
@@ -52,17 +52,17 @@ async def ask(
     headers: Mapping[str, str] | None = None,
     body: bytes | None = None,
     query: Mapping[str, str] | None = None,
-    within_s: float = WITHIN_S,
+    within_s: float = REQUEST_TIMEOUT_S,
     status_only: bool = False,
     as_written: bool = False,
-) -> Answer:
+) -> ChannelHttpResponse:
     """Send one HTTP request and return the response, without following redirects.
 
     With ``status_only`` the body is not read, whatever its size. With ``as_written`` the URL is not
     normalized, so ``%2F`` is preserved.
 
     Raises:
-        NotTaken: The request failed or timed out, or the response is too large.
+        DeliveryError: The request failed or timed out, or the response is too large.
     """
     try:
         async with (
@@ -77,23 +77,27 @@ async def ask(
                 proxy=proxy_of(url),
             ) as response,
         ):
-            data = b"" if status_only else await up_to(MAX_ANSWER_BYTES + 1, response.content)
-            if len(data) > MAX_ANSWER_BYTES:
-                why = f"its answer is longer than {MAX_ANSWER_BYTES >> 20} MiB"
-                raise NotTaken(why, may_have_arrived=True)
-            return Answer(
-                response.status, data, seconds_in(response.headers.get("Retry-After", ""))
+            data = (
+                b"" if status_only else await read_up_to(MAX_RESPONSE_BYTES + 1, response.content)
+            )
+            if len(data) > MAX_RESPONSE_BYTES:
+                why = f"its answer is longer than {MAX_RESPONSE_BYTES >> 20} MiB"
+                raise DeliveryError(why, may_have_arrived=True)
+            return ChannelHttpResponse(
+                response.status, data, parse_retry_after(response.headers.get("Retry-After", ""))
             )
     except aiohttp.ClientConnectorError as error:
         # The library's error message contains the full URL, which may be a secret.
         why = errno.errorcode.get(error.os_error.errno or 0, type(error).__name__)
-        raise NotTaken(f"it cannot be reached ({why})") from None
+        raise DeliveryError(f"it cannot be reached ({why})") from None
     except TimeoutError:
-        raise NotTaken(f"no answer within {within_s:g} s", may_have_arrived=True) from None
+        raise DeliveryError(f"no answer within {within_s:g} s", may_have_arrived=True) from None
     except (aiohttp.ClientError, OSError, ValueError) as error:
-        raise NotTaken(f"it broke off ({type(error).__name__})", may_have_arrived=True) from None
+        raise DeliveryError(
+            f"it broke off ({type(error).__name__})", may_have_arrived=True
+        ) from None
 
 
-def seconds_in(text: str) -> float:
+def parse_retry_after(text: str) -> float:
     """Parse ``Retry-After`` as seconds, capped at ten minutes. Return 0 if it is not a number."""
     return min(float(text), 600.0) if text.isascii() and text.isdigit() else 0.0

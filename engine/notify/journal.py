@@ -12,21 +12,21 @@ import structlog
 
 from engine.core.codec import Malformed
 from engine.core.io.sqlite_files import disk_error_message, is_disk_error
-from engine.notify.delivery import Act, Told
-from engine.notify.engine_status import Stage
+from engine.notify.delivery import DeliveredState, DeliveryAction
+from engine.notify.engine_status import NotificationStage
 
 MAX_SLOTS = 2_000
 """Maximum number of stored deliveries. Beyond that, the oldest resolved ones are deleted."""
-MOST_SHEETS = 1_000
+MAX_INCIDENT_PAGES = 1_000
 """Maximum number of stored incident web pages. Each takes up to 20 kB."""
 
 log = structlog.get_logger()
 
 
-class Intent(msgspec.Struct, frozen=True, omit_defaults=True):
+class DeliveryIntent(msgspec.Struct, frozen=True, omit_defaults=True):
     """A delivery that is about to be sent, or that was sent without a receipt."""
 
-    act: Act
+    act: DeliveryAction
     number: int
     digest: str
     """The digest of the message being delivered."""
@@ -44,7 +44,7 @@ CREATE TABLE IF NOT EXISTS state (id INTEGER PRIMARY KEY CHECK (id = 1), state B
 """
 
 
-class Journal:
+class DeliveryJournal:
     """SQLite store of completed and pending deliveries, incident web pages and the notifier's state."""
 
     def __init__(self, path: Path) -> None:
@@ -71,15 +71,15 @@ class Journal:
         self._unwritten: dict[tuple[str, ...], tuple[str, tuple[object, ...]]] = {}
         """The latest SQL statement for each row that has not yet been written to disk."""
 
-    def _read(self) -> Iterator[tuple[str, str, Told | None, Intent | None]]:
+    def _read(self) -> Iterator[tuple[str, str, DeliveredState | None, DeliveryIntent | None]]:
         for way, slot, told, intent in self._db.execute(
             "SELECT way, slot, told, intent FROM letters ORDER BY rowid"
         ):
             yield (
                 way,
                 slot,
-                None if told is None else msgspec.json.decode(told, type=Told),
-                None if intent is None else msgspec.json.decode(intent, type=Intent),
+                None if told is None else msgspec.json.decode(told, type=DeliveredState),
+                None if intent is None else msgspec.json.decode(intent, type=DeliveryIntent),
             )
 
     def close(self) -> None:
@@ -88,16 +88,16 @@ class Journal:
 
     # --- deliveries -------------------------------------------------------------------------------
 
-    def letter(self, way: str, slot: str) -> tuple[Told | None, Intent | None]:
+    def letter(self, way: str, slot: str) -> tuple[DeliveredState | None, DeliveryIntent | None]:
         """Return the last completed delivery and the pending one for a channel and slot."""
         return self._letters.get((way, slot), (None, None))
 
-    def intend(self, way: str, slot: str, intent: Intent) -> None:
+    def intend(self, way: str, slot: str, intent: DeliveryIntent) -> None:
         """Record a pending delivery before it is sent, or update it after a failed attempt."""
         told, _ = self.letter(way, slot)
         self._put(way, slot, told, intent)
 
-    def receive(self, way: str, slot: str, told: Told) -> None:
+    def receive(self, way: str, slot: str, told: DeliveredState) -> None:
         """Record that a notification was delivered."""
         self._put(way, slot, told, None)
 
@@ -108,9 +108,16 @@ class Journal:
         """
         for (its, slot), (told, intent) in list(self._letters.items()):
             if its == way and slot not in but and (intent or (told and told.stands)):
-                self._put(way, slot, told and msgspec.structs.replace(told, stage=Stage.OVER), None)
+                self._put(
+                    way,
+                    slot,
+                    told and msgspec.structs.replace(told, stage=NotificationStage.OVER),
+                    None,
+                )
 
-    def _put(self, way: str, slot: str, told: Told | None, intent: Intent | None) -> None:
+    def _put(
+        self, way: str, slot: str, told: DeliveredState | None, intent: DeliveryIntent | None
+    ) -> None:
         encoded = (None if it is None else msgspec.json.encode(it) for it in (told, intent))
         self._write(
             ("letter", way, slot),
@@ -210,7 +217,7 @@ class Journal:
         self._write(
             ("sheets",),
             "DELETE FROM sheets WHERE rowid <= (SELECT max(rowid) FROM sheets) - ?",
-            (MOST_SHEETS,),
+            (MAX_INCIDENT_PAGES,),
         )
 
     def _write(self, row: tuple[str, ...], statement: str, values: tuple[object, ...]) -> None:
@@ -219,7 +226,7 @@ class Journal:
         # better than no notification.
         if why := self._flush():
             log.warning("journal_not_written", why=why)
-            if len(self._unwritten) > MAX_SLOTS + MOST_SHEETS:
+            if len(self._unwritten) > MAX_SLOTS + MAX_INCIDENT_PAGES:
                 del self._unwritten[next(iter(self._unwritten))]
 
     def _flush(self) -> str:

@@ -4,10 +4,10 @@ from datetime import UTC, datetime
 
 import msgspec
 
-from engine.notify.channel import Letter
+from engine.notify.channel import Notification
 
 
-def body_of(letter: Letter, now_ms: int) -> bytes:
+def body_of(letter: Notification, now_ms: int) -> bytes:
     """Encode a notification as the JSON payload for webhooks and custom commands."""
     message = letter.message
     data = {
@@ -22,16 +22,16 @@ def body_of(letter: Letter, now_ms: int) -> bytes:
         "headline": message.headline(),
         "do": message.do,
         "acknowledged_by": message.acknowledged,
-        "since": iso(message.since_ms),
-        "ended": iso(message.ended_ms),
-        "waits_until": iso(message.waits_until_ms),
+        "since": iso_timestamp(message.since_ms),
+        "ended": iso_timestamp(message.ended_ms),
+        "waits_until": iso_timestamp(message.waits_until_ms),
         "url": message.url,
         "facts": {fact.label: fact.words for fact in message.facts},
     }
-    happened = iso(letter.happened_ms or now_ms)
+    happened = iso_timestamp(letter.happened_ms or now_ms)
     return msgspec.json.encode({"type": letter.event, "timestamp": happened, "data": data})
 
 
-def iso(at_ms: int) -> str | None:
+def iso_timestamp(at_ms: int) -> str | None:
     """Format Unix milliseconds as ISO 8601 in UTC, or return None for 0."""
     return datetime.fromtimestamp(at_ms / 1_000, UTC).isoformat() if at_ms else None

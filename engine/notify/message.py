@@ -6,24 +6,24 @@ from datetime import datetime, tzinfo
 import msgspec
 
 from engine.core.codec import digest_of, encode
-from engine.core.truncate import in_the_middle
-from engine.notify.engine_status import TRACE, Alarm, Fact, Stage
-from engine.notify.summary.formatting import span as exactly
+from engine.core.truncate import truncate_middle
+from engine.notify.engine_status import TRACE, EscalationAlarm, NotificationField, NotificationStage
+from engine.notify.summary.formatting import format_time_span as exactly
 
-MOST_WORDS = 300
+MAX_TEXT_CHARACTERS = 300
 """Maximum length of one piece of external text."""
 MAX_TRACE_LINE = 160
 
 
-class Message(msgspec.Struct, frozen=True, omit_defaults=True):
+class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
     """The current content of a notification about one incident or a group of incidents."""
 
     name: str
     """The notification's id. It never changes and is never reused."""
     fleet: str
-    stage: Stage
+    stage: NotificationStage
     title: str
-    facts: tuple[Fact, ...] = ()
+    facts: tuple[NotificationField, ...] = ()
     keys: tuple[str, ...] = ()
     """The keys of the open incidents and alarms in the notification."""
     since_ms: int = 0
@@ -44,7 +44,7 @@ class Message(msgspec.Struct, frozen=True, omit_defaults=True):
     """Time since which user requests succeed again while the incident is still open, otherwise 0."""
     waits_until_ms: int = 0
     """The deadline for approving the plan, or 0 if no plan is waiting."""
-    alarm: Alarm | None = None
+    alarm: EscalationAlarm | None = None
     """The alarm to send, for channels that receive each alarm only once."""
     cluster: str = ""
     """The id of the cluster that raised ``alarm``."""
@@ -58,7 +58,7 @@ class Message(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def is_over(self) -> bool:
         """Whether all incidents in the notification are resolved."""
-        return self.stage is Stage.OVER
+        return self.stage is NotificationStage.OVER
 
     @property
     def is_open_page(self) -> bool:
@@ -74,14 +74,14 @@ class Message(msgspec.Struct, frozen=True, omit_defaults=True):
     def subject(self) -> str:
         """Return the subject line without the status, such as ``[shop] Payments crashed``."""
         mark = "TEST, ignore this: " if self.is_test else ""
-        return plain(f"{mark}[{self.fleet}] {self.title}")
+        return to_plain_line(f"{mark}[{self.fleet}] {self.title}")
 
     def headline(self) -> str:
         """Return the subject and status in one line, such as ``[shop] Payments crashed.
 
         Restart it.``.
         """
-        return plain(f"{self.subject().rstrip('.')}. {self.status.rstrip('.')}.")
+        return to_plain_line(f"{self.subject().rstrip('.')}. {self.status.rstrip('.')}.")
 
     @property
     def status(self) -> str:
@@ -99,75 +99,85 @@ class Message(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 _STATUS = {
-    Stage.OVER: "It is over",
-    Stage.MENDING: "The swarm is on it",
-    Stage.ASKS: "It waits for your word",
-    Stage.PEOPLE: "It needs you",
+    NotificationStage.OVER: "It is over",
+    NotificationStage.MENDING: "The swarm is on it",
+    NotificationStage.ASKS: "It waits for your word",
+    NotificationStage.PEOPLE: "It needs you",
 }
 
 
-def message_of(alarm: Alarm, fleet: str, cluster: str) -> Message:
+def message_of(alarm: EscalationAlarm, fleet: str, cluster: str) -> NotificationMessage:
     """Convert ``alarm`` to a message for channels that receive each alarm only once."""
     name = f"{cluster[:12]} {alarm.id}"
-    return Message(name, fleet, Stage.PEOPLE, alarm.why, alarm=alarm, cluster=cluster)
+    return NotificationMessage(
+        name, fleet, NotificationStage.PEOPLE, alarm.why, alarm=alarm, cluster=cluster
+    )
 
 
-def plain(text: str, most: int = MOST_WORDS) -> str:
+def to_plain_line(text: str, most: int = MAX_TEXT_CHARACTERS) -> str:
     """Return ``text`` as one line without invisible characters, at most ``most`` characters long."""
     seen = "".join(" " if unicodedata.category(it)[0] in "CZ" else it for it in text)
-    return in_the_middle(" ".join(seen.split()), most)
+    return truncate_middle(" ".join(seen.split()), most)
 
 
-def text_lines(fact: Fact, most: int = MOST_WORDS) -> list[str]:
+def text_lines(fact: NotificationField, most: int = MAX_TEXT_CHARACTERS) -> list[str]:
     """Return the printable lines of ``fact``, each of at most ``most`` characters.
 
     Only a stack trace has more than one line.
     """
     if fact.label != TRACE:
-        return [plain(fact.words, most)]
-    return [plain(it, min(most, MAX_TRACE_LINE)) for it in fact.words.splitlines()]
+        return [to_plain_line(fact.words, most)]
+    return [to_plain_line(it, min(most, MAX_TRACE_LINE)) for it in fact.words.splitlines()]
 
 
-def as_text(fact: Fact) -> str:
+def as_text(fact: NotificationField) -> str:
     """Format ``fact`` for a plain-text message. A stack trace is indented below its label."""
     if fact.label != TRACE:
         return f"{fact.label}: {fact.words}"
     return "\n    ".join([f"{fact.label}:", *text_lines(fact)])
 
 
-def clock(at_ms: int, zone: tzinfo | None) -> str:
+def format_time_of_day(at_ms: int, zone: tzinfo | None) -> str:
     """Format a time of day with its time zone, such as ``02:14 CET``."""
     return f"{datetime.fromtimestamp(at_ms / 1_000, zone).astimezone(zone):%H:%M %Z}"
 
 
-def lines_of(message: Message, zone: tzinfo | None) -> list[Fact]:
+def lines_of(message: NotificationMessage, zone: tzinfo | None) -> list[NotificationField]:
     """Return all the labeled lines shown below the headline, including the times."""
-    began = [Fact("Since", clock(message.since_ms, zone))] if message.since_ms else []
+    began = (
+        [NotificationField("Since", format_time_of_day(message.since_ms, zone))]
+        if message.since_ms
+        else []
+    )
     lasted = exactly(message.ended_ms - message.since_ms)
-    ended = f"{clock(message.ended_ms, zone)}, after {lasted}" if message.ended_ms else ""
+    ended = (
+        f"{format_time_of_day(message.ended_ms, zone)}, after {lasted}" if message.ended_ms else ""
+    )
     # Put the link first, because a long message is truncated at the end.
-    page = [Fact("Its page", message.url)] if message.url else []
-    asked = clock(message.waits_until_ms, zone) if message.waits_until_ms else ""
+    page = [NotificationField("Its page", message.url)] if message.url else []
+    asked = format_time_of_day(message.waits_until_ms, zone) if message.waits_until_ms else ""
     return [
         *page,
-        *well_again(message, zone),
+        *recovery_facts(message, zone),
         *(it for it in message.facts if it.label != TRACE),
-        *([Fact("The plan waits until", asked)] if asked else []),
+        *([NotificationField("The plan waits until", asked)] if asked else []),
         *began,
-        *([Fact("Over", ended)] if ended else []),
+        *([NotificationField("Over", ended)] if ended else []),
         *(it for it in message.facts if it.label == TRACE),
     ]
 
 
-def well_again(message: Message, zone: tzinfo | None) -> list[Fact]:
+def recovery_facts(message: NotificationMessage, zone: tzinfo | None) -> list[NotificationField]:
     """Return a line saying that users have recovered, if they have and the incident is still open."""
     if not message.well_since_ms or message.is_over:
         return []
-    since = f"served again since {clock(message.well_since_ms, zone)}"
-    return [Fact("Users", f"{since}; it is over once all agents see everything as usual")]
+    since = f"served again since {format_time_of_day(message.well_since_ms, zone)}"
+    return [
+        NotificationField("Users", f"{since}; it is over once all agents see everything as usual")
+    ]
 
 
-def span(seconds: int) -> str:
+def format_seconds(seconds: int) -> str:
     """Format a duration as ``40 s``, ``12 min`` or ``3 h 5 min``."""
     if seconds < 120:
         return f"{max(0, seconds)} s"

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable
 
 import msgspec
 
-from engine.notify.engine_status import Alarm, Failure, Stage, Trouble
+from engine.notify.engine_status import EscalationAlarm, Failure, NotificationStage, OpenProblem
 
 MAX_RETURNS = 3
 """Maximum number of notifications for a fault that alternates with others.
@@ -17,7 +17,7 @@ FORGET_FAILURE_MS = 600_000
 """A failure that has been absent for this long is new when it returns."""
 
 
-def fault_of(trouble: Trouble) -> str:
+def fault_of(trouble: OpenProblem) -> str:
     """Return a name for an incident's fault that is the same each time the fault occurs."""
     return trouble.fault or trouble.title
 
@@ -39,7 +39,7 @@ class CauseHistory(msgspec.Struct, omit_defaults=True):
     is_repeat: bool = False
     """Whether the latest incident was taken for a repeat, and so had no notification."""
 
-    def observe(self, trouble: Trouble) -> bool:
+    def observe(self, trouble: OpenProblem) -> bool:
         """Record ``trouble`` and return whether it needs a notification of its own."""
         fault = fault_of(trouble)
         causes = self.by_incident.get(trouble.key)
@@ -63,7 +63,7 @@ class CauseHistory(msgspec.Struct, omit_defaults=True):
         """Drop the incidents that are not in ``keys``."""
         self.by_incident = {key: it for key, it in self.by_incident.items() if key in keys}
 
-    def _is_new_incident(self, trouble: Trouble, fault: str) -> bool:
+    def _is_new_incident(self, trouble: OpenProblem, fault: str) -> bool:
         if not self.latest:
             # The first incident opens the notification, so its first cause adds none.
             self._count(fault)
@@ -95,13 +95,13 @@ class FailureHistory(msgspec.Struct, omit_defaults=True):
     newest: dict[str, str] = {}
     """By open incident, the latest failure that had a notification of its own."""
 
-    def begin(self, trouble: Trouble, causes: CauseHistory, now_ms: int) -> None:
+    def begin(self, trouble: OpenProblem, causes: CauseHistory, now_ms: int) -> None:
         """Record a new incident. Its first notification covers the failures that it has by then."""
         self._end_all_but(trouble.failures)
         if trouble.key in causes.by_incident and not causes.is_repeat:
             self.reported |= {it.text: _Reported(now_ms) for it in trouble.failures}
 
-    def observe(self, trouble: Trouble, causes: CauseHistory, now_ms: int) -> bool:
+    def observe(self, trouble: OpenProblem, causes: CauseHistory, now_ms: int) -> bool:
         """Record the failures of ``trouble`` and return whether one needs a notification."""
         recent = [it for it in self.reported.items() if now_ms - it[1].seen_ms < FORGET_FAILURE_MS]
         self.reported = dict(recent[-MAX_CAUSES:])
@@ -121,13 +121,13 @@ class FailureHistory(msgspec.Struct, omit_defaults=True):
         for text in self.reported.keys() - {it.text for it in failures}:
             self.reported[text].has_ended = True
 
-    def named(self, trouble: Trouble) -> Trouble:
+    def named(self, trouble: OpenProblem) -> OpenProblem:
         """Return ``trouble`` with its new failure first in the title, while that failure lasts."""
         text = self.newest.get(trouble.key)
         failure = next((it for it in trouble.failures if it.text == text), None)
         if failure is None:
             return trouble
-        is_for_people = trouble.stage is Stage.PEOPLE and failure.service
+        is_for_people = trouble.stage is NotificationStage.PEOPLE and failure.service
         return msgspec.structs.replace(
             trouble,
             title=f"New failure: {failure.text}. Already open: {trouble.title}",
@@ -135,7 +135,7 @@ class FailureHistory(msgspec.Struct, omit_defaults=True):
         )
 
     def _is_new(
-        self, failure: Failure, trouble: Trouble, causes: CauseHistory, now_ms: int
+        self, failure: Failure, trouble: OpenProblem, causes: CauseHistory, now_ms: int
     ) -> bool:
         known = self.reported.get(failure.text)
         if known is not None and (failure.is_initial or not known.has_ended):
@@ -151,7 +151,7 @@ class FailureHistory(msgspec.Struct, omit_defaults=True):
         return not is_covered and times <= MAX_RETURNS
 
 
-def _new_failures(trouble: Trouble) -> list[str]:
+def _new_failures(trouble: OpenProblem) -> list[str]:
     return [
         it.text
         for it in trouble.failures
@@ -164,7 +164,9 @@ class AlarmCauses(msgspec.Struct, omit_defaults=True):
 
     by_alarm: dict[str, list[str]] = {}
 
-    def renamed(self, alarms: Iterable[Alarm], troubles: Iterable[Trouble]) -> list[Alarm]:
+    def renamed(
+        self, alarms: Iterable[EscalationAlarm], troubles: Iterable[OpenProblem]
+    ) -> list[EscalationAlarm]:
         """Return ``alarms``, with a new id for each alarm whose incident has a new cause."""
         troubles = list(troubles)
         failures = {it.key: _new_failures(it) for it in troubles}

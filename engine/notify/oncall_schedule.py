@@ -13,7 +13,7 @@ DAY, WEEK = 24 * 60, 7 * 24 * 60
 _CLOCK = re.compile(r"([01]?[0-9]|2[0-4]):([0-5][0-9])")
 
 
-class Span(NamedTuple):
+class WeeklyShift(NamedTuple):
     """A time range on certain weekdays.
 
     A shift that passes midnight belongs to its starting day.
@@ -29,16 +29,16 @@ class Span(NamedTuple):
         return any((minute - day * DAY - self.begins) % WEEK < self.lasts for day in self.days)
 
 
-def spans_of(when: str | Sequence[str]) -> tuple[Span, ...]:
+def parse_shifts(when: str | Sequence[str]) -> tuple[WeeklyShift, ...]:
     """Parse shifts written as ``mon-fri 08:00-20:00``, ``sat,sun`` or ``20:00-08:00``.
 
     Raises:
         ValueError: A shift is invalid.
     """
-    return tuple(map(_span, (when,) if isinstance(when, str) else when))
+    return tuple(map(_parse_shift, (when,) if isinstance(when, str) else when))
 
 
-def _span(text: str) -> Span:
+def _parse_shift(text: str) -> WeeklyShift:
     words = text.lower().split()
     hours = words.pop() if words and ":" in words[-1] else "00:00-24:00"
     try:
@@ -48,7 +48,7 @@ def _span(text: str) -> Span:
         raise ValueError(
             f"when: {text!r} is no time of the week; write mon-fri 08:00-20:00, or sat,sun"
         ) from None
-    return Span(days, begins, (ends - begins) % DAY or DAY)
+    return WeeklyShift(days, begins, (ends - begins) % DAY or DAY)
 
 
 def _minute(text: str) -> int:
@@ -69,18 +69,18 @@ def _day(text: str) -> int:
     return [it if text == it else it[:3] for it in DAYS].index(text)
 
 
-def is_on(when: str | Sequence[str], now: datetime) -> bool:
+def is_on_duty(when: str | Sequence[str], now: datetime) -> bool:
     """Check whether the local time ``now`` is within the shifts ``when``. Empty means always."""
     minute = now.weekday() * DAY + now.hour * 60 + now.minute
-    return not when or any(it.covers(minute) for it in spans_of(when))
+    return not when or any(it.covers(minute) for it in parse_shifts(when))
 
 
-def gaps(rota: Iterable[str | Sequence[str]]) -> list[str]:
+def schedule_gaps(rota: Iterable[str | Sequence[str]]) -> list[str]:
     """Return the times of the week at which nobody is on call, formatted for display."""
     each = list(rota)
     if not each or not all(each):
         return []
-    spans = [span for when in each for span in spans_of(when)]
+    spans = [span for when in each for span in parse_shifts(when)]
     edges = {(d * DAY + s.begins + it) % WEEK for s in spans for d in s.days for it in (0, s.lasts)}
     found: list[tuple[int, int]] = []
     for begins, ends in pairwise(sorted({0, WEEK, *edges})):
@@ -91,9 +91,11 @@ def gaps(rota: Iterable[str | Sequence[str]]) -> list[str]:
         found.append((begins, ends))
     if len(found) > 1 and found[0][0] == 0 and found[-1][1] == WEEK:
         found.append((found.pop()[0], found.pop(0)[1]))
-    return [f"{_said(begins)} to {_said(ends)}" for begins, ends in found]
+    return [
+        f"{_format_week_minute(begins)} to {_format_week_minute(ends)}" for begins, ends in found
+    ]
 
 
-def _said(minute: int) -> str:
+def _format_week_minute(minute: int) -> str:
     day, rest = divmod(minute % WEEK, DAY)
     return f"{DAYS[day][:3]} {rest // 60:02}:{rest % 60:02}"

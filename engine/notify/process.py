@@ -12,48 +12,48 @@ import structlog
 
 from engine.core.clock import Clock, SystemClock
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
-from engine.core.process.child_config import leave_orders, orders_in
-from engine.core.process.instance_lock import holder_of, move_in
+from engine.core.paths import DataPaths
+from engine.core.process.child_config import read_child_config, write_child_config
+from engine.core.process.instance_lock import init_locked_process, lock_holder_pid
 from engine.core.signing import Ed25519Signer, Signer
-from engine.notify.ask_subprocess import Asking
-from engine.notify.channel_setup import crew_of, zone_of
-from engine.notify.channels.discord import Discord
+from engine.notify.ask_subprocess import AskRunner
+from engine.notify.channel_setup import build_channels, zone_of
+from engine.notify.channels.discord import DiscordChannel
 from engine.notify.channels.discord_clicks import DiscordClicks
-from engine.notify.channels.handover import told_before
-from engine.notify.channels.pagerduty_responses import PagerDutyAnswers
-from engine.notify.channels.slack import Slack
+from engine.notify.channels.handover import previously_delivered_alarms
+from engine.notify.channels.pagerduty_responses import PagerDutyResponsePoller
+from engine.notify.channels.slack import SlackChannel
 from engine.notify.channels.slack_clicks import SlackClicks
-from engine.notify.channels.slack_questions import Questions
-from engine.notify.channels.telegram import Telegram
-from engine.notify.channels.telegram_responses import TelegramAnswers
-from engine.notify.delivery import Habit
-from engine.notify.dispatcher import Dispatcher, Member
+from engine.notify.channels.slack_questions import SlackQuestionHandler
+from engine.notify.channels.telegram import TelegramChannel
+from engine.notify.channels.telegram_responses import TelegramResponseListener
+from engine.notify.delivery import DeliveryMode
+from engine.notify.dispatcher import ChannelProfile, Dispatcher
 from engine.notify.engine_socket import serve_engine
-from engine.notify.engine_status import Situation, Word
+from engine.notify.engine_status import EngineStatusReport, NotifierReply
 from engine.notify.heartbeat import Heartbeat
-from engine.notify.journal import Journal
-from engine.notify.message import Message, message_of
-from engine.notify.message import clock as time_of_day
-from engine.notify.responses import Answer
+from engine.notify.journal import DeliveryJournal
+from engine.notify.message import NotificationMessage, message_of
+from engine.notify.message import format_time_of_day as time_of_day
+from engine.notify.responses import NotificationResponse
 from engine.notify.secrets import Secrets
-from engine.notify.self_monitoring import SILENT_MS
-from engine.notify.sender import Sender, Wanted
-from engine.notify.settings import Orders, Tell
-from engine.notify.web.pages import Pages
+from engine.notify.self_monitoring import ENGINE_SILENCE_MS
+from engine.notify.sender import DesiredNotification, Sender
+from engine.notify.settings import NotifierProcessConfig, NotifyConfig
+from engine.notify.web.pages import IncidentWebPages
 
-THINK_EVERY_S = 0.25
-LOOK_EVERY_S, MOST_ALONE_S = 1.0, 86_400.0
+DISPATCH_INTERVAL_S = 0.25
+ENGINE_POLL_INTERVAL_S, MAX_WITHOUT_ENGINE_S = 1.0, 86_400.0
 """While the engine is down: how often to check for a new one, and how long to keep running."""
-BROKEN_S = 5.0
+TASK_RESTART_DELAY_S = 5.0
 """Delay before a crashed auxiliary task is restarted."""
-MOST_EARLY = 64
+MAX_EARLY_RESPONSES = 64
 """Maximum number of responses buffered at startup until the current notifications are known."""
 
 log = structlog.get_logger()
 
 
-class _Ear(Protocol):
+class _ResponseSource(Protocol):
     """A task that receives people's acknowledgements and notes from one channel."""
 
     why: str
@@ -64,7 +64,7 @@ class _Ear(Protocol):
         ...
 
 
-async def _beside(run: Callable[[], Awaitable[None]]) -> None:
+async def _keep_restarting(run: Callable[[], Awaitable[None]]) -> None:
     """Run an auxiliary task and restart it after errors, so that a bug in it cannot stop notifications."""
     while True:
         try:
@@ -72,10 +72,10 @@ async def _beside(run: Callable[[], Awaitable[None]]) -> None:
         except Exception as error:
             # Log only the type, because the message may contain a secret URL.
             log.error("broken_beside", why=type(error).__name__)
-        await asyncio.sleep(BROKEN_S)
+        await asyncio.sleep(TASK_RESTART_DELAY_S)
 
 
-def _has(secrets: Secrets, name: str) -> bool:
+def _has_secret(secrets: Secrets, name: str) -> bool:
     try:
         return bool(secrets.find(name))
     except Malformed as error:
@@ -83,21 +83,21 @@ def _has(secrets: Secrets, name: str) -> bool:
         return False
 
 
-def write_orders(paths: RunPaths, orders: Orders) -> None:
+def write_notifier_config(paths: DataPaths, orders: NotifierProcessConfig) -> None:
     """Save the notifier's configuration in the data directory for its next start."""
-    leave_orders(paths.teller_orders, orders)
+    write_child_config(paths.teller_orders, orders)
 
 
-def read_orders(paths: RunPaths) -> Orders:
+def read_notifier_config(paths: DataPaths) -> NotifierProcessConfig:
     """Read the notifier's configuration from the data directory.
 
     Raises:
         Malformed: The file is missing or invalid.
     """
-    return orders_in(paths.teller_orders, Orders)
+    return read_child_config(paths.teller_orders, NotifierProcessConfig)
 
 
-async def run_teller(paths: RunPaths) -> None:
+async def run_notifier(paths: DataPaths) -> None:
     """Run the notifier for the data directory ``paths`` until cancelled.
 
     Raises:
@@ -105,32 +105,32 @@ async def run_teller(paths: RunPaths) -> None:
         KeyFileError: The notifier's key is unusable.
     """
     # Allow only one notifier, because two would send everything twice.
-    await move_in(paths.teller, "teller")
-    orders = read_orders(paths)
+    await init_locked_process(paths.teller, "teller")
+    orders = read_notifier_config(paths)
     signer = Ed25519Signer.load_or_create(paths.teller / "key")
-    with closing(Journal(paths.teller_journal)) as journal:
+    with closing(DeliveryJournal(paths.teller_journal)) as journal:
         async with aiohttp.ClientSession() as session:
-            teller = Teller(paths, orders, signer, journal, session, SystemClock())
+            teller = Notifier(paths, orders, signer, journal, session, SystemClock())
             await teller.run()
 
 
-async def until_replaced(paths: RunPaths) -> None:
+async def until_replaced(paths: DataPaths) -> None:
     """Wait for a new engine to start, for at most a day, so the notifier can report the outage."""
-    for _ in range(int(MOST_ALONE_S / LOOK_EVERY_S)):
-        await asyncio.sleep(LOOK_EVERY_S)
-        if holder_of(paths.engine) or not paths.teller.exists():
+    for _ in range(int(MAX_WITHOUT_ENGINE_S / ENGINE_POLL_INTERVAL_S)):
+        await asyncio.sleep(ENGINE_POLL_INTERVAL_S)
+        if lock_holder_pid(paths.engine) or not paths.teller.exists():
             return
 
 
-class Teller:
+class Notifier:
     """The running notifier: a dispatcher that decides what to send, and a task for each channel."""
 
     def __init__(
         self,
-        paths: RunPaths,
-        orders: Orders,
+        paths: DataPaths,
+        orders: NotifierProcessConfig,
         signer: Signer,
-        journal: Journal,
+        journal: DeliveryJournal,
         session: aiohttp.ClientSession,
         clock: Clock,
     ) -> None:
@@ -139,9 +139,11 @@ class Teller:
         self._signer = signer
         self._journal = journal
         self._clock = clock
-        self._tell = tell = orders.tell or Tell()
+        self._tell = tell = orders.tell or NotifyConfig()
         secrets = Secrets(tell.secrets)
-        crew = list(crew_of(tell, secrets, session, clock, journal.newest_receipt, orders.handover))
+        crew = list(
+            build_channels(tell, secrets, session, clock, journal.newest_receipt, orders.handover)
+        )
         self.senders = {
             it.member.name: Sender(it.member.name, it.way, journal, clock, it.gap_s, self._called)
             for it in crew
@@ -151,38 +153,42 @@ class Teller:
         self._dispatcher = self._go_on([it.member for it in crew])
         self._persons = {it.member.name: it.member.person for it in crew}
         self._to = {it.member.name: it.member.to for it in crew}
-        self._told_once = {it.member.name for it in crew if it.member.habit is Habit.ONCE}
-        self._told_before = told_before(paths.engine / "handover.jsonl")
+        self._told_once = {it.member.name for it in crew if it.member.habit is DeliveryMode.ONCE}
+        self._told_before = previously_delivered_alarms(paths.engine / "handover.jsonl")
         self.pages = None
         if tell.public_url:
-            self.pages = Pages(tell, paths.links_key, journal, self.take, clock)
-        self._situation: Situation | None = None
+            self.pages = IncidentWebPages(tell, paths.links_key, journal, self.take, clock)
+        self._situation: EngineStatusReport | None = None
         self._heard_ms = 0
         self._knows_messages = False
-        self._early: deque[Answer] = deque(maxlen=MOST_EARLY)
+        self._early: deque[NotificationResponse] = deque(maxlen=MAX_EARLY_RESPONSES)
         self._heartbeat = Heartbeat(secrets, session) if tell.heartbeat else None
-        self._questions: Questions | None = None
-        self._ears: dict[str, _Ear] = {}
+        self._questions: SlackQuestionHandler | None = None
+        self._ears: dict[str, _ResponseSource] = {}
         """The response listener of each channel, by channel name."""
-        self._with_warnings: list[TelegramAnswers | Discord] = []
+        self._with_warnings: list[TelegramResponseListener | DiscordChannel] = []
         for one in crew:
-            if isinstance(one.way, Slack) and _has(secrets, "slack-app-token"):
-                asking, has_model = Asking(paths.private), paths.scribe_socket.exists
-                self._questions = Questions(one.way, asking, self.incident_at, has_model, clock)
+            if isinstance(one.way, SlackChannel) and _has_secret(secrets, "slack-app-token"):
+                asking, has_model = AskRunner(paths.private), paths.scribe_socket.exists
+                self._questions = SlackQuestionHandler(
+                    one.way, asking, self.incident_at, has_model, clock
+                )
                 clicks = SlackClicks(one.way, session, self.take, self._questions.take)
                 self._ears["Slack"] = clicks
-            elif isinstance(one.way, Telegram):
+            elif isinstance(one.way, TelegramChannel):
                 message_at = partial(journal.standing_below, "telegram")
-                self._ears["Telegram"] = telegram = TelegramAnswers(one.way, self.take, message_at)
+                self._ears["Telegram"] = telegram = TelegramResponseListener(
+                    one.way, self.take, message_at
+                )
                 self._with_warnings.append(telegram)
-            elif isinstance(one.way, Discord):
+            elif isinstance(one.way, DiscordChannel):
                 self._ears["Discord"] = DiscordClicks(one.way, secrets, session, self.take)
                 self._with_warnings.append(one.way)
-        if "pagerduty" in self.senders and _has(secrets, "pagerduty-api-token"):
-            answers = PagerDutyAnswers(tell, secrets, session, self._alerts, self.take)
+        if "pagerduty" in self.senders and _has_secret(secrets, "pagerduty-api-token"):
+            answers = PagerDutyResponsePoller(tell, secrets, session, self._alerts, self.take)
             self._ears["PagerDuty"] = answers
 
-    def _go_on(self, members: list[Member]) -> Dispatcher:
+    def _go_on(self, members: list[ChannelProfile]) -> Dispatcher:
         try:
             return Dispatcher(self._tell, members, self._journal.state)
         except Malformed as error:
@@ -195,23 +201,23 @@ class Teller:
         async with serve_engine(self._paths.teller_socket, self.hear), asyncio.TaskGroup() as tasks:
             tasks.create_task(self._think())
             if self.pages is not None:
-                tasks.create_task(_beside(self.pages.server.run))
+                tasks.create_task(_keep_restarting(self.pages.server.run))
             for sender in self.senders.values():
                 tasks.create_task(sender.run())
             for ear in self._ears.values():
-                tasks.create_task(_beside(ear.run))
+                tasks.create_task(_keep_restarting(ear.run))
             if self._questions is not None:
-                tasks.create_task(_beside(self._questions.run))
+                tasks.create_task(_keep_restarting(self._questions.run))
             if self._heartbeat is not None:
-                tasks.create_task(_beside(partial(self._heartbeat.run, self._is_well)))
+                tasks.create_task(_keep_restarting(partial(self._heartbeat.run, self._is_well)))
 
     # --- engine status ----------------------------------------------------------------------------
 
-    def hear(self, situation: Situation) -> Word:
+    def hear(self, situation: EngineStatusReport) -> NotifierReply:
         """Store the engine's status, and reply with warnings and submissions for the ledger."""
         self._situation, self._heard_ms = situation, self._monotonic_ms()
         said = self._dispatcher.say(situation, self._signer, self._clock.unix_ms())
-        return Word(self.notices, said)
+        return NotifierReply(self.notices, said)
 
     @property
     def notices(self) -> tuple[str, ...]:
@@ -260,7 +266,7 @@ class Teller:
     async def _think(self) -> None:
         while True:
             self.think()
-            await asyncio.sleep(THINK_EVERY_S)
+            await asyncio.sleep(DISPATCH_INTERVAL_S)
 
     def think(self) -> None:
         """Compute the current notifications, save the state and update each channel's sender."""
@@ -288,21 +294,24 @@ class Teller:
             if name in self._told_once:
                 self._journal.let_go(name, but={it.name for it, _ in rows})
                 letters = [
-                    Wanted(it, how)
+                    DesiredNotification(it, how)
                     for it, how in rows
                     if it.alarm and it.alarm.id not in self._told_before
                 ]
             else:
-                letters = [Wanted(self._linked(it, self._persons[name]), how) for it, how in rows]
+                letters = [
+                    DesiredNotification(self._linked(it, self._persons[name]), how)
+                    for it, how in rows
+                ]
             self.senders[name].want(letters)
 
-    def _linked(self, message: Message, person: str) -> Message:
+    def _linked(self, message: NotificationMessage, person: str) -> NotificationMessage:
         return message if self.pages is None else self.pages.linked(message, person)
 
-    def _has(self, way: str, message: Message) -> bool:
+    def _has(self, way: str, message: NotificationMessage) -> bool:
         return self.senders[way].has(message)
 
-    def _called(self, way: str, message: Message) -> None:
+    def _called(self, way: str, message: NotificationMessage) -> None:
         if self._situation is not None and way not in self._told_once:
             self._dispatcher.called(way, message, self._situation, self._clock.unix_ms())
             if self.pages is not None:
@@ -310,7 +319,7 @@ class Teller:
             # Save immediately, because the page will not be sent again just to be recorded.
             self._journal.keep(self._dispatcher.state)
 
-    def take(self, answer: Answer) -> None:
+    def take(self, answer: NotificationResponse) -> None:
         """Process a person's response to a notification."""
         if not self._knows_messages:
             # A response can arrive before the first dispatch has determined the notifications.
@@ -336,4 +345,4 @@ class Teller:
             return False
         silent_ms = self._monotonic_ms() - self._heard_ms
         stuck = any(it.is_page_stuck for it in self.senders.values())
-        return self._situation.ready and silent_ms < SILENT_MS and not stuck
+        return self._situation.ready and silent_ms < ENGINE_SILENCE_MS and not stuck

@@ -13,7 +13,7 @@ from pathlib import Path
 import platformdirs
 
 from engine.core.codec import Malformed
-from engine.core.process.child_config import secret_in, withheld
+from engine.core.process.child_config import hidden_environment, read_secret_file
 
 SECRETS: Mapping[str, str] = {
     "slack-bot-token": "xoxb-…, of your Slack app",
@@ -63,7 +63,7 @@ class Secrets:
         """
         if found := self._environment.get(variable_of(name), "").strip():
             return found
-        return secret_in(self.folder / name, "secret", may_be_missing=True)
+        return read_secret_file(self.folder / name, "secret", may_be_missing=True)
 
     def is_exposed(self, name: str) -> bool:
         """Check whether the secret is in the environment, where the user's other programs can read it."""
@@ -85,10 +85,10 @@ class Secrets:
 
 
 @contextmanager
-def kept_from_others() -> Generator[Mapping[str, str] | None]:
+def withhold_notifier_secrets() -> Generator[Mapping[str, str] | None]:
     """Remove the secrets from this process's environment, so that children do not inherit them.
 
     Yield the full environment for the notifier process, or None if it contains no secrets.
     """
-    with withheld(map(variable_of, SECRETS)) as ours:
+    with hidden_environment(map(variable_of, SECRETS)) as ours:
         yield {**os.environ, **ours} if ours else None

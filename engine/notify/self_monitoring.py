@@ -5,33 +5,35 @@ They cover a lost quorum, missing telemetry, a silent engine or node, low disk s
 
 from collections.abc import Iterable
 
-from engine.notify.engine_status import Alarm, Away, Situation
+from engine.notify.engine_status import EngineStatusReport, EscalationAlarm, UnreachableNode
 
 DEAD_MAN_MS = 15_000
 """An alarm is raised after this long without a quorum or without telemetry."""
-START_MS = 300_000
+STARTUP_GRACE_MS = 300_000
 """An alarm is raised if the swarm has not become healthy this long after startup."""
-SILENT_MS = 10_000
+ENGINE_SILENCE_MS = 10_000
 """The engine counts as silent after this long. It normally reports every two seconds."""
-DISK_MS = 600_000
+DISK_ALARM_RESET_MS = 600_000
 """Free space must last this long before a new disk alarm is raised, so a disk near the threshold does not page all night."""
 
-MOST_NAMED = 5
+MAX_LISTED_SERVICES = 5
 NO_QUORUM = "fewer agents than a quorum are well"
 NO_TELEMETRY = "telemetry is stale"
 NO_ENGINE = "the engine says nothing"
 
 
-class LowDisk:
+class LowDiskAlarm:
     """Source of one alarm for each period of low disk space in the data directory."""
 
-    def __init__(self, patience_ms: int = DISK_MS, alarm: Alarm | None = None) -> None:
+    def __init__(
+        self, patience_ms: int = DISK_ALARM_RESET_MS, alarm: EscalationAlarm | None = None
+    ) -> None:
         """Start without an alarm, or resume with a previously raised ``alarm``."""
         self._patience_ms = patience_ms
         self._alarm = alarm
         self._low_ms = 0
 
-    def step(self, now_ms: int, trouble: str, remedy: str) -> Alarm | None:
+    def step(self, now_ms: int, trouble: str, remedy: str) -> EscalationAlarm | None:
         """Return the disk alarm at Unix time ``now_ms``, or None if ``trouble`` is empty."""
         if not trouble:
             if self._alarm is not None and now_ms - self._low_ms >= self._patience_ms:
@@ -39,11 +41,13 @@ class LowDisk:
             return None
         self._low_ms = now_ms
         if self._alarm is None:
-            self._alarm = Alarm(id=f"disk-{now_ms}", kind="disk", why=trouble, remedy=remedy)
+            self._alarm = EscalationAlarm(
+                id=f"disk-{now_ms}", kind="disk", why=trouble, remedy=remedy
+            )
         return self._alarm
 
 
-class DeadMan:
+class DeadManAlarm:
     """Source of one alarm for each period in which the swarm is unhealthy for too long."""
 
     def __init__(self, patience_ms: int = DEAD_MAN_MS) -> None:
@@ -52,7 +56,7 @@ class DeadMan:
         self._well_ms: int | None = None
         self._told = False
 
-    def step(self, now_ms: int, *, well: bool, why: str) -> Alarm | None:
+    def step(self, now_ms: int, *, well: bool, why: str) -> EscalationAlarm | None:
         """Return an alarm once the swarm has been unhealthy for too long.
 
         ``now_ms`` is monotonic.
@@ -62,21 +66,23 @@ class DeadMan:
         if self._told or self._well_ms is None or now_ms - self._well_ms < self._patience_ms:
             return None
         self._told = True
-        return Alarm(id=f"dead-man-{self._well_ms}", kind="dead-man", why=why)
+        return EscalationAlarm(id=f"dead-man-{self._well_ms}", kind="dead-man", why=why)
 
 
-class OwnAlarms:
+class SelfMonitor:
     """Tracker of all active alarms about the swarm's own health."""
 
-    def __init__(self, standing: Iterable[Alarm] = ()) -> None:
+    def __init__(self, standing: Iterable[EscalationAlarm] = ()) -> None:
         """Resume with the alarms that were active before, so a notifier restart resolves none."""
         by_kind = {alarm.kind: alarm for alarm in standing}
-        self._dead_man, self._low_disk = DeadMan(), LowDisk(alarm=by_kind.get("disk"))
+        self._dead_man, self._low_disk = DeadManAlarm(), LowDiskAlarm(alarm=by_kind.get("disk"))
         self._dead = by_kind.get("dead-man")
         self._disk, self._ledger = by_kind.get("disk"), by_kind.get("ledger")
         self._began_ms: int | None = None
 
-    def step(self, situation: Situation, silent_ms: int, now_ms: int) -> tuple[Alarm, ...]:
+    def step(
+        self, situation: EngineStatusReport, silent_ms: int, now_ms: int
+    ) -> tuple[EscalationAlarm, ...]:
         """Update and return the active alarms.
 
         Args:
@@ -84,7 +90,7 @@ class OwnAlarms:
             silent_ms: The age of that status.
             now_ms: The current time on a monotonic clock.
         """
-        silent = silent_ms >= SILENT_MS
+        silent = silent_ms >= ENGINE_SILENCE_MS
         well = situation.ready and not situation.blind and not silent
         why = NO_ENGINE if silent else NO_TELEMETRY if situation.blind else NO_QUORUM
         # The swarm is known to be healthy only as of the engine's last report.
@@ -94,29 +100,31 @@ class OwnAlarms:
             self._began_ms = now_ms
         if well:
             self._dead, self._began_ms = None, now_ms
-        elif self._dead is None and (raised or now_ms - self._began_ms >= START_MS):
+        elif self._dead is None and (raised or now_ms - self._began_ms >= STARTUP_GRACE_MS):
             name = f"dead-man-{situation.at_ms}"
-            self._dead = Alarm(name, "dead-man", why, remedy="look: main.py doctor")
+            self._dead = EscalationAlarm(name, "dead-man", why, remedy="look: main.py doctor")
         disk = self._low_disk.step(situation.at_ms, situation.disk, situation.make_room)
         self._disk = disk or (self._disk if situation.entries_missing else None)
         if situation.ledger:
             name = self._ledger.id if self._ledger else f"ledger-{situation.at_ms}"
-            self._ledger = Alarm(name, "ledger", situation.ledger, remedy=situation.ledger_remedy)
+            self._ledger = EscalationAlarm(
+                name, "ledger", situation.ledger, remedy=situation.ledger_remedy
+            )
         elif not situation.entries_missing:
             self._ledger = None
-        away = map(_silence_of, situation.away)
+        away = map(_unreachable_node_alarm, situation.away)
         return (*filter(None, (self._dead, self._disk, self._ledger)), *away)
 
 
-def _silence_of(away: Away) -> Alarm:
+def _unreachable_node_alarm(away: UnreachableNode) -> EscalationAlarm:
     """Return the alarm for a node that has stopped reporting.
 
     It stays active until the node is back.
     """
-    named = ", ".join(away.services[:MOST_NAMED])
-    more = len(away.services) - MOST_NAMED
+    named = ", ".join(away.services[:MAX_LISTED_SERVICES])
+    more = len(away.services) - MAX_LISTED_SERVICES
     what = f"{named}{f' and {more} more' if more > 0 else ''}"
-    return Alarm(
+    return EscalationAlarm(
         f"away-{away.place}-{away.since_ms}",
         "dead-man",
         f"{away.place} is not heard, so nothing watches {what} there",

@@ -13,43 +13,51 @@ import structlog
 
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
-from engine.notify.channel import NEVER_S, Letter, NotTaken, Way
-from engine.notify.delivery import Act, Habit, Listener, Told, next_act, reply_due, told_by
-from engine.notify.journal import Intent, Journal
-from engine.notify.message import Message, plain
+from engine.notify.channel import PERMANENT_ERROR_RETRY_S, Channel, DeliveryError, Notification
+from engine.notify.delivery import (
+    DeliveredState,
+    DeliveryAction,
+    DeliveryMode,
+    DeliveryOptions,
+    delivered_state_after,
+    next_delivery_action,
+    reply_due,
+)
+from engine.notify.journal import DeliveryIntent, DeliveryJournal
+from engine.notify.message import NotificationMessage, to_plain_line
 
 FIRST_PAUSE_S = 1.0
 MAX_PAUSE_S = 60.0
-PAGE_PAUSE_S = 5.0
+MAX_PAGE_PAUSE_S = 5.0
 """Maximum delay between attempts to deliver a page, so that it arrives within ten seconds after the channel recovers."""
-LOOK_EVERY_S = 0.5
+POLL_INTERVAL_S = 0.5
 REPLIES = "/replies"
 """Suffix of the journal slot for a notification's thread replies."""
 
 log = structlog.get_logger()
 
 
-class Wanted(NamedTuple):
+class DesiredNotification(NamedTuple):
     """A notification that a channel should show, with the channel's delivery options."""
 
-    message: Message
-    listener: Listener
+    message: NotificationMessage
+    listener: DeliveryOptions
 
 
-class Due(NamedTuple):
+class DueDelivery(NamedTuple):
     """A delivery that is due now."""
 
-    act: Act
+    act: DeliveryAction
     slot: str
-    wanted: Wanted
+    wanted: DesiredNotification
 
     @property
-    def message(self) -> Message:
+    def message(self) -> NotificationMessage:
         """The message to deliver."""
         return self.wanted.message
 
 
-class Pause(NamedTuple):
+class DeliveryBackoff(NamedTuple):
     """The retry state after failed deliveries, timed on a monotonic clock."""
 
     began_ms: int
@@ -59,9 +67,9 @@ class Pause(NamedTuple):
 
     def is_over(self, now_ms: int, *, is_page: bool) -> bool:
         """Check whether the retry delay has passed."""
-        most_s = PAGE_PAUSE_S if is_page else MAX_PAUSE_S
+        most_s = MAX_PAGE_PAUSE_S if is_page else MAX_PAUSE_S
         pause_s = self.asked_s or min(most_s, FIRST_PAUSE_S * 2 ** min(self.failures - 1, 10))
-        return now_ms - self.began_ms >= int(1_000 * min(pause_s, NEVER_S))
+        return now_ms - self.began_ms >= int(1_000 * min(pause_s, PERMANENT_ERROR_RETRY_S))
 
 
 class Sender:
@@ -70,11 +78,11 @@ class Sender:
     def __init__(
         self,
         name: str,
-        way: Way,
-        journal: Journal,
+        way: Channel,
+        journal: DeliveryJournal,
         clock: Clock,
         gap_s: float = 0.0,
-        called: Callable[[str, Message], None] = lambda _way, _message: None,
+        called: Callable[[str, NotificationMessage], None] = lambda _way, _message: None,
     ) -> None:
         """Set up the sender for the channel ``way``.
 
@@ -87,19 +95,19 @@ class Sender:
         self._clock = clock
         self._gap_s = gap_s
         self._called = called
-        self._wanted: Sequence[Wanted] = ()
-        self._pauses: dict[str, Pause] = {}
+        self._wanted: Sequence[DesiredNotification] = ()
+        self._pauses: dict[str, DeliveryBackoff] = {}
         """The backoff state by slot. The empty key applies to the whole channel."""
         self.why = ""
         """The reason why the last delivery failed, or empty if it succeeded."""
         self.stuck_ms = 0
         """Time since which deliveries have been failing, or 0 if none is."""
 
-    def want(self, wanted: Sequence[Wanted]) -> None:
+    def want(self, wanted: Sequence[DesiredNotification]) -> None:
         """Replace the set of notifications that the channel should show."""
         self._wanted = wanted
 
-    def has(self, message: Message) -> bool:
+    def has(self, message: NotificationMessage) -> bool:
         """Check whether ``message`` was delivered as a page in the current paging round."""
         told, _ = self._journal.letter(self.name, message.name)
         rounds = [it.listener.round for it in self._wanted if it.message.name == message.name]
@@ -115,7 +123,7 @@ class Sender:
         """Send due deliveries until cancelled."""
         while True:
             sent = await self.send_next()
-            await asyncio.sleep(self._gap_s if sent else LOOK_EVERY_S)
+            await asyncio.sleep(self._gap_s if sent else POLL_INTERVAL_S)
 
     async def send_next(self) -> bool:
         """Send the most urgent due delivery. Return False if none is due or it failed."""
@@ -129,33 +137,33 @@ class Sender:
             return False
         return await self._send(max(ready, key=self._urgency), now_ms)
 
-    def _urgency(self, due: Due) -> tuple[int, int]:
+    def _urgency(self, due: DueDelivery) -> tuple[int, int]:
         """Return a sort key by urgency. At equal urgency, deliveries that keep failing go last."""
         pause = self._pauses.get(due.slot)
         return due.message.stage.rank, -pause.failures if pause else 0
 
-    def _pauses_now(self, due: Due) -> bool:
+    def _pauses_now(self, due: DueDelivery) -> bool:
         now_ms = self._clock.monotonic_ns() // 1_000_000
         # Retry ``[handover]`` slowly, because its receiver may page someone on each failed attempt.
-        is_page = due.message.is_open_page and due.wanted.listener.habit is not Habit.ONCE
+        is_page = due.message.is_open_page and due.wanted.listener.habit is not DeliveryMode.ONCE
         pauses = [self._pauses[it] for it in ("", due.slot) if it in self._pauses]
         return not all(it.is_over(now_ms, is_page=is_page) for it in pauses)
 
-    def _due(self, wanted: Wanted, now_ms: int) -> list[Due]:
+    def _due(self, wanted: DesiredNotification, now_ms: int) -> list[DueDelivery]:
         message, listener = wanted
         told, intent = self._journal.letter(self.name, message.name)
         unsure = intent is not None and intent.may_have_arrived
-        if listener.habit is Habit.IN_PLACE:
+        if listener.habit is DeliveryMode.IN_PLACE:
             # Send the reply first: in a storm the message is edited constantly, and edits alert
             # nobody.
             slot = message.name + REPLIES
             reply, _ = self._journal.letter(self.name, slot)
             if reply_due(message, told, reply, listener, now_ms):
-                return [Due(Act.REPLY, slot, wanted)]
-        act = next_act(message, told, listener, now_ms, unsure=unsure)
-        return [] if act is None else [Due(act, message.name, wanted)]
+                return [DueDelivery(DeliveryAction.REPLY, slot, wanted)]
+        act = next_delivery_action(message, told, listener, now_ms, unsure=unsure)
+        return [] if act is None else [DueDelivery(act, message.name, wanted)]
 
-    async def _send(self, due: Due, now_ms: int) -> bool:
+    async def _send(self, due: DueDelivery, now_ms: int) -> bool:
         told, before = self._journal.letter(self.name, due.slot)
         number = told.number if told is not None else 0
         repeats = False
@@ -165,33 +173,38 @@ class Sender:
             number = before.number - 1 if repeats else before.number
         maybe = before is not None and before.may_have_arrived
         due_ms = before.due_ms if before is not None and repeats else now_ms
-        intent = Intent(due.act, number + 1, due.message.digest, due_ms=due_ms)
+        intent = DeliveryIntent(due.act, number + 1, due.message.digest, due_ms=due_ms)
         self._journal.intend(self.name, due.slot, intent)
-        letter = Letter(
+        letter = Notification(
             due.act,
             due.message,
             f"{due.slot.replace('/', '-')}-{intent.number}",
-            repeats=maybe and (repeats or due.act is Act.OPEN),
+            repeats=maybe and (repeats or due.act is DeliveryAction.OPEN),
             receipt=self._receipt(due, told),
             due_ms=due_ms,
         )
         try:
             receipt = await self._way.send(letter)
-        except (NotTaken, Malformed) as error:
+        except (DeliveryError, Malformed) as error:
             self._failed(due, intent, maybe=maybe, error=error, now_ms=now_ms)
             return False
         except Exception as error:
             # A bug in one channel must not stop the others.
             log.exception("way_broken", way=self.name)
-            why = NotTaken(f"internal error: {type(error).__name__}", may_have_arrived=True)
+            why = DeliveryError(f"internal error: {type(error).__name__}", may_have_arrived=True)
             self._failed(due, intent, maybe=maybe, error=why, now_ms=now_ms)
             return False
         # Record the page before the receipt. After the receipt it is not resent, so a crash would
         # lose the record.
-        is_silent = due.wanted.listener.habit is Habit.IN_PLACE and due.act is not Act.REPLY
+        is_silent = (
+            due.wanted.listener.habit is DeliveryMode.IN_PLACE
+            and due.act is not DeliveryAction.REPLY
+        )
         if due.message.is_open_page and not is_silent:
             self._called(self.name, due.message)
-        taken = told_by(due.message, due.wanted.listener, intent.number, now_ms, receipt)
+        taken = delivered_state_after(
+            due.message, due.wanted.listener, intent.number, now_ms, receipt
+        )
         self._journal.receive(self.name, due.slot, taken)
         self._pauses.pop(due.slot, None)
         self._pauses.pop("", None)
@@ -199,16 +212,22 @@ class Sender:
         log.info("told", way=self.name, act=due.act, message=due.message.name)
         return True
 
-    def _receipt(self, due: Due, told: Told | None) -> dict[str, str]:
+    def _receipt(self, due: DueDelivery, told: DeliveredState | None) -> dict[str, str]:
         """Return the channel's ids for the message, or for the thread's root if this is a reply."""
-        if due.act is Act.REPLY:
+        if due.act is DeliveryAction.REPLY:
             told, _ = self._journal.letter(self.name, due.message.name)
         return told.receipt if told is not None else {}
 
     def _failed(
-        self, due: Due, intent: Intent, *, maybe: bool, error: NotTaken | Malformed, now_ms: int
+        self,
+        due: DueDelivery,
+        intent: DeliveryIntent,
+        *,
+        maybe: bool,
+        error: DeliveryError | Malformed,
+        now_ms: int,
     ) -> None:
-        if isinstance(error, NotTaken):
+        if isinstance(error, DeliveryError):
             maybe, asked_s = maybe or error.may_have_arrived, error.again_s
             scope = due.slot if error.only_this else ""
         else:
@@ -217,8 +236,8 @@ class Sender:
         self._journal.intend(self.name, due.slot, tried)
         failures = self._pauses[scope].failures if scope in self._pauses else 0
         began_ms = self._clock.monotonic_ns() // 1_000_000
-        self._pauses[scope] = Pause(began_ms, failures + 1, asked_s)
-        self.why, self.stuck_ms = plain(str(error)), self.stuck_ms or now_ms
+        self._pauses[scope] = DeliveryBackoff(began_ms, failures + 1, asked_s)
+        self.why, self.stuck_ms = to_plain_line(str(error)), self.stuck_ms or now_ms
         log.warning("not_told", way=self.name, act=due.act, message=due.message.name, why=self.why)
 
 

@@ -12,20 +12,20 @@ from zoneinfo import ZoneInfo
 
 import msgspec
 
-from engine.consensus.cluster.policy import Handover
+from engine.consensus.cluster.policy import EscalationConfig
 from engine.core.codec import Malformed
-from engine.core.io.toml_files import tables_in
-from engine.notify.oncall_schedule import is_on, spans_of
+from engine.core.io.toml_files import read_toml
+from engine.notify.oncall_schedule import is_on_duty, parse_shifts
 
-PAGING = ("pagerduty", "command", "apprise", "mail")
+PAGING_CHANNELS = ("pagerduty", "command", "apprise", "mail")
 """The channels that can page someone, most reliable first. This is the default paging order."""
-CHATS = ("slack", "telegram", "discord")
+CHAT_CHANNELS = ("slack", "telegram", "discord")
 """The channels that show one message per incident and edit it in place."""
-WAYS = ("slack", "webhook", *PAGING, "telegram", "discord", "teams")
+CHANNELS = ("slack", "webhook", *PAGING_CHANNELS, "telegram", "discord", "teams")
 HANDOVER = "handover"
 """Name for the channels of the policy's ``[handover]`` table, which paging steps cannot use."""
 Seconds = Annotated[int, msgspec.Meta(ge=30, le=7 * 86_400)]
-Words = str | tuple[str, ...]
+StringOrList = str | tuple[str, ...]
 
 
 LOOPBACK = ("127.0.0.1", "::1", "localhost")
@@ -48,16 +48,16 @@ def check_url(field: str, url: str) -> None:
         raise ValueError(f"{field} must be https, or http on this machine")
 
 
-class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class PagingStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """One step of the paging escalation: a channel, its recipients and a timeout."""
 
     by: str
     """The channel: pagerduty, mail, command, apprise, slack, webhook, telegram, discord or teams."""
-    to: Words = ()
+    to: StringOrList = ()
     """For mail, the recipients' addresses. For a command, extra arguments to append."""
     wait_s: Seconds = 600
     """Seconds to wait for an acknowledgement before the next step is also paged."""
-    when: Words = ()
+    when: StringOrList = ()
     """The on-call hours in the time zone ``zone``, such as ``mon-fri 08:00-20:00``.
 
     Empty means always.
@@ -65,10 +65,10 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def __post_init__(self) -> None:
         """Reject invalid on-call hours."""
-        spans_of(self.when)
+        parse_shifts(self.when)
 
 
-class Smtp(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class SmtpConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Settings of the SMTP server for email notifications."""
 
     server: str = "127.0.0.1:25"
@@ -89,7 +89,7 @@ class Smtp(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             raise ValueError("tls: none is for a server on this machine")
 
 
-class Addresses(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class ChannelApiUrls(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Overrides of the notification services' API URLs, for a proxy or a test server."""
 
     slack: str = "https://slack.com/api/"
@@ -106,14 +106,14 @@ class Addresses(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
                 check_url(f"addresses.{name}", url)
 
 
-class Tell(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class NotifyConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The notification settings, from the ``[tell]`` table."""
 
     slack: str = ""
     """The Slack channel that gets one message per incident, edited as the incident changes."""
     webhook: bool | str = False
     """The URL that gets a signed webhook for every incident, or ``true`` to read the URL from a secret."""
-    mail: Words = ()
+    mail: StringOrList = ()
     """The email addresses to notify when an incident needs a person."""
     command: tuple[str, ...] = ()
     """A program and its arguments, run without a shell.
@@ -122,7 +122,7 @@ class Tell(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
     apprise: bool = False
     """Whether to notify the Apprise services listed in the secret ``apprise-urls``."""
-    page: str | tuple[str | Step, ...] = ()
+    page: str | tuple[str | PagingStep, ...] = ()
     """The paging steps, in escalation order."""
     region: Literal["us", "eu"] = "us"
     """The PagerDuty service region."""
@@ -139,8 +139,8 @@ class Tell(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Whether to request the URL in the secret ``heartbeat-url`` every minute while the swarm is healthy."""
     secrets: str = ""
     """The directory that holds the secrets. Defaults to the user's config directory."""
-    smtp: Smtp = Smtp()
-    addresses: Addresses = Addresses()
+    smtp: SmtpConfig = SmtpConfig()
+    addresses: ChannelApiUrls = ChannelApiUrls()
     public_url: str = ""
     """The URL at which people's phones can reach ``listen``.
 
@@ -177,10 +177,10 @@ class Tell(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
                 "Use the number from “Copy Role ID”, @here or @everyone"
             )
         for step in self.steps:
-            if step.by not in WAYS:
-                raise ValueError(f"page: {step.by!r} is no way; there are {', '.join(WAYS)}")
+            if step.by not in CHANNELS:
+                raise ValueError(f"page: {step.by!r} is no way; there are {', '.join(CHANNELS)}")
         missing = {step.by for step in self.steps if not self.has(step.by)}
-        if needed := missing & {"command", "webhook", "teams", *CHATS}:
+        if needed := missing & {"command", "webhook", "teams", *CHAT_CHANNELS}:
             raise ValueError(f"page names {min(needed)}, and nothing says which: add {min(needed)}")
         if self.public_url:
             check_url("public_url", self.public_url)
@@ -192,11 +192,11 @@ class Tell(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         self.is_quiet(0)
 
     @property
-    def steps(self) -> tuple[Step, ...]:
+    def steps(self) -> tuple[PagingStep, ...]:
         """The paging steps in order, without mail steps that have no recipient and would only add delay."""
         named = (self.page,) if isinstance(self.page, str) else self.page
-        named = named or tuple(by for by in PAGING if self.has(by))
-        steps = (it if isinstance(it, Step) else Step(it) for it in named)
+        named = named or tuple(by for by in PAGING_CHANNELS if self.has(by))
+        steps = (it if isinstance(it, PagingStep) else PagingStep(it) for it in named)
         return tuple(it for it in steps if it.by != "mail" or it.to or self.mail)
 
     @property
@@ -209,7 +209,7 @@ class Tell(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """Return the indexes of the steps on duty at ``now_ms``, or all steps if none is."""
         now = datetime.fromtimestamp(now_ms / 1_000, ZoneInfo(self.zone) if self.zone else None)
         steps = self.steps
-        found = {number for number, it in enumerate(steps) if is_on(it.when, now)}
+        found = {number for number, it in enumerate(steps) if is_on_duty(it.when, now)}
         return found or set(range(len(steps)))
 
     def has(self, way: str) -> bool:
@@ -237,30 +237,30 @@ class Tell(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return begins <= now < ends if begins <= ends else now >= begins or now < ends
 
 
-class Orders(msgspec.Struct, frozen=True):
+class NotifierProcessConfig(msgspec.Struct, frozen=True):
     """The configuration that the engine passes to the notifier in a file in the notifier's directory."""
 
-    tell: Tell | None = None
-    handover: Handover = Handover()
+    tell: NotifyConfig | None = None
+    handover: EscalationConfig = EscalationConfig()
 
     @property
     def ways(self) -> list[str]:
         """The names of the configured channels, as accepted by ``main.py tell --test``."""
-        tell = self.tell or Tell()
+        tell = self.tell or NotifyConfig()
         called = {step.by for step in tell.steps}
-        ways = [way for way in WAYS if tell.has(way) or way in called]
+        ways = [way for way in CHANNELS if tell.has(way) or way in called]
         return [*ways, HANDOVER] if self.handover.command or self.handover.webhook else ways
 
 
-def read_tell(path: Path) -> Tell | None:
+def read_notify_config(path: Path) -> NotifyConfig | None:
     """Read the ``[tell]`` table from a TOML file, or return None if there is none.
 
     Raises:
         Malformed: The file or the table is invalid.
     """
     try:
-        found = tables_in(path).get("tell")
-        return None if found is None else msgspec.convert(found, Tell)
+        found = read_toml(path).get("tell")
+        return None if found is None else msgspec.convert(found, NotifyConfig)
     except FileNotFoundError:
         return None
     except OSError as error:

@@ -8,37 +8,37 @@ from typing import NamedTuple
 
 import structlog
 
-from engine.config.loader import bound_in, settings_of
-from engine.consensus.bus.nats import NatsBus, reach_bus, show_bus_key
+from engine.config.loader import binding_digests, settings_of
+from engine.consensus.bus.nats import NatsBus, connect_to_bus, create_and_publish_bus_key
 from engine.consensus.client import Submitter
 from engine.consensus.cluster.bootstrap import (
     check_key,
-    constitution,
-    introduce,
+    publish_key_for_bootstrap,
+    wait_for_genesis,
     wait_s,
 )
 from engine.consensus.cluster.genesis import ACTUATOR, Genesis
-from engine.consensus.ledger.epoch_file import read_beginnings, read_charters
+from engine.consensus.ledger.epoch_file import read_epoch_configs, read_unverified_epoch_proofs
 from engine.core.clock import SystemClock
-from engine.core.paths import RunPaths
-from engine.core.process.instance_lock import move_in
-from engine.core.process.until import until
+from engine.core.paths import DataPaths
+from engine.core.process.instance_lock import init_locked_process
+from engine.core.process.until import run_until_event
 from engine.core.signing import Ed25519Signer, Ed25519Verifier
 from engine.core.types import Operation
 from engine.remediation.actuator.actuator import Actuator
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.remediation.actuator.freeze_sync import FreezeSync
 from engine.remediation.actuator.freeze_tcp import serve_freeze_port
-from engine.remediation.actuator.journal import Journal
-from engine.server.executors import open_hands
+from engine.remediation.actuator.journal import ActionJournal
+from engine.server.executors import open_executor
 
-MAX_ORDERS = 64
+MAX_QUEUED_REQUESTS = 64
 """Further requests are dropped. Agents resend a request until its outcome is reported."""
 
 log = structlog.get_logger()
 
 
-class LogOnceReached:
+class DeferredReporter:
     """A ``Reporter`` whose submissions wait until the bus is connected."""
 
     def __init__(self) -> None:
@@ -54,7 +54,7 @@ class LogOnceReached:
         return await submitter.submit(operations)
 
 
-class Abroad(NamedTuple):
+class RemoteActuatorAddresses(NamedTuple):
     """Addresses for an actuator whose bus and clients are on other machines."""
 
     servers: tuple[str, ...]
@@ -63,7 +63,7 @@ class Abroad(NamedTuple):
     """The listen address for freeze and unfreeze commands."""
 
 
-async def run_actuator(paths: RunPaths, abroad: Abroad | None = None) -> None:
+async def run_actuator(paths: DataPaths, abroad: RemoteActuatorAddresses | None = None) -> None:
     """Run the actuator for the data directory ``paths`` until cancelled.
 
     Raises:
@@ -71,60 +71,63 @@ async def run_actuator(paths: RunPaths, abroad: Abroad | None = None) -> None:
         KeyFileError: The actuator's key cannot be used.
     """
     # Ensure that two actuators never run at the same time.
-    await move_in(paths.actuator, "actuator", 0.0 if abroad is None else wait_s(paths))
+    await init_locked_process(paths.actuator, "actuator", 0.0 if abroad is None else wait_s(paths))
     signer = Ed25519Signer.load_or_create(paths.actuator / "key")
-    await introduce(paths, ACTUATOR, signer)
-    genesis, rules, manifest = await constitution(paths)
+    await publish_key_for_bootstrap(paths, ACTUATOR, signer)
+    genesis, rules, manifest = await wait_for_genesis(paths)
     check_key(genesis, ACTUATOR, signer, paths.actuator / "key")
     if abroad is not None:
-        show_bus_key(paths, ACTUATOR)
+        create_and_publish_bus_key(paths, ACTUATOR)
     clock, verifier = SystemClock(), Ed25519Verifier()
     # Load the epochs that were verified before this restart. Later ones come from the ledger.
-    _, *known = read_charters(paths.charters, genesis, verifier)
+    _, *known = read_epoch_configs(paths.charters, genesis, verifier)
     while True:
-        async with open_hands(paths, clock) as executor:
-            with closing(Journal(paths.actuator / "journal.sqlite")) as journal:
-                ordered = LogOnceReached()
+        async with open_executor(paths, clock) as executor:
+            with closing(ActionJournal(paths.actuator / "journal.sqlite")) as journal:
+                ordered = DeferredReporter()
                 actuator = Actuator(
                     genesis, rules, manifest, verifier, journal, executor, ordered, clock
                 )
-                actuator.bound = bound_in(settings_of(paths))
+                actuator.bound = binding_digests(settings_of(paths))
                 for charter in known:
                     actuator.begin(charter)
                 actuator.another_fleet.clear()
                 # Listen before connecting to the bus, so that freezing works even if the bus is
                 # down.
                 async with _freeze_listener(paths, abroad, actuator, signer):
-                    await _work(paths, abroad, actuator, signer, ordered, genesis)
+                    await _serve_bus(paths, abroad, actuator, signer, ordered, genesis)
         # The fleet has changed, so its executors must be reopened.
         _, *known = actuator.constitutions
 
 
-async def _work(
-    paths: RunPaths,
-    abroad: Abroad | None,
+async def _serve_bus(
+    paths: DataPaths,
+    abroad: RemoteActuatorAddresses | None,
     actuator: Actuator,
     signer: Ed25519Signer,
-    ordered: LogOnceReached,
+    ordered: DeferredReporter,
     genesis: Genesis,
 ) -> None:
     """Execute the requests that arrive on the bus until the fleet changes."""
-    bus = await reach_bus(paths, ACTUATOR, abroad.servers if abroad is not None else ())
+    bus = await connect_to_bus(paths, ACTUATOR, abroad.servers if abroad is not None else ())
     try:
         submitter = Submitter(bus, signer, ACTUATOR, genesis, Ed25519Verifier(), SystemClock())
-        submitter.charters = partial(read_beginnings, paths.charters)
+        submitter.charters = partial(read_unverified_epoch_proofs, paths.charters)
         for charter in actuator.constitutions[1:]:
             submitter.speak_in(charter)
         submitter.on_charter = lambda began: actuator.begin(began.charter)
         ordered.reached_by(submitter)
         sync = FreezeSync(actuator, ACTUATOR, signer, Ed25519Verifier(), bus)
-        await until(actuator.retired, obey_orders(actuator, bus, submitter, sync))
+        await run_until_event(actuator.retired, execute_requests(actuator, bus, submitter, sync))
     finally:
         await bus.close()
 
 
 def _freeze_listener(
-    paths: RunPaths, abroad: Abroad | None, actuator: Actuator, signer: Ed25519Signer
+    paths: DataPaths,
+    abroad: RemoteActuatorAddresses | None,
+    actuator: Actuator,
+    signer: Ed25519Signer,
 ) -> AbstractAsyncContextManager[None]:
     """Return the listener for freeze commands: a Unix socket, or a TCP port for remote clients."""
     if abroad is None:
@@ -132,11 +135,11 @@ def _freeze_listener(
     return serve_freeze_port(abroad.door, actuator.freeze_or_thaw, signer)
 
 
-async def obey_orders(
+async def execute_requests(
     actuator: Actuator, bus: NatsBus, submitter: Submitter, sync: FreezeSync | None = None
 ) -> None:
     """Execute the agents' requests one at a time and report their outcomes."""
-    orders: asyncio.Queue[bytes] = asyncio.Queue(MAX_ORDERS)
+    orders: asyncio.Queue[bytes] = asyncio.Queue(MAX_QUEUED_REQUESTS)
 
     def take(_subject: str, payload: bytes) -> None:
         if orders.full():

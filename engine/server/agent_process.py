@@ -8,20 +8,24 @@ from functools import partial
 import structlog
 
 from engine.agents.accusations import Accusations
-from engine.agents.detecting_window import window_of
+from engine.agents.detecting_window import create_window
 from engine.agents.observation_recorder import ObservationRecorder
-from engine.agents.planner import Mind, Now
-from engine.agents.probe_evidence import awaited, in_question, tried
+from engine.agents.planner import AgentPlanner, Now
+from engine.agents.probe_evidence import (
+    incident_probe_targets,
+    latest_probe_results,
+    starting_services,
+)
 from engine.agents.statement_log import StatementFile
 from engine.config.loader import settings_of
-from engine.config.reload import heed_settings
-from engine.consensus.bus.nats import reach_bus, show_bus_key
+from engine.config.reload import watch_settings
+from engine.consensus.bus.nats import connect_to_bus, create_and_publish_bus_key
 from engine.consensus.client import Submitter
 from engine.consensus.cluster.bootstrap import (
-    appearance,
     check_key,
-    constitution,
-    introduce,
+    publish_key_for_bootstrap,
+    wait_for_file,
+    wait_for_genesis,
     wait_s,
 )
 from engine.consensus.cluster.catalogues import NEWEST
@@ -29,57 +33,57 @@ from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.fleet_manifest import Manifest, read_endpoints
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
-from engine.consensus.evidence import Evidence
-from engine.consensus.ledger.byzantine_evidence import convicts
-from engine.consensus.ledger.epoch_file import read_charters
+from engine.consensus.evidence import ByzantineEvidence
+from engine.consensus.ledger.byzantine_evidence import make_evidence_checker
+from engine.consensus.ledger.epoch_file import read_epoch_configs
 from engine.consensus.ledger.replay import Replay
-from engine.consensus.ledger.snapshot_keeper import SnapshotKeeper, begin_from
+from engine.consensus.ledger.snapshot_keeper import SnapshotKeeper, start_ledger_from_snapshot
 from engine.consensus.ledger.sqlite import SqliteLedger
-from engine.consensus.runtime import Fold, ReplicaRuntime
-from engine.consensus.state_machine import Council, IncidentStatus
+from engine.consensus.runtime import ApplicationState, ReplicaRuntime
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.clock import Clock, SystemClock
 from engine.core.codec import encode
 from engine.core.interfaces import Bus
-from engine.core.paths import RunPaths
-from engine.core.process.disk_space import Room
-from engine.core.process.garbage_collection import look_seldom
-from engine.core.process.instance_lock import stay_alone
+from engine.core.paths import DataPaths
+from engine.core.process.disk_space import DiskSpaceGuard
+from engine.core.process.garbage_collection import reduce_gc_frequency
+from engine.core.process.instance_lock import acquire_instance_lock
 from engine.core.process.logging_setup import log_to_stderr
-from engine.core.process.until import until
-from engine.core.process.wall_clock import heed_wall_clock
+from engine.core.process.until import run_until_event
+from engine.core.process.wall_clock import watch_wall_clock
 from engine.core.signing import Ed25519Signer, Ed25519Verifier, Signer
 from engine.core.types import (
+    AgentFormatSupport,
     AgentId,
+    AgentProbeReport,
     AuthorId,
-    Convicted,
-    Entry,
-    Knows,
+    EquivocationProven,
+    LedgerEntry,
     Operation,
     TraceEvent,
-    Tried,
     Vitals,
 )
-from engine.remediation.actuator.authorization import Order
-from engine.server.agent_successor import await_office
+from engine.remediation.actuator.authorization import ActionRequest
+from engine.server.agent_successor import wait_for_takeover
 from engine.server.nodes.report_intake import ReportIntake
 from engine.server.nodes.reports import without_moved
 from engine.telemetry.collector import Collector
 from engine.telemetry.samples import Observation
 from engine.telemetry.sliding_window import SlidingWindow
 
-THINK_EVERY_S = 0.25
+PLAN_INTERVAL_S = 0.25
 """Interval between planner steps while the ledger is idle. A new entry triggers a step at once."""
 REMIND_EVERY_S = 1.0
 """Interval for resending a request on which the actuator has not reported."""
 REPORT_EVERY_S = 1.0
-TELL_AGAIN_MS = 5_000
+STATUS_REPEAT_MS = 5_000
 """Interval for republishing unchanged status: supported ledger formats and probe results."""
 TRACE_EVERY_S = 0.2
 MAX_TRACE = 512
 """Maximum number of queued trace events. The oldest are dropped and counted."""
-MOST_ARCHIVES = 512
+MAX_ARCHIVES = 512
 """Half a million entries, about 225 MB. The engine keeps the full history."""
-MAX_SAYING = 64
+MAX_PENDING_SUBMISSIONS = 64
 """Maximum number of submissions that are waiting to be ordered."""
 
 log = structlog.get_logger()
@@ -93,7 +97,7 @@ class Agent:
         agent: AgentId,
         signer: Ed25519Signer,
         constitution_: tuple[Genesis, Rules, Manifest],
-        paths: RunPaths,
+        paths: DataPaths,
         bus: Bus,
         clock: Clock,
         generation: int = 0,
@@ -115,12 +119,14 @@ class Agent:
         self._saying: set[asyncio.Task[int]] = set()
         self._store = SqliteLedger(folder / "ledger.sqlite", genesis)
         # Use the engine's snapshot if this agent lost its ledger. At bootstrap there is none yet.
-        begin_from(
-            paths.engine_ledger, self._store, read_charters(paths.charters, genesis, verifier)
+        start_ledger_from_snapshot(
+            paths.engine_ledger, self._store, read_epoch_configs(paths.charters, genesis, verifier)
         )
-        self._council = Council(genesis, rules, manifest, verifier, convicts(verifier))
+        self._council = IncidentStateMachine(
+            genesis, rules, manifest, verifier, make_evidence_checker(verifier)
+        )
         self._replay = Replay(self._council)
-        self._snapshots = SnapshotKeeper(self._replay, self._store, archives=MOST_ARCHIVES)
+        self._snapshots = SnapshotKeeper(self._replay, self._store, archives=MAX_ARCHIVES)
         for entry in self._store.read_all(self._snapshots.start()):
             self._replay.apply(entry)
             self._snapshots.folded(entry.sequence_number)
@@ -129,7 +135,7 @@ class Agent:
         self._settings = settings_of(paths)
         self._window = self._new_window()
         self._spoken = StatementFile(folder / "spoken")
-        self._mind = Mind(agent, signer, self._council, self._window, self._spoken)
+        self._mind = AgentPlanner(agent, signer, self._council, self._window, self._spoken)
         self._recorder = ObservationRecorder(agent, self._council)
         self._has_caught_up = False
         """Whether the agent has fetched the entries that were ordered before this process started."""
@@ -144,7 +150,7 @@ class Agent:
             clock=clock,
             on_trace=self._traced,
             on_evidence=self._accuse,
-            fold=Fold(
+            fold=ApplicationState(
                 self._executed,
                 self._council.proven,
                 self._replay.clients(),
@@ -190,8 +196,8 @@ class Agent:
                     "orders": self._remind_actuator(),
                     "vitals": self._report(),
                     "trace": self._send_trace(),
-                    "wall clock": heed_wall_clock(self._clock, self._watch_anew),
-                    "settings": heed_settings(
+                    "wall clock": watch_wall_clock(self._clock, self._watch_anew),
+                    "settings": watch_settings(
                         self._paths, lambda: self._settings, self._another_fleet
                     ),
                 }.items():
@@ -202,7 +208,7 @@ class Agent:
 
     # --- Ledger -----------------------------------------------------------------------------------
 
-    def _executed(self, entry: Entry) -> Collection[AgentId]:
+    def _executed(self, entry: LedgerEntry) -> Collection[AgentId]:
         """Apply the next entry, which is committed but may not be on disk yet."""
         epoch, fleet = self._council.genesis.epoch, self._council.manifest
         happenings = self._replay.apply(entry)
@@ -219,7 +225,7 @@ class Agent:
         self._awake.set()
         return self._council.proven
 
-    def _stored(self, _entry: Entry) -> None:
+    def _stored(self, _entry: LedgerEntry) -> None:
         """Store any snapshot that was certified meanwhile, now that the ledger is on disk."""
         self._snapshots.settle()
 
@@ -236,14 +242,14 @@ class Agent:
         """Whether this process has the agent's current key. If not, its messages are ignored."""
         return self._keys[self._id] == self._public_key
 
-    def _accuse(self, evidence: Evidence) -> None:
+    def _accuse(self, evidence: ByzantineEvidence) -> None:
         """Queue proof against another agent, so that all agents quarantine it at the same entry."""
         if not evidence.is_orderable:
             # Drop it, so that it does not displace a shorter proof that may still arrive.
             log.warning("evidence_too_long", culprit=evidence.culprit, kind=evidence.kind)
             return
         self._accusations.bring(
-            Convicted(evidence.culprit, evidence.kind, evidence.first, evidence.second)
+            EquivocationProven(evidence.culprit, evidence.kind, evidence.first, evidence.second)
         )
         self._awake.set()
 
@@ -255,7 +261,7 @@ class Agent:
                 self._accusations.say(charge)
                 task.add_done_callback(partial(self._pressed, charge))
 
-    def _pressed(self, charge: Convicted, _task: asyncio.Task[int]) -> None:
+    def _pressed(self, charge: EquivocationProven, _task: asyncio.Task[int]) -> None:
         self._accusations.ordered(charge)
 
     def _traced(self, event: TraceEvent) -> None:
@@ -269,7 +275,7 @@ class Agent:
         """Collect this agent's telemetry, and restart the collection when the fleet changes."""
         await self._places.listen(self._bus)
         while True:
-            await until(self._another_fleet, self._collect())
+            await run_until_event(self._another_fleet, self._collect())
             self._settings = settings_of(self._paths)
             if self._settings is not None:
                 self._window.alerts_last_ms = self._settings.alerts.last_ms
@@ -281,7 +287,7 @@ class Agent:
 
     def _new_window(self) -> SlidingWindow:
         """Return an empty window."""
-        window = window_of(self._council.manifest, awaits_all=self._settings is None)
+        window = create_window(self._council.manifest, awaits_all=self._settings is None)
         if self._settings is not None:
             window.alerts_last_ms = self._settings.alerts.last_ms
         return window
@@ -291,9 +297,9 @@ class Agent:
         settings = self._settings
         if settings is not None:
             # Import lazily: demo agents do not need the ingest endpoints and must restart quickly.
-            from engine.server.live_telemetry import Sources
+            from engine.server.live_telemetry import LiveTelemetrySources
 
-            await Sources(
+            await LiveTelemetrySources(
                 settings,
                 self._paths,
                 self._place,
@@ -307,7 +313,7 @@ class Agent:
                 answered=self._folder / "answered",
             ).run()
             return
-        await appearance(self._paths.endpoints)
+        await wait_for_file(self._paths.endpoints)
         endpoints = read_endpoints(self._paths.endpoints)
         phase_ms = 1000 * self._place // self._n
         collector = Collector(
@@ -321,13 +327,13 @@ class Agent:
         self._window.add(without_moved(seen, self._council.manifest, place))
 
     def _in_question(self) -> frozenset[str]:
-        named = in_question(self._council.open_incidents, self._council.manifest)
-        return named | awaited(self._window, self._clock.unix_ms())
+        named = incident_probe_targets(self._council.open_incidents, self._council.manifest)
+        return named | starting_services(self._window, self._clock.unix_ms())
 
     async def _think(self) -> None:
         while True:
             try:
-                async with asyncio.timeout(THINK_EVERY_S):
+                async with asyncio.timeout(PLAN_INTERVAL_S):
                     await self._awake.wait()
             except TimeoutError:
                 pass
@@ -338,7 +344,9 @@ class Agent:
             now = self._now()
             self._say_accusations()
             self._sum_up()
-            self._recorder.record_probes(tried(self._id, self._window, now.unix_ms), now)
+            self._recorder.record_probes(
+                latest_probe_results(self._id, self._window, now.unix_ms), now
+            )
             for operation in self._mind.step(now):
                 self._recorder.record_submission(operation, now)
                 self._say([operation])
@@ -355,7 +363,7 @@ class Agent:
             self._snapshots.said(summed)
 
     def _say(self, operations: Sequence[Operation]) -> asyncio.Task[int] | None:
-        if len(self._saying) >= MAX_SAYING:
+        if len(self._saying) >= MAX_PENDING_SUBMISSIONS:
             log.error("too_much_to_say", dropped=len(operations))
             return None
         task = asyncio.create_task(self._submitter.submit(operations))
@@ -379,7 +387,7 @@ class Agent:
                 elif incident.status is not IncidentStatus.CERTIFIED:
                     continue
                 await self._bus.publish(
-                    f"certificate.{self._id}", encode(Order(certificate, orders))
+                    f"certificate.{self._id}", encode(ActionRequest(certificate, orders))
                 )
             try:
                 async with asyncio.timeout(REMIND_EVERY_S):
@@ -389,7 +397,7 @@ class Agent:
 
     async def _report(self) -> None:
         told_ms = 0
-        told: tuple[Tried, ...] = ()
+        told: tuple[AgentProbeReport, ...] = ()
         # Stop once replaced, because the successor publishes under the same agent name.
         while self._in_office:
             now_ms = self._clock.unix_ms()
@@ -405,11 +413,13 @@ class Agent:
                 ready=not self._window.is_stale(now_ms) and self._runtime.ready,
             )
             await self._bus.publish(f"status.{self._id}", encode(vitals))
-            is_due = now_ms - told_ms >= TELL_AGAIN_MS
+            is_due = now_ms - told_ms >= STATUS_REPEAT_MS
             if is_due:
                 told_ms = now_ms
-                await self._bus.publish(f"status.{self._id}", encode(Knows(self._id, NEWEST.fold)))
-            as_user = tried(self._id, self._window, now_ms)
+                await self._bus.publish(
+                    f"status.{self._id}", encode(AgentFormatSupport(self._id, NEWEST.fold))
+                )
+            as_user = latest_probe_results(self._id, self._window, now_ms)
             if is_due or as_user != told:
                 told = as_user
                 for it in as_user:
@@ -425,17 +435,17 @@ class Agent:
                 await self._bus.publish(f"trace.{self._id}", encode(events))
 
 
-Wrap = Callable[[Bus, Signer, Genesis], Bus]
+BusWrapper = Callable[[Bus, Signer, Genesis], Bus]
 
 
-def _as_it_is(bus: Bus, _signer: Signer, _genesis: Genesis) -> Bus:
+def _unwrapped_bus(bus: Bus, _signer: Signer, _genesis: Genesis) -> Bus:
     return bus
 
 
 async def run_agent(
-    paths: RunPaths,
+    paths: DataPaths,
     agent: AgentId,
-    wrap: Wrap = _as_it_is,
+    wrap: BusWrapper = _unwrapped_bus,
     *,
     generation: int = 0,
     servers: Sequence[str] = (),
@@ -452,27 +462,27 @@ async def run_agent(
     """
     log_to_stderr(agent)
     if generation:
-        await await_office(paths, agent, generation)
+        await wait_for_takeover(paths, agent, generation)
     folder = paths.successor(agent, generation)
     paths.make_private(folder)
     if paths.apart is not None:
         paths.make_private(paths.secrets)
         # If a service manager replaces this process, the previous one may still be running.
-        await stay_alone(folder, agent, wait_s(paths))
-    await Room(folder).appears()
+        await acquire_instance_lock(folder, agent, wait_s(paths))
+    await DiskSpaceGuard(folder).appears()
     signer = Ed25519Signer.load_or_create(folder / "key")
     if not generation:
-        await introduce(paths, AuthorId(agent), signer)
-    found = await constitution(paths)
+        await publish_key_for_bootstrap(paths, AuthorId(agent), signer)
+    found = await wait_for_genesis(paths)
     if not generation:
         check_key(found[0], AuthorId(agent), signer, folder / "key")
     if servers:
-        show_bus_key(paths, agent)
-    bus = await reach_bus(paths, agent, servers)
+        create_and_publish_bus_key(paths, agent)
+    bus = await connect_to_bus(paths, agent, servers)
     try:
         wrapped = wrap(bus, signer, found[0])
         begun = Agent(agent, signer, found, paths, wrapped, SystemClock(), generation)
-        look_seldom()
+        reduce_gc_frequency()
         await begun.run()
     finally:
         await bus.close()

@@ -16,53 +16,53 @@ import structlog
 
 from engine.consensus.clients import submission_in
 from engine.consensus.cluster.agent_generations import (
-    MOST_GENERATIONS,
-    claimants,
+    MAX_GENERATIONS,
+    active_generation,
+    claimed_generations,
     generations,
-    in_office,
 )
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.operator_requests import (
-    LawWanted,
-    OrderGiven,
-    PolicyStanding,
-    PolicyWanted,
-    ReadingWanted,
-    ReleaseWanted,
-    Standing,
-    StandingWanted,
-    SuccessorWanted,
-    Wish,
-    read_wish,
+    ClusterStatusRequest,
+    OperatorRequest,
+    PolicyStatus,
+    PolicyStatusRequest,
+    ReadOnlyCommandRequest,
+    ReplacementStatus,
+    ReplacementStatusRequest,
+    StartSuccessorRequest,
+    SubmitChangeRequest,
+    SwitchReleaseRequest,
+    read_operator_request,
 )
-from engine.consensus.committee import Committee, Refused
-from engine.consensus.effects import Began
-from engine.consensus.epoch_proof import succeeding
-from engine.consensus.ledger.epoch_file import read_beginnings, write_charters
+from engine.consensus.committee import Committee, FrameRejected
+from engine.consensus.effects import EpochStartProof
+from engine.consensus.epoch_proof import next_committee
+from engine.consensus.ledger.epoch_file import read_unverified_epoch_proofs, write_epoch_proofs
 from engine.consensus.ledger.replay import Replay
-from engine.consensus.state_machine import Happening
+from engine.consensus.state_machine import StateEvent
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, decode
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.process.disk_space import RetriedWrites
-from engine.core.process.release import ask_to_start_anew, release_on_disk, release_running
+from engine.core.process.release import release_on_disk, release_running, request_restart
 from engine.core.process.supervisor import Child, Supervisor
 from engine.core.signing import Verifier
 from engine.core.types import (
     AgentId,
+    AgentKeyReplaced,
     AuthorId,
     CommandId,
-    Configured,
-    Duty,
-    Replaced,
+    OperatorRole,
+    PolicyChanged,
     Submission,
 )
-from engine.remediation.actuator.socket_reply import refusal
-from engine.server.command_outcomes import Fates
+from engine.remediation.actuator.socket_reply import format_refusal
+from engine.server.command_outcomes import CommandOutcomeTracker
 
 MAIN = Path(__file__).resolve().parents[2] / "main.py"
 
-ANSWER_S = 0.2
+RESTART_DELAY_S = 0.2
 """Delay before the engine restarts on request, so that its reply is sent first."""
 
 log = structlog.get_logger()
@@ -71,7 +71,7 @@ Relay = Callable[[Submission, bytes], str]
 """A function that submits a signed submission to the log. It returns "" or the reason for refusal."""
 
 
-def agent_child(paths: RunPaths, agent: AgentId, generation: int, name: str) -> Child:
+def agent_child(paths: DataPaths, agent: AgentId, generation: int, name: str) -> Child:
     """Return the child process definition for one generation of an agent, supervised as ``name``."""
     argv = [sys.executable, str(MAIN), "agent", "--run-dir", str(paths.root), "--id", agent]
     if generation:
@@ -80,7 +80,7 @@ def agent_child(paths: RunPaths, agent: AgentId, generation: int, name: str) -> 
 
 
 def agent_children(
-    paths: RunPaths,
+    paths: DataPaths,
     agents: Sequence[AgentId],
     constitution: Genesis | None,
     elsewhere: Collection[AuthorId],
@@ -91,7 +91,7 @@ def agent_children(
     """
     children = []
     for agent in agents:
-        office = in_office(paths, agent, constitution) if constitution is not None else 0
+        office = active_generation(paths, agent, constitution) if constitution is not None else 0
         here = generations(paths, agent)
         if office in here or agent not in elsewhere:
             children.append(agent_child(paths, agent, office, agent))
@@ -105,12 +105,12 @@ def _waiting_name(agent: AgentId) -> str:
     return f"{agent}.next"
 
 
-class Replacements:
+class AgentReplacementManager:
     """Manages successor agents, stores new epoch configurations, and answers operator requests."""
 
     def __init__(
         self,
-        paths: RunPaths,
+        paths: DataPaths,
         replay: Replay,
         verifier: Verifier,
         supervisor: Supervisor,
@@ -127,11 +127,11 @@ class Replacements:
         self._keys = replay.council.genesis.agent_keys()
         """The public keys of the processes that currently run under the agents' names."""
         self._objections: dict[AgentId, str] = {}
-        self._configuring = Configuring(replay)
-        self._fates = Fates(replay)
-        self._began: list[Began] = []
+        self._configuring = PolicyChangeTracker(replay)
+        self._fates = CommandOutcomeTracker(replay)
+        self._began: list[EpochStartProof] = []
         self._committee = Committee(replay.council.constitutions[0], verifier)
-        for began in read_beginnings(paths.charters):
+        for began in read_unverified_epoch_proofs(paths.charters):
             self._note_beginning(began)
         self._tasks: set[asyncio.Task[None]] = set()
         self.ready: Callable[[AgentId], bool] = lambda _: False
@@ -143,12 +143,12 @@ class Replacements:
 
     # --- Log events -------------------------------------------------------------------------------
 
-    def followed(self, happenings: Sequence[Happening]) -> None:
+    def followed(self, happenings: Sequence[StateEvent]) -> None:
         """Process the events of the newest entry."""
         self._configuring.followed(happenings)
         self._fates.followed(happenings)
         for happening in happenings:
-            if isinstance(happening.operation, Replaced):
+            if isinstance(happening.operation, AgentKeyReplaced):
                 ignored = happening.kind == "ignored"
                 self._objections[happening.operation.agent] = happening.note if ignored else ""
         self._hand_over_where_due()
@@ -178,17 +178,19 @@ class Replacements:
         if b"began" not in payload[:16]:
             return
         try:
-            began = decode(payload, Began)
+            began = decode(payload, EpochStartProof)
         except Malformed:
             return
         if self._note_beginning(began):
-            self.writes.write("charters", lambda: write_charters(self._paths.charters, self._began))
+            self.writes.write(
+                "charters", lambda: write_epoch_proofs(self._paths.charters, self._began)
+            )
             self._hand_over_where_due()
 
-    def _note_beginning(self, began: Began) -> bool:
+    def _note_beginning(self, began: EpochStartProof) -> bool:
         try:
-            self._committee = succeeding(began, self._committee)
-        except Refused:
+            self._committee = next_committee(began, self._committee)
+        except FrameRejected:
             return False
         self._began.append(began)
         return True
@@ -199,40 +201,46 @@ class Replacements:
         """Handle one signed operator request. Return one line: JSON on success, or a refusal."""
         council = self._replay.council
         try:
-            wish = read_wish(raw, council.genesis, self._verifier, self._clock.unix_ms())
+            wish = read_operator_request(
+                raw, council.genesis, self._verifier, self._clock.unix_ms()
+            )
             return self._granted(wish)
         except Malformed as error:
-            return refusal(str(error))
+            return format_refusal(str(error))
 
-    def _granted(self, wish: Wish) -> str:
+    def _granted(self, wish: OperatorRequest) -> str:
         match wish:
-            case SuccessorWanted() | ReleaseWanted() if not self._governs(wish.operator):
-                return refusal("it takes another duty than this operator has")
-            case OrderGiven():
+            case StartSuccessorRequest() | SwitchReleaseRequest() if not self._governs(
+                wish.operator
+            ):
+                return format_refusal("it takes another duty than this operator has")
+            case SubmitChangeRequest():
                 submission = submission_in(wish.submission)
                 if submission.author != wish.operator:
-                    return refusal("not the operator's own submission")
+                    return format_refusal("not the operator's own submission")
                 why = self._relay(submission, wish.submission)
-                return refusal(why) if why else "{}"
-            case LawWanted():
+                return format_refusal(why) if why else "{}"
+            case ClusterStatusRequest():
                 return self._fates.standing(wish.command, self.older())
-            case ReleaseWanted():
+            case SwitchReleaseRequest():
                 return self._run_release(wish.release)
-            case ReadingWanted():
-                return refusal("this door is for orders: run that command here")
-            case PolicyWanted():
+            case ReadOnlyCommandRequest():
+                return format_refusal("this door is for orders: run that command here")
+            case PolicyStatusRequest():
                 return msgspec.json.encode(self._configuring.standing()).decode()
-            case SuccessorWanted() | StandingWanted() if wish.agent not in self._keys:
+            case StartSuccessorRequest() | ReplacementStatusRequest() if (
+                wish.agent not in self._keys
+            ):
                 known = ", ".join(self._keys)
-                return refusal(f"no agent {wish.agent!r} in this swarm: {known}")
-            case SuccessorWanted():
+                return format_refusal(f"no agent {wish.agent!r} in this swarm: {known}")
+            case StartSuccessorRequest():
                 return self._start_successor(wish.agent)
-            case StandingWanted():
+            case ReplacementStatusRequest():
                 standing = msgspec.json.encode(self._standing(wish.agent))
                 return json.dumps(json.loads(standing), separators=(",", ":"))
 
     def _governs(self, operator: AuthorId) -> bool:
-        return self._replay.council.law.lets(operator, Duty.GOVERN)
+        return self._replay.council.law.lets(operator, OperatorRole.GOVERN)
 
     @staticmethod
     def _run_release(wanted: str) -> str:
@@ -243,28 +251,30 @@ class Replacements:
         if release_running() == wanted:
             return '{"anew":false}'
         if wanted and release_on_disk() != wanted:
-            return refusal("the engine's machine has another release than this command; install it")
+            return format_refusal(
+                "the engine's machine has another release than this command; install it"
+            )
         log.warning("starts_anew", release=wanted)
-        asyncio.get_running_loop().call_later(ANSWER_S, ask_to_start_anew)
+        asyncio.get_running_loop().call_later(RESTART_DELAY_S, request_restart)
         return '{"anew":true}'
 
     def _start_successor(self, agent: AgentId) -> str:
         council = self._replay.council
         if council.excess:
-            return refusal(
+            return format_refusal(
                 f"more than {council.genesis.f} agents are proven to lie; the replicas "
                 "have halted, and no quorum can order anything: people must found a new swarm"
             )
         if self._paths.apart is not None:
-            return refusal(
+            return format_refusal(
                 f"{agent} has a machine of its own, where no successor can be started yet"
             )
         waiting = self._waiting(agent)
         if waiting == 0:
-            office = in_office(self._paths, agent, council.genesis)
-            waiting = max([office, *claimants(self._paths, agent)]) + 1
-            if waiting > MOST_GENERATIONS:
-                return refusal(f"{agent} was replaced {MOST_GENERATIONS} times in this run")
+            office = active_generation(self._paths, agent, council.genesis)
+            waiting = max([office, *claimed_generations(self._paths, agent)]) + 1
+            if waiting > MAX_GENERATIONS:
+                return format_refusal(f"{agent} was replaced {MAX_GENERATIONS} times in this run")
             child = agent_child(self._paths, agent, waiting, _waiting_name(agent))
             self._paths.successor(agent, waiting).mkdir(mode=0o700)
             self._supervisor.add(child)
@@ -273,14 +283,14 @@ class Replacements:
 
     def _waiting(self, agent: AgentId) -> int:
         """Return the generation of the newest successor that is not yet active, or 0 if there is none."""
-        office = in_office(self._paths, agent, self._replay.council.genesis)
+        office = active_generation(self._paths, agent, self._replay.council.genesis)
         later = [it for it in generations(self._paths, agent) if it > office]
         return later[-1] if later else 0
 
-    def _standing(self, agent: AgentId) -> Standing:
+    def _standing(self, agent: AgentId) -> ReplacementStatus:
         council, epochs = self._replay.council, self._replay.epochs
         ordered = council.changes.pending.get(agent)
-        return Standing(
+        return ReplacementStatus(
             epoch=council.genesis.epoch,
             executed=epochs.head[0],
             public_key=council.genesis.agent_keys()[agent],
@@ -294,7 +304,7 @@ class Replacements:
         )
 
 
-class Configuring:
+class PolicyChangeTracker:
     """Tracks the effective policy and the outcome of the most recent policy change."""
 
     def __init__(self, replay: Replay) -> None:
@@ -302,14 +312,14 @@ class Configuring:
         self._replay = replay
         self._answered, self._objection = CommandId(""), ""
 
-    def followed(self, happenings: Sequence[Happening]) -> None:
+    def followed(self, happenings: Sequence[StateEvent]) -> None:
         """Process the events of the newest entry."""
         for happening in happenings:
-            if isinstance(happening.operation, Configured):
+            if isinstance(happening.operation, PolicyChanged):
                 self._answered = happening.operation.command
                 self._objection = happening.note if happening.kind == "ignored" else ""
 
-    def standing(self) -> PolicyStanding:
+    def standing(self) -> PolicyStatus:
         """Return the current policy status."""
         council, epochs = self._replay.council, self._replay.epochs
         since = council.genesis
@@ -317,7 +327,7 @@ class Configuring:
             if constitution.policy != council.genesis.policy:
                 break
             since = constitution
-        return PolicyStanding(
+        return PolicyStatus(
             epoch=council.genesis.epoch,
             executed=epochs.head[0],
             policy=council.genesis.policy,

@@ -13,29 +13,29 @@ import structlog
 
 from engine.consensus.bus.nats import NatsBus
 from engine.consensus.cluster.agent_generations import publish_claim
-from engine.consensus.cluster.bootstrap import constitution
-from engine.consensus.effects import Renounced
-from engine.consensus.ledger.epoch_file import read_charters, read_proved
+from engine.consensus.cluster.bootstrap import wait_for_genesis
+from engine.consensus.effects import MinViewRecord
+from engine.consensus.ledger.epoch_file import read_epoch_configs, read_verified_epoch_proofs
 from engine.consensus.ledger.follower import LedgerFollower
-from engine.consensus.ledger.snapshot_keeper import begin_from
+from engine.consensus.ledger.snapshot_keeper import start_ledger_from_snapshot
 from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.vote_log import VoteLog
 from engine.core.clock import SystemClock
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, Ed25519Verifier
 from engine.core.types import AgentId
 
 if TYPE_CHECKING:
     from engine.consensus.cluster.genesis import Genesis
 
-LOOK_EVERY_S = 0.05
+POLL_INTERVAL_S = 0.05
 
 log = structlog.get_logger()
 
-__all__ = ["await_office", "new_key"]
+__all__ = ["new_key", "wait_for_takeover"]
 
 
-def new_key(paths: RunPaths, agent: AgentId, generation: int) -> Ed25519Signer:
+def new_key(paths: DataPaths, agent: AgentId, generation: int) -> Ed25519Signer:
     """Return the successor's key. On the first start, create the vote log and then the key.
 
     Raises:
@@ -48,7 +48,7 @@ def new_key(paths: RunPaths, agent: AgentId, generation: int) -> Ed25519Signer:
     return Ed25519Signer.load_or_create(folder / "key")
 
 
-async def await_office(paths: RunPaths, agent: AgentId, generation: int) -> None:
+async def wait_for_takeover(paths: DataPaths, agent: AgentId, generation: int) -> None:
     """Wait until the successor's ledger shows that its key is active and its epoch has begun.
 
     Raises:
@@ -56,10 +56,12 @@ async def await_office(paths: RunPaths, agent: AgentId, generation: int) -> None
         VotesDamaged: The vote log is unusable, so this key is invalid.
     """
     signer = new_key(paths, agent, generation)
-    genesis, _, _ = await constitution(paths)
+    genesis, _, _ = await wait_for_genesis(paths)
     verifier, clock = Ed25519Verifier(), SystemClock()
     store = SqliteLedger(paths.successor(agent, generation) / "ledger.sqlite", genesis)
-    begin_from(paths.engine_ledger, store, read_charters(paths.charters, genesis, verifier))
+    start_ledger_from_snapshot(
+        paths.engine_ledger, store, read_epoch_configs(paths.charters, genesis, verifier)
+    )
     bus = await NatsBus.connect(paths.bus_credential(agent))
     try:
         follower = LedgerFollower(
@@ -67,8 +69,8 @@ async def await_office(paths: RunPaths, agent: AgentId, generation: int) -> None
         )
         following = asyncio.create_task(follower.run())
         try:
-            await _until_ordered_in(paths, agent, generation, signer, follower, following)
-            await _until_begun(paths, agent, generation, genesis, follower, following)
+            await _wait_for_key_change(paths, agent, generation, signer, follower, following)
+            await _wait_for_epoch_start(paths, agent, generation, genesis, follower, following)
         finally:
             following.cancel()
             await asyncio.gather(following, return_exceptions=True)
@@ -77,8 +79,8 @@ async def await_office(paths: RunPaths, agent: AgentId, generation: int) -> None
         store.close()
 
 
-async def _until_ordered_in(
-    paths: RunPaths,
+async def _wait_for_key_change(
+    paths: DataPaths,
     agent: AgentId,
     generation: int,
     signer: Ed25519Signer,
@@ -95,12 +97,12 @@ async def _until_ordered_in(
         if now is not claimed:
             publish_claim(paths, agent, generation, now, signer)
             claimed = now
-        await asyncio.sleep(LOOK_EVERY_S)
+        await asyncio.sleep(POLL_INTERVAL_S)
     await following
 
 
-async def _until_begun(
-    paths: RunPaths,
+async def _wait_for_epoch_start(
+    paths: DataPaths,
     agent: AgentId,
     generation: int,
     genesis: "Genesis",
@@ -110,15 +112,15 @@ async def _until_begun(
     """Wait for proof that the old epoch has ended, and store it as the vote log's first record."""
     votes = VoteLog(paths.successor(agent, generation) / "votes", may_begin=False)
     try:
-        while not following.done() and all(isinstance(it, Renounced) for it in votes.records):
+        while not following.done() and all(isinstance(it, MinViewRecord) for it in votes.records):
             now = follower.constitution
-            for began in read_proved(paths.charters, genesis, Ed25519Verifier()):
+            for began in read_verified_epoch_proofs(paths.charters, genesis, Ed25519Verifier()):
                 if began.charter == now:
                     votes.append((began,))
                     return
             if follower.executed > now.base[0]:
                 return
-            await asyncio.sleep(LOOK_EVERY_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
     finally:
         votes.close()
     if following.done():

@@ -6,18 +6,18 @@ from typing import NamedTuple
 import msgspec
 
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.operator_requests import LawStanding
-from engine.consensus.cluster.trust import ENOUGH
+from engine.consensus.cluster.operator_requests import ClusterConfigStatus
+from engine.consensus.cluster.trust import REQUIRED_SUCCESSES
 from engine.consensus.ledger.replay import Replay
-from engine.consensus.state_machine import Happening
+from engine.consensus.state_machine import StateEvent
 from engine.consensus.state_machine.incident_history import newest_results
 from engine.core.codec import encode
-from engine.core.types import AgentId, CommandId, Duty, Post
+from engine.core.types import AgentId, CommandId, EnrolledRole, OperatorRole
 
-MAX_FATES = 256
+MAX_OUTCOMES = 256
 
 
-class Fate(NamedTuple):
+class OperatorCommandOutcome(NamedTuple):
     """The outcome of one operator command."""
 
     epoch: int
@@ -26,23 +26,25 @@ class Fate(NamedTuple):
     """Why the command was rejected. Empty if it was accepted."""
 
 
-class Fates:
+class CommandOutcomeTracker:
     """Records the outcome of each recent operator command."""
 
     def __init__(self, replay: Replay) -> None:
         """Report on the state that ``replay`` has reached."""
         self._replay = replay
-        self._fates: dict[CommandId, Fate] = {}
+        self._fates: dict[CommandId, OperatorCommandOutcome] = {}
 
-    def followed(self, happenings: Sequence[Happening]) -> None:
+    def followed(self, happenings: Sequence[StateEvent]) -> None:
         """Process the events of the newest entry."""
         for happening in happenings:
             command = getattr(happening.operation, "command", None)
             # Later events also name the command, but only the first says whether it was accepted.
             if command is not None and command not in self._fates:
                 objection = happening.note if happening.kind == "ignored" else ""
-                self._fates[command] = Fate(self._replay.council.genesis.epoch, objection)
-        while len(self._fates) > MAX_FATES:
+                self._fates[command] = OperatorCommandOutcome(
+                    self._replay.council.genesis.epoch, objection
+                )
+        while len(self._fates) > MAX_OUTCOMES:
             del self._fates[next(iter(self._fates))]
 
     def standing(self, command: CommandId, older: Sequence[AgentId]) -> str:
@@ -51,7 +53,7 @@ class Fates:
         fate = self._fates.get(command)
         amendments = amendments_of(council.genesis)
         ordered, duties = amendments.fleet, amendments.duties
-        standing = LawStanding(
+        standing = ClusterConfigStatus(
             epoch=council.genesis.epoch,
             executed=epochs.head[0],
             boundary=epochs.boundary or 0,
@@ -63,10 +65,10 @@ class Fates:
             objection=fate.objection if fate else "",
             ordered_in=fate.epoch if fate else None,
             policy=council.rules.in_words(),
-            results=newest_results(council.memory, ENOUGH),
+            results=newest_results(council.memory, REQUIRED_SUCCESSES),
             catalogue=encode(council.law.catalogue),
             founding=b"" if ordered is not None else encode(council.founding.fleet),
-            people={it: duties.get(it, Duty.GOVERN) for it in council.genesis.operators},
+            people={it: duties.get(it, OperatorRole.GOVERN) for it in council.genesis.operators},
             invited={name: it.until_ms for name, it in amendments.invitations.items()},
             agents={it: amendments.places.get(it, "") for it in council.genesis.agent_keys()},
             posts={name: amendments.places.get(name, "") for name in amendments.posts},
@@ -75,7 +77,7 @@ class Fates:
             node_keys={
                 name: it.public_key
                 for name, it in amendments.posts.items()
-                if it.post is Post.HANDS
+                if it.post is EnrolledRole.HANDS
             },
         )
         return msgspec.json.encode(standing).decode()

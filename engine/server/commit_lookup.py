@@ -5,25 +5,25 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from engine.incidents.git_changes import commits_between
-from engine.notify.summary.model import Account, Commits
+from engine.notify.summary.model import CommitRange, IncidentSummary
 
-LOOK_EVERY_S = 1.0
-AGAIN_S = 60.0
+POLL_INTERVAL_S = 1.0
+RETRY_AFTER_S = 60.0
 """Delay before a failed lookup is retried, since the commits may have been fetched meanwhile."""
-Asked = tuple[str, str, str]
+ReleasePair = tuple[str, str, str]
 """A service name, its old release and its new release."""
 
 
-class CommitNaming:
+class CommitLookup:
     """Queries git in a worker thread, once for each pair of releases."""
 
     def __init__(self, repository: Path | None) -> None:
         """Use the git checkout ``repository``. If it is None, nothing is looked up."""
         self._repository = repository
-        self._wanted: dict[Asked, None] = {}
-        self._known: dict[Asked, tuple[Commits, float]] = {}
+        self._wanted: dict[ReleasePair, None] = {}
+        self._known: dict[ReleasePair, tuple[CommitRange, float]] = {}
 
-    def of(self, accounts: Iterable[Account]) -> tuple[Commits, ...]:
+    def of(self, accounts: Iterable[IncidentSummary]) -> tuple[CommitRange, ...]:
         """Return the known commits for the releases in ``accounts``, and schedule lookups for the rest."""
         changes = [it for account in accounts for it in account.changes if it.old and it.new]
         self._wanted = {(it.service, it.old, it.new): None for it in changes if it.is_release}
@@ -36,7 +36,7 @@ class CommitNaming:
             now_s = asyncio.get_running_loop().time()
             for asked in tuple(self._wanted):
                 known = self._known.get(asked)
-                if known is None or (known[0].why_not and now_s - known[1] > AGAIN_S):
+                if known is None or (known[0].why_not and now_s - known[1] > RETRY_AFTER_S):
                     found = await asyncio.to_thread(commits_between, self._repository, *asked)
                     self._known[asked] = found, now_s
-            await asyncio.sleep(LOOK_EVERY_S)
+            await asyncio.sleep(POLL_INTERVAL_S)

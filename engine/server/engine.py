@@ -18,100 +18,100 @@ from typing import TYPE_CHECKING
 import structlog
 from msgspec.structs import replace
 
-from engine.agents.probe_evidence import awaited, in_question
-from engine.config.loader import repository_of, settings_of, unordered
-from engine.config.reload import heed_settings
+from engine.agents.probe_evidence import incident_probe_targets, starting_services
+from engine.config.loader import repository_of, services_with_unapplied_bindings, settings_of
+from engine.config.reload import watch_settings
 from engine.consensus.bus.nats import NatsBus
-from engine.consensus.cluster import bootstrap as founding
+from engine.consensus.cluster import bootstrap
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.consensus.cluster.fleet_manifest import Manifest, read_endpoints
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
-from engine.consensus.ledger.byzantine_evidence import convicts, evidence_of
+from engine.consensus.ledger.byzantine_evidence import evidence_of, make_evidence_checker
 from engine.consensus.ledger.follower import LedgerFollower
-from engine.consensus.ledger.mirroring import Diverged
+from engine.consensus.ledger.mirroring import MirrorDiverged
 from engine.consensus.ledger.reading import write_proof
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.ledger.snapshot_keeper import SnapshotKeeper
 from engine.consensus.ledger.sqlite import SqliteLedger
-from engine.consensus.state_machine import Council, Happening
+from engine.consensus.state_machine import IncidentStateMachine, StateEvent
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, decode
-from engine.core.net.access import Listen
-from engine.core.net.certificates import first_in, own_certificate, read_pem
-from engine.core.paths import RunPaths
+from engine.core.net.access import ListenConfig
+from engine.core.net.certificates import first_certificate, own_certificate, read_pem
+from engine.core.paths import DataPaths
 from engine.core.process.disk_space import RetriedWrites
-from engine.core.process.garbage_collection import look_seldom
+from engine.core.process.garbage_collection import reduce_gc_frequency
 from engine.core.process.supervisor import Supervisor
-from engine.core.process.until import until
-from engine.core.process.wall_clock import heed_wall_clock
+from engine.core.process.until import run_until_event
+from engine.core.process.wall_clock import watch_wall_clock
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import (
-    ActedAlone,
+    ActedWhilePartitioned,
+    AgentFormatSupport,
     AgentId,
+    AgentProbeReport,
     AuthorId,
-    Convicted,
-    Entry,
-    Frozen,
-    Knows,
-    Thawed,
+    AutomationFrozen,
+    AutomationUnfrozen,
+    EquivocationProven,
+    LedgerEntry,
     TraceEvent,
-    Tried,
     Vitals,
 )
-from engine.incidents.message_trace import Trace
-from engine.incidents.state_history import Sightings, read_beside
+from engine.incidents.message_trace import MessageTrace
+from engine.incidents.state_history import StateHistory, read_incident_details
 from engine.incidents.views import Projection
-from engine.notify.summary.impact import Feelings
+from engine.notify.summary.impact import ImpactTracker
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
-from engine.server.agent_replacement import Replacements
-from engine.server.commit_lookup import CommitNaming
+from engine.server.agent_replacement import AgentReplacementManager
+from engine.server.commit_lookup import CommitLookup
 from engine.server.first_operator import FirstOperator
 from engine.server.housekeeping import Housekeeping
 from engine.server.incident_logs import IncidentLogs
-from engine.server.live_telemetry import Sources
+from engine.server.live_telemetry import LiveTelemetrySources
 from engine.server.node_monitor import NodeMonitor
-from engine.server.nodes.bus_access import keep_gate
-from engine.server.nodes.engine_reporter import OwnEyes
-from engine.server.nodes.enrolment import Enrolment, awaited_key, keep_word
+from engine.server.nodes.bus_access import sync_bus_access
+from engine.server.nodes.engine_reporter import EngineHostReporter
+from engine.server.nodes.enrolment import Enrolment, awaited_key, store_freeze_command
 from engine.server.nodes.report_intake import ReportIntake
 from engine.server.nodes.reports import without_moved
-from engine.server.notifier_client import LOOK_EVERY_S, Informer, situation_of
-from engine.server.operator_commands import BackChannel, Knock
-from engine.server.remote_reads import Readings
-from engine.server.runbook_lookup import RunbookNaming
+from engine.server.notifier_client import POLL_INTERVAL_S, NotifierClient, situation_of
+from engine.server.operator_commands import FreezeSender, OperatorCommandRouter
+from engine.server.remote_reads import RemoteReadRunner
+from engine.server.runbook_lookup import RunbookLookup
 from engine.stream.deploy_commands import Deployer
-from engine.stream.drill_commands import Drills
+from engine.stream.drill_commands import DrillController
 from engine.stream.hub import Hub, open_hub
-from engine.stream.metrics import Metric, of_process
-from engine.stream.remote_listener import outside_of
+from engine.stream.metrics import EngineMetric, process_metrics
+from engine.stream.remote_listener import read_remote_listener_status
 from engine.stream.state import Health, ScreenState
-from engine.stream.wire import Event, Lane
-from engine.telemetry.buffer import Tape
+from engine.stream.wire import Lane, LaneEvent
+from engine.telemetry.buffer import TelemetryBuffer
 from engine.telemetry.collector import Collector
-from engine.telemetry.ignored_services import other_names
-from engine.telemetry.records import Point, Span
+from engine.telemetry.ignored_services import read_ignored_services
+from engine.telemetry.records import MetricPoint, TraceSpan
 from engine.telemetry.samples import Observation
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.telemetry.source_register import SourceRegister
 from engine.telemetry.span_intake import serve_span_intake
 
 if TYPE_CHECKING:
-    from engine.consensus.ledger.dynamodb import Mirror
+    from engine.consensus.ledger.dynamodb import DynamoDbMirror
 
 SHOW_EVERY_S = 0.1
 """Interval between UI states. The hub sends nothing if nothing has changed."""
-ANSWERS_EVERY_S = 1.0
+IGNORED_NAMES_POLL_S = 1.0
 """Interval for rereading the list of ignored service names."""
 _PAIR, _FIVE = b"\x92", b"\x95"
 """MessagePack prefixes of an agent's release message (2 items) and probe result (5 items). Vitals are longer."""
-MAX_TOLD = 8192
+MAX_PENDING_TRACE_EVENTS = 8192
 """Maximum number of trace events that wait for the next UI state, which is at most 0.1 s away."""
 
 log = structlog.get_logger()
 
 
-def _write_evidence(proof: Convicted, path: Path) -> None:
+def _write_evidence(proof: EquivocationProven, path: Path) -> None:
     path.parent.mkdir(mode=0o700, exist_ok=True)
     write_proof(evidence_of(proof), path)
 
@@ -121,15 +121,15 @@ class Engine:
 
     def __init__(
         self,
-        paths: RunPaths,
+        paths: DataPaths,
         constitution: tuple[Genesis, Rules, Manifest],
         bus: NatsBus,
         supervisor: Supervisor,
         clock: Clock,
-        listen: Listen,
+        listen: ListenConfig,
         deployer: Deployer | None = None,
-        drills: Drills | None = None,
-        knock: Knock | None = None,
+        drills: DrillController | None = None,
+        knock: FreezeSender | None = None,
         *,
         has_teller: bool = False,
         named_operators: Mapping[AuthorId, bytes] | None = None,
@@ -145,23 +145,25 @@ class Engine:
         self._bus = bus
         self._clock = clock
         self._supervisor = supervisor
-        self._council = Council(genesis, rules, manifest, verifier, convicts(verifier))
+        self._council = IncidentStateMachine(
+            genesis, rules, manifest, verifier, make_evidence_checker(verifier)
+        )
         self._replay = Replay(self._council)
         self._settings = settings_of(paths)
         self._window = SlidingWindow(manifest, awaits_all=self._settings is None)
         if self._settings is not None:
             self._window.alerts_last_ms = self._settings.alerts.last_ms
         self._another_fleet = asyncio.Event()
-        self._trace = Trace(paths.trace)
-        self._sightings = Sightings(paths.sightings)
-        self._tape = Tape(paths.tape, is_rehearsal=self._settings is None)
+        self._trace = MessageTrace(paths.trace)
+        self._sightings = StateHistory(paths.sightings)
+        self._tape = TelemetryBuffer(paths.tape, is_rehearsal=self._settings is None)
         resources = self._settings.resources if self._settings is not None else {}
         self._register = SourceRegister()
         self._projection = Projection(self._council, self._window, resources, self._register)
         self._projection.questions.pages = self._settings.health if self._settings else {}
         self._store = SqliteLedger(paths.engine_ledger, genesis)
         self._writes = RetriedWrites()
-        self._back_channel = BackChannel(
+        self._back_channel = OperatorCommandRouter(
             paths, self._replay, verifier, bus, clock, deployer, drills, knock
         )
         self._places = ReportIntake(
@@ -176,18 +178,18 @@ class Engine:
         for entry, received_ms in self._store.read_stamped(following):
             self._fold(entry, received_ms)
         self._snapshots.settle()
-        self._replacements = Replacements(
+        self._replacements = AgentReplacementManager(
             paths, self._replay, verifier, supervisor, clock, self._back_channel.bring_in
         )
         self._replacements.writes = self._writes
         self._back_channel.grant = self._replacements.answer
-        self._back_channel.read = Readings(paths, self._replay, verifier, clock).answer
+        self._back_channel.read = RemoteReadRunner(paths, self._replay, verifier, clock).answer
         self._back_channel.join = Enrolment(paths, self._replay, verifier, clock).answer
         self._first_operator = FirstOperator(
             paths, self._council, named_operators or {}, clock, self._back_channel.bring_in
         )
         self._back_channel.enrol_first = self._first_operator.answer
-        self._own_eyes = OwnEyes(paths, lambda: self._council.genesis, clock)
+        self._own_eyes = EngineHostReporter(paths, lambda: self._council.genesis, clock)
         self._follower = LedgerFollower(bus, genesis, verifier, self._store, clock, self._taken)
         self._shown = ScreenState()
         self._listen = listen
@@ -195,15 +197,15 @@ class Engine:
         self._drills = drills
         self._formats: dict[AgentId, int] = {}
         """The newest ledger format that each agent's release supports."""
-        self._told: list[Event] = []
+        self._told: list[LaneEvent] = []
         """The trace events to send with the next UI state."""
-        self._informer = Informer(
+        self._informer = NotifierClient(
             paths, self._replay, verifier, clock, self._back_channel.bring_in, has_teller=has_teller
         )
         self._folder = Housekeeping(paths.private)
-        self._runbooks = RunbookNaming(paths, self._council)
+        self._runbooks = RunbookLookup(paths, self._council)
         self._incident_logs = IncidentLogs(paths.engine_ledger, self._council, clock)
-        self._commits = CommitNaming(repository_of(self._settings, paths))
+        self._commits = CommitLookup(repository_of(self._settings, paths))
         self._warnings: list[str] = []
         """Warnings about the engine itself, shown in the UI in addition to escalations."""
 
@@ -217,7 +219,7 @@ class Engine:
         self._replacements.older = self._older
         # Random rather than time-based, so that two starts within a second get different IDs.
         epoch = 1 + secrets.randbelow((1 << 32) - 1)
-        look_seldom()
+        reduce_gc_frequency()
         try:
             async with (
                 open_hub(
@@ -240,9 +242,9 @@ class Engine:
                 tasks.create_task(self._watch_fleet())
                 tasks.create_task(self._watch_probe())
                 tasks.create_task(self._show(hub))
-                tasks.create_task(heed_wall_clock(self._clock, self._watch_anew))
+                tasks.create_task(watch_wall_clock(self._clock, self._watch_anew))
                 tasks.create_task(
-                    heed_settings(self._paths, lambda: self._settings, self._another_fleet)
+                    watch_settings(self._paths, lambda: self._settings, self._another_fleet)
                 )
                 tasks.create_task(self._tell_people())
                 tasks.create_task(self._folder.run())
@@ -257,7 +259,7 @@ class Engine:
                     tasks.create_task(self._nodes.run(self._bus, self._refresh_resources))
                     tasks.create_task(self._own_eyes.run(self._bus))
                     tasks.create_task(
-                        keep_gate(
+                        sync_bus_access(
                             *(self._paths, lambda: self._council.genesis, self._supervisor),
                             *(self._bus, self._has_trouble),
                         )
@@ -274,12 +276,12 @@ class Engine:
 
     # --- Log --------------------------------------------------------------------------------------
 
-    def _taken(self, entry: Entry, _received_ns: int) -> None:
+    def _taken(self, entry: LedgerEntry, _received_ns: int) -> None:
         """Apply an entry that the follower has verified. The follower stores it as soon as the disk allows."""
         self._replacements.followed(self._fold(entry, self._follower.received_ms))
         self._snapshots.settle()
 
-    def _fold(self, entry: Entry, received_ms: int) -> Sequence[Happening]:
+    def _fold(self, entry: LedgerEntry, received_ms: int) -> Sequence[StateEvent]:
         fleet = self._council.manifest
         happenings = self._replay.apply(entry)
         if self._council.manifest != fleet:
@@ -288,11 +290,14 @@ class Engine:
                 self._another_fleet.set()
         for happening in happenings:
             # Also when ignored: the node did act, even if the service has moved since.
-            if isinstance(happening.operation, ActedAlone):
+            if isinstance(happening.operation, ActedWhilePartitioned):
                 self._places.absences.acted(happening.author, happening.operation)
-            if isinstance(happening.operation, Frozen | Thawed) and happening.kind != "ignored":
+            if (
+                isinstance(happening.operation, AutomationFrozen | AutomationUnfrozen)
+                and happening.kind != "ignored"
+            ):
                 self._writes.write(
-                    "freeze", partial(keep_word, self._paths, entry, happening.author)
+                    "freeze", partial(store_freeze_command, self._paths, entry, happening.author)
                 )
         self._projection.ordered(entry, happenings, received_ms)
         self._snapshots.folded(entry.sequence_number)
@@ -315,7 +320,7 @@ class Engine:
     async def _watch_fleet(self) -> None:
         """Collect telemetry for the UI, and restart the collection whenever the fleet changes."""
         while True:
-            await until(self._another_fleet, self._collect())
+            await run_until_event(self._another_fleet, self._collect())
             self._register.begin_anew()
             self._places.forget_all()
             self._settings = settings_of(self._paths)
@@ -331,8 +336,8 @@ class Engine:
     async def _heed_answers(self) -> None:
         """Periodically reload the service names that the user has chosen to ignore."""
         while True:
-            self._projection.questions.others = other_names(self._paths)
-            await asyncio.sleep(ANSWERS_EVERY_S)
+            self._projection.questions.others = read_ignored_services(self._paths)
+            await asyncio.sleep(IGNORED_NAMES_POLL_S)
 
     def _watch_anew(self) -> None:
         """After a wall-clock jump, discard the telemetry window and restart all sources."""
@@ -342,15 +347,15 @@ class Engine:
         self._another_fleet.set()
 
     def _in_question(self) -> frozenset[str]:
-        named = in_question(self._council.open_incidents, self._council.manifest)
-        return named | awaited(self._window, self._clock.unix_ms())
+        named = incident_probe_targets(self._council.open_incidents, self._council.manifest)
+        return named | starting_services(self._window, self._clock.unix_ms())
 
     async def _collect(self) -> None:
         settings = self._settings
         self._places.await_all()
         if settings is not None:
             place = self._council.genesis.n
-            await Sources(
+            await LiveTelemetrySources(
                 settings,
                 self._paths,
                 place,
@@ -369,7 +374,7 @@ class Engine:
             ).run()
             return
         async with serve_span_intake(self._paths, self._tape.take, self._clock):
-            await founding.appearance(self._paths.endpoints)
+            await bootstrap.wait_for_file(self._paths.endpoints)
             endpoints = read_endpoints(self._paths.endpoints)
             await Collector(
                 endpoints,
@@ -391,13 +396,13 @@ class Engine:
         self._window.add(seen)
         self._tape.see(seen)
 
-    def _remember(self, record: Point | Span) -> None:
+    def _remember(self, record: MetricPoint | TraceSpan) -> None:
         self._window.remember(record)
         self._own_eyes.remember(record)
 
     async def _watch_probe(self) -> None:
         """Follow the SLO probe's per-second log for the UI. Its signed reports are in the ledger."""
-        await founding.appearance(self._paths.probe_log)
+        await bootstrap.wait_for_file(self._paths.probe_log)
         with self._paths.probe_log.open("rb") as file:
             pending = b""
             while True:
@@ -424,7 +429,7 @@ class Engine:
     def _heard_release(self, subject: str, payload: bytes) -> bool:
         """Record the newest format that an agent supports. Return False if ``payload`` is another message."""
         try:
-            knows = decode(payload, Knows)
+            knows = decode(payload, AgentFormatSupport)
         except Malformed:
             return False
         if subject == f"status.{knows.agent}":
@@ -434,7 +439,7 @@ class Engine:
     def _heard_user(self, subject: str, payload: bytes) -> bool:
         """Record an agent's user-facing probe result. Return False if ``payload`` is another message."""
         try:
-            tried = decode(payload, Tried)
+            tried = decode(payload, AgentProbeReport)
         except Malformed:
             return False
         if subject == f"status.{tried.agent}":
@@ -453,8 +458,8 @@ class Engine:
             log.warning("trace_malformed", subject=subject, why=str(error))
             return
         kept = self._trace.add([event for event in events if subject == f"trace.{event.receiver}"])
-        self._told += [Event(Lane.TRACE, trace=event) for event in kept]
-        del self._told[:-MAX_TOLD]
+        self._told += [LaneEvent(Lane.TRACE, trace=event) for event in kept]
+        del self._told[:-MAX_PENDING_TRACE_EVENTS]
 
     async def _show(self, hub: Hub) -> None:
         while True:
@@ -490,25 +495,27 @@ class Engine:
 
     def _edited(self) -> list[str]:
         """Return a notice if resource bindings were edited in the settings but not yet applied."""
-        names = unordered(self._council.manifest, self._settings)
+        names = services_with_unapplied_bindings(self._council.manifest, self._settings)
         if not names:
             return []
         why = "other commands in the settings than were ordered, so nothing is done there"
         return [f"{', '.join(names)}: {why}; have them ordered: main.py fleet set FILE"]
 
-    def _metrics(self) -> Iterable[Metric]:
-        yield from of_process()
+    def _metrics(self) -> Iterable[EngineMetric]:
+        yield from process_metrics()
         swarm = self._shown.swarm
         if swarm is not None:
-            yield Metric("ready", swarm.ready, "Whether a quorum of agents is well.")
-            yield Metric("view", swarm.view, "View that f+1 agents are in.")
-            yield Metric("executed", swarm.executed, "Sequence number of the newest batch.")
-            yield Metric("frozen", swarm.frozen, "Whether all automation is stopped.")
-            yield Metric("bus_dropped_total", swarm.bus_dropped, "Lost on the bus.", "counter")
-            yield Metric(
+            yield EngineMetric("ready", swarm.ready, "Whether a quorum of agents is well.")
+            yield EngineMetric("view", swarm.view, "View that f+1 agents are in.")
+            yield EngineMetric("executed", swarm.executed, "Sequence number of the newest batch.")
+            yield EngineMetric("frozen", swarm.frozen, "Whether all automation is stopped.")
+            yield EngineMetric(
+                "bus_dropped_total", swarm.bus_dropped, "Lost on the bus.", "counter"
+            )
+            yield EngineMetric(
                 "trace_dropped_total", swarm.trace_dropped, "Lost of the trace.", "counter"
             )
-        yield Metric(
+        yield EngineMetric(
             "incidents_open", len(list(self._council.open_incidents)), "Incidents that are open."
         )
 
@@ -521,25 +528,27 @@ class Engine:
         if settings is None or not (told or "IC_ENVIRONMENT" in os.environ):
             return
         # boto3 takes half a second to import.
-        from engine.consensus.ledger.dynamodb import Mirror
-        from engine.consensus.ledger.event_publisher import Telling
+        from engine.consensus.ledger.dynamodb import DynamoDbMirror
+        from engine.consensus.ledger.event_publisher import LedgerEventPublisher
         from engine.core.aws.clients import client
-        from engine.core.aws.metrics_publisher import MetricsPublisher, home_in
+        from engine.core.aws.metrics_publisher import MetricsPublisher, aws_environment_from
 
         rng = random.Random()
-        if (home := home_in(os.environ)) is not None:
+        if (home := aws_environment_from(os.environ)) is not None:
             publisher = MetricsPublisher(
                 home, client, self._has_quorum, self._clock, rng, self._known_by
             )
             tasks.create_task(publisher.run())
         if settings.mirror is not None:
             table = settings.mirror.table
-            mirror = Mirror(client("dynamodb"), table, self._store, self._clock, rng)
+            mirror = DynamoDbMirror(client("dynamodb"), table, self._store, self._clock, rng)
             tasks.create_task(self._mirror(mirror))
         if settings.events is not None:
             stream, bus = settings.events.stream, settings.events.bus
             cursor = self._paths.engine / "events.cursor"
-            telling = Telling(stream, bus, client, self._store, cursor, self._clock, rng)
+            telling = LedgerEventPublisher(
+                stream, bus, client, self._store, cursor, self._clock, rng
+            )
             tasks.create_task(telling.run())
 
     def _has_trouble(self) -> bool:
@@ -555,20 +564,20 @@ class Engine:
         """Return the cluster ID and certificate for remote clients. Empty if remote access is closed."""
         from engine.core.aws.metrics_publisher import CERTIFICATE, CLUSTER
 
-        if not outside_of(self._paths).url:
+        if not read_remote_listener_status(self._paths).url:
             return {}
         try:
             file = self._listen.certificate or own_certificate(self._paths.secrets)[0]
-            certificate = first_in(read_pem(file))
+            certificate = first_certificate(read_pem(file))
         except (OSError, Malformed) as error:
             log.warning("certificate_not_told", why=str(error))
             return {}
         return {CLUSTER: self._council.genesis.cluster.hex(), CERTIFICATE: certificate}
 
-    async def _mirror(self, mirror: "Mirror") -> None:
+    async def _mirror(self, mirror: "DynamoDbMirror") -> None:
         try:
             await mirror.run()
-        except Diverged as error:
+        except MirrorDiverged as error:
             # The swarm continues without its mirror, but a person must investigate.
             log.error("mirror_diverged", why=str(error))
             self._warnings.append(f"the ledger is no longer copied: {error}")
@@ -577,8 +586,8 @@ class Engine:
 
     async def _tell_people(self) -> None:
         """Send the current state to the notifier in a loop. The notifier decides whom to page."""
-        kept = read_beside(self._paths.sightings)
-        feelings = Feelings({key: it.felt for key, it in kept.items() if it.felt is not None})
+        kept = read_incident_details(self._paths.sightings)
+        feelings = ImpactTracker({key: it.felt for key, it in kept.items() if it.felt is not None})
         while True:
             if self._projection.story.awaits_times(self._clock.unix_ms()):
                 await asyncio.sleep(SHOW_EVERY_S)
@@ -610,4 +619,4 @@ class Engine:
                     away=self._places.silent(),
                 )
             )
-            await asyncio.sleep(LOOK_EVERY_S)
+            await asyncio.sleep(POLL_INTERVAL_S)

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Protocol
 
 from engine.config.loader import settings_of
 from engine.core.clock import Clock
-from engine.core.interfaces import ActionKey, Executor, Report
-from engine.core.paths import RunPaths
-from engine.core.types import Action, Adjust, OutcomeKind, Repair
+from engine.core.interfaces import ActionKey, Executor, ExecutorReport
+from engine.core.paths import DataPaths
+from engine.core.types import Action, OutcomeKind, Repair, SetParameter
 from engine.remediation.actuator.fleet_executor import FleetExecutor
 from engine.remediation.actuator.status_socket import serve_status_socket
 from engine.remediation.resources.bindings import on_aws, on_this_machine
@@ -17,28 +17,28 @@ from engine.server.log_socket import serve_log_socket
 from engine.server.log_sources import LogSources
 
 if TYPE_CHECKING:
-    from engine.remediation.actuator.parameter_executor import Turner
+    from engine.remediation.actuator.parameter_executor import ParameterExecutor
 
-__all__ = ["ByService", "open_hands"]
+__all__ = ["RoutingExecutor", "open_executor"]
 
 
-class RunExecutor(Protocol):
+class ProcessExecutor(Protocol):
     """An ``Executor`` for restarts and release changes only, without runtime parameters."""
 
-    async def perform(self, key: ActionKey, action: Action) -> Report:
+    async def perform(self, key: ActionKey, action: Action) -> ExecutorReport:
         """Execute ``action``. See ``Executor``."""
         ...
 
-    async def observe(self, key: ActionKey, action: Action) -> Report:
+    async def observe(self, key: ActionKey, action: Action) -> ExecutorReport:
         """Return the outcome of the action ``key``. See ``Executor``."""
         ...
 
 
-class ByService:
+class RoutingExecutor:
     """An ``Executor`` that routes each action to the executor of its service."""
 
     def __init__(
-        self, executors: Mapping[str, RunExecutor], turner: "Turner | None" = None
+        self, executors: Mapping[str, ProcessExecutor], turner: "ParameterExecutor | None" = None
     ) -> None:
         """Route by service name. A service that is not in ``executors`` is only monitored.
 
@@ -47,33 +47,33 @@ class ByService:
         self._executors = executors
         self._turner = turner
 
-    async def perform(self, key: ActionKey, action: Repair) -> Report:
+    async def perform(self, key: ActionKey, action: Repair) -> ExecutorReport:
         """Execute ``action`` with the executor of its service."""
         executor = self._executors.get(action.service)
         if executor is None:
-            return _WATCHED_ONLY
-        if isinstance(action, Adjust) and self._turner is not None:
+            return _MONITORED_ONLY
+        if isinstance(action, SetParameter) and self._turner is not None:
             return await self._turner.perform(key, action)
-        return await executor.perform(key, action) if isinstance(action, Action) else _NO_HANDS
+        return await executor.perform(key, action) if isinstance(action, Action) else _NO_EXECUTOR
 
-    async def observe(self, key: ActionKey, action: Repair) -> Report:
+    async def observe(self, key: ActionKey, action: Repair) -> ExecutorReport:
         """Return the outcome of the action ``key`` from the executor of its service."""
         executor = self._executors.get(action.service)
         if executor is None:
-            return _WATCHED_ONLY
-        if isinstance(action, Adjust) and self._turner is not None:
+            return _MONITORED_ONLY
+        if isinstance(action, SetParameter) and self._turner is not None:
             return await self._turner.observe(key, action)
-        return await executor.observe(key, action) if isinstance(action, Action) else _NO_HANDS
+        return await executor.observe(key, action) if isinstance(action, Action) else _NO_EXECUTOR
 
 
-_WATCHED_ONLY = Report(
+_MONITORED_ONLY = ExecutorReport(
     OutcomeKind.NOT_DONE, None, "the service has no resource: it is watched only"
 )
-_NO_HANDS = Report(OutcomeKind.NOT_DONE, None, "there are no hands for this repair")
+_NO_EXECUTOR = ExecutorReport(OutcomeKind.NOT_DONE, None, "there are no hands for this repair")
 
 
 @asynccontextmanager
-async def open_hands(paths: RunPaths, clock: Clock) -> AsyncGenerator[Executor]:
+async def open_executor(paths: DataPaths, clock: Clock) -> AsyncGenerator[Executor]:
     """Open the executor for the data directory ``paths``.
 
     While it is open, the state of local services is served on the status socket.
@@ -85,7 +85,7 @@ async def open_hands(paths: RunPaths, clock: Clock) -> AsyncGenerator[Executor]:
     if settings is None:
         yield FleetExecutor(paths.repair_socket, paths.repair_token)
         return
-    executors: dict[str, RunExecutor] = {}
+    executors: dict[str, ProcessExecutor] = {}
     aws, local = on_aws(settings.resources), on_this_machine(settings.resources)
     if aws:
         # boto3 takes half a second to import, so import it only when AWS is used.
@@ -94,20 +94,20 @@ async def open_hands(paths: RunPaths, clock: Clock) -> AsyncGenerator[Executor]:
 
         executors |= dict.fromkeys(aws, AwsExecutor(aws, client))
     if not local:
-        yield ByService(executors)
+        yield RoutingExecutor(executors)
         return
-    from engine.remediation.actuator.connection_monitor import Unanswered
+    from engine.remediation.actuator.connection_monitor import ConnectionMonitor
     from engine.remediation.actuator.local_executor import LocalExecutor
-    from engine.remediation.actuator.parameter_executor import Turner
-    from engine.remediation.resources.executor_store import Memory
+    from engine.remediation.actuator.parameter_executor import ParameterExecutor
+    from engine.remediation.resources.executor_store import ExecutorStore
     from engine.remediation.resources.package_upgrades import PackageUpgrades
-    from engine.remediation.resources.reader import Reader
+    from engine.remediation.resources.reader import ServiceStateReader
 
-    with closing(Memory(paths.hands)) as memory:
-        reader = Reader(local, memory, clock, upgrades=PackageUpgrades())
+    with closing(ExecutorStore(paths.hands)) as memory:
+        reader = ServiceStateReader(local, memory, clock, upgrades=PackageUpgrades())
         executors |= dict.fromkeys(local, LocalExecutor(local, reader, memory, clock))
-        turner = Turner(local, reader, memory, clock)
-        waiting = Unanswered(lambda: reader.status)
+        turner = ParameterExecutor(local, reader, memory, clock)
+        waiting = ConnectionMonitor(lambda: reader.status)
         logs = LogSources(settings, clock, speaks=reader.speaks)
         async with (
             serve_status_socket(paths.status_socket, lambda: waiting.status),
@@ -116,7 +116,7 @@ async def open_hands(paths: RunPaths, clock: Clock) -> AsyncGenerator[Executor]:
         ):
             working = [tasks.create_task(it) for it in (reader.run(), turner.run(), waiting.run())]
             try:
-                yield ByService(executors, turner)
+                yield RoutingExecutor(executors, turner)
             finally:
                 for task in working:
                     task.cancel()

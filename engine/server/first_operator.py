@@ -12,13 +12,13 @@ import structlog
 
 from engine.consensus.clients import submission_in
 from engine.consensus.cluster.first_operator import FirstOperatorClaim
-from engine.consensus.state_machine import Council
+from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, decode
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, KeyFileError
-from engine.core.types import Appointed, AuthorId, CommandId, Duty, Submission
-from engine.remediation.actuator.socket_reply import Answer, refusal
+from engine.core.types import AuthorId, CommandId, OperatorRole, RoleGranted, Submission
+from engine.remediation.actuator.socket_reply import SocketReply, format_refusal
 from engine.stream.commands import Operator
 
 __all__ = ["FirstOperator"]
@@ -31,8 +31,8 @@ class FirstOperator:
 
     def __init__(
         self,
-        paths: RunPaths,
-        council: Council,
+        paths: DataPaths,
+        council: IncidentStateMachine,
         named: Mapping[AuthorId, bytes],
         clock: Clock,
         relay: Callable[[Submission, bytes], str],
@@ -49,13 +49,13 @@ class FirstOperator:
         key = self._named.get(AuthorId(name), b"")
         return key if key and self._sole_operator() is not None else b""
 
-    def answer(self, raw: bytes) -> Answer:
+    def answer(self, raw: bytes) -> SocketReply:
         """Submit the appointment that the ``FirstOperatorClaim`` in ``raw`` asks for, or refuse it."""
         try:
             why = self._appoint(decode(raw, FirstOperatorClaim))
         except Malformed as error:
             why = str(error)
-        return Answer(refusal(why) if why else "", refused=bool(why))
+        return SocketReply(format_refusal(why) if why else "", refused=bool(why))
 
     def _appoint(self, request: FirstOperatorClaim) -> str:
         council, name = self._council, request.name
@@ -68,11 +68,11 @@ class FirstOperator:
             return ""  # It takes effect with the next epoch.
         if name == operator.name:
             return f"the engine's own key has the name {name}; give your key another name"
-        if council.law.fold < Appointed.SINCE:
+        if council.law.fold < RoleGranted.SINCE:
             return "a ledger of format 1 cannot add an operator; destroy the deployment and deploy it again"
 
-        def appointed(command: CommandId) -> Appointed:
-            return Appointed(command, name, key, request.claim, Duty.GOVERN)
+        def appointed(command: CommandId) -> RoleGranted:
+            return RoleGranted(command, name, key, request.claim, OperatorRole.GOVERN)
 
         command = operator.order(appointed, self._clock.unix_ms())
         objection = council.changes.objection(

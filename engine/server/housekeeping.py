@@ -6,12 +6,12 @@ from pathlib import Path
 
 import structlog
 
-from engine.server.data_dir.contents import uses
-from engine.server.data_dir.disk_space import Space, remedy_in_words, trouble_in_words
-from engine.server.data_dir.logs import cut_off
+from engine.server.data_dir.contents import usage_by_file
+from engine.server.data_dir.disk_space import DiskCapacity, describe_disk_remedy, describe_low_disk
+from engine.server.data_dir.logs import rotate_logs
 from engine.server.data_dir.snapshot import files_below
 
-LOOK_EVERY_S = 10.0
+POLL_INTERVAL_S = 10.0
 
 log = structlog.get_logger()
 
@@ -36,15 +36,17 @@ class Housekeeping:
                 await asyncio.to_thread(self.look)
             except OSError as error:
                 log.warning("folder_not_looked_after", why=str(error))
-            await asyncio.sleep(LOOK_EVERY_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
 
     def look(self) -> None:
         """Rotate large logs and check the free disk space once."""
         found = list(files_below(self._root))
-        for name in cut_off(self._root, found):
+        for name in rotate_logs(self._root, found):
             log.info("log_cut_off", log=name)
         usage = shutil.disk_usage(self._root)
-        trouble = trouble_in_words(Space(usage.free, usage.total), str(self._root))
+        trouble = describe_low_disk(DiskCapacity(usage.free, usage.total), str(self._root))
         if trouble != self.trouble:
-            self.remedy = remedy_in_words(uses(found), str(self._root)) if trouble else ""
+            self.remedy = (
+                describe_disk_remedy(usage_by_file(found), str(self._root)) if trouble else ""
+            )
             self.trouble = trouble

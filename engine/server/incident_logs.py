@@ -9,18 +9,18 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.consensus.state_machine import Council
-from engine.consensus.state_machine.state import Incident
+from engine.consensus.state_machine import IncidentStateMachine
+from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.clock import Clock
 from engine.core.types import SignalKind
 from engine.notify.engine_status import (
     LOG_LINE,
     OLD_LOG_LINE,
     TRACE,
-    Alarm,
-    Fact,
-    Situation,
-    Trouble,
+    EngineStatusReport,
+    EscalationAlarm,
+    NotificationField,
+    OpenProblem,
 )
 from engine.stream.state import IncidentRow, ScreenState
 from engine.telemetry.log_example_store import (
@@ -48,7 +48,7 @@ class IncidentLogs:
     If no cited line is being logged, it adds the current error of the suspect or of a log that is evidence.
     """
 
-    def __init__(self, ledger: Path, council: Council, clock: Clock) -> None:
+    def __init__(self, ledger: Path, council: IncidentStateMachine, clock: Clock) -> None:
         """Store the examples next to the file ``ledger``."""
         self._path = ledger.with_name(FILE_NAME)
         self._store = LogExampleStore(self._path)
@@ -70,7 +70,7 @@ class IncidentLogs:
         """Close the file."""
         self._store.close()
 
-    def in_situation(self, situation: Situation) -> Situation:
+    def in_situation(self, situation: EngineStatusReport) -> EngineStatusReport:
         """Select examples for the open incidents, and return ``situation`` with them."""
         self._select()
         return replace(
@@ -121,7 +121,7 @@ class IncidentLogs:
             else:
                 self._retry_ms = now_ms + RETRY_MS
 
-    def _select_uncited(self, incident: Incident, now_ms: int) -> None:
+    def _select_uncited(self, incident: IncidentLifecycleState, now_ms: int) -> None:
         """Select the current error of a relevant service, unless the quoted line is still logged."""
         selected, quoted = self._selected[incident.key], self._quoted(incident.key)
         if (quoted is not None and self._is_current(quoted)) or len(selected) >= MAX_PER_INCIDENT:
@@ -143,7 +143,7 @@ class IncidentLogs:
         logged_ms = self._recent.last_logged_ms(example.service, example.template)
         return self._clock.unix_ms() - logged_ms <= CURRENT_MS
 
-    def _incident(self, key: str) -> Incident | None:
+    def _incident(self, key: str) -> IncidentLifecycleState | None:
         return next((it for it in self._council.incidents.values() if it.key == key), None)
 
     def _quoted(self, key: str, template: str = "") -> LogExample | None:
@@ -171,7 +171,7 @@ class IncidentLogs:
         found = (selected[it] for it in cited if it in selected and template in ("", it[1]))
         return next(found, None)
 
-    def _in_trouble(self, trouble: Trouble) -> Trouble:
+    def _in_trouble(self, trouble: OpenProblem) -> OpenProblem:
         example = self._quoted(trouble.key, trouble.template)
         if example is None:
             return trouble
@@ -185,14 +185,16 @@ class IncidentLogs:
         if at < len(facts) and facts[at].is_log_text:
             replaced = facts.pop(at)
             label = replaced.label if example.template == trouble.template else label
-        facts.insert(at, Fact(label, f"“{example.line}”{self._source(trouble.key, example)}"))
+        facts.insert(
+            at, NotificationField(label, f"“{example.line}”{self._source(trouble.key, example)}")
+        )
         if example.trace:
             # Last, because a channel cuts a long message off at its end.
             trace = shortened_trace(example.trace, NOTIFIED_TRACE_LINES)
-            facts.append(Fact(TRACE, "\n".join(trace)))
+            facts.append(NotificationField(TRACE, "\n".join(trace)))
         return replace(trouble, facts=tuple(facts))
 
-    def _in_alarm(self, alarm: Alarm) -> Alarm:
+    def _in_alarm(self, alarm: EscalationAlarm) -> EscalationAlarm:
         example = self._example(alarm.incident, alarm.line) if alarm.line else None
         return alarm if example is None else replace(alarm, line=example.line)
 
@@ -204,13 +206,13 @@ class IncidentLogs:
         return replace(row, log_line=line, log_trace=example.trace, log_ms=example.at_ms)
 
 
-def _suspect(incident: Incident) -> str:
+def _suspect(incident: IncidentLifecycleState) -> str:
     """Return the service that the diagnosis suspects most; empty without one."""
     diagnosis = incident.told_diagnosis
     return diagnosis.hypotheses[0].service if diagnosis is not None and diagnosis.hypotheses else ""
 
 
-def _relevant_logs(incident: Incident) -> dict[str, bool]:
+def _relevant_logs(incident: IncidentLifecycleState) -> dict[str, bool]:
     """Return the services whose errors may be quoted, the suspect first, and whether each log is evidence."""
     diagnosis = incident.told_diagnosis
     hypotheses = diagnosis.hypotheses[:1] if diagnosis is not None else ()
@@ -222,7 +224,9 @@ def _relevant_logs(incident: Incident) -> dict[str, bool]:
     return found
 
 
-def _cited(incident: Incident, suspects: int | None = None) -> Iterator[tuple[str, str]]:
+def _cited(
+    incident: IncidentLifecycleState, suspects: int | None = None
+) -> Iterator[tuple[str, str]]:
     """Yield the service and template of each log line that supports the likeliest ``suspects``."""
     diagnosis = incident.told_diagnosis
     for hypothesis in diagnosis.hypotheses[:suspects] if diagnosis is not None else ():

@@ -17,67 +17,67 @@ from typing import TYPE_CHECKING
 
 import structlog
 
-from engine.config.loader import Settings
+from engine.config.loader import EngineSettings
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.clock import Clock
-from engine.core.net.access import Listen
+from engine.core.net.access import ListenConfig
 from engine.core.net.host_names import host_in
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.remediation.resources.bindings import on_aws, on_this_machine
 from engine.server.log_sources import LogSources
-from engine.telemetry.adapters.health_checks import HealthQuestions
-from engine.telemetry.adapters.health_probe import InTurn, Question
+from engine.telemetry.adapters.health_checks import HealthChecker
+from engine.telemetry.adapters.health_probe import CheckRunner, UrlCheck
 from engine.telemetry.adapters.intake import Intake
 from engine.telemetry.adapters.local_status import LocalStatus
 from engine.telemetry.adapters.prometheus_api import PrometheusQueries
-from engine.telemetry.adapters.synthetic_probe import PromiseKept, entry_of
+from engine.telemetry.adapters.synthetic_probe import SyntheticProbe, entry_service
 from engine.telemetry.environments import EnvironmentFilter
 from engine.telemetry.followed_logs import FollowedLogs
-from engine.telemetry.healthy_once import AnsweredBefore
-from engine.telemetry.ingest import MAX_STRANGERS as MAX_STRANGERS
+from engine.telemetry.healthy_once import HealthyOnceUrls
+from engine.telemetry.ingest import MAX_UNKNOWN_SERVICES as MAX_UNKNOWN_SERVICES
 from engine.telemetry.ingest import Ingest, Sinks
 from engine.telemetry.logs import LineSink
-from engine.telemetry.probe_schedule import Place
-from engine.telemetry.process_metrics import ProcessNumbers
-from engine.telemetry.provenance import SentDirectly
-from engine.telemetry.records import Batch, LogRecord, Point, Record, Span
-from engine.telemetry.samples import Observation, StatusSeen
+from engine.telemetry.probe_schedule import RotationSlot
+from engine.telemetry.process_metrics import ProcessSampler
+from engine.telemetry.provenance import DirectSenders
+from engine.telemetry.records import Batch, LogRecord, MetricPoint, Record, TraceSpan
+from engine.telemetry.samples import Observation, StatusObservation
 from engine.telemetry.sender_token import agent_token, sender_token
 from engine.telemetry.shedding import Budget
 from engine.telemetry.source_register import SourceRegister
 
 if TYPE_CHECKING:
-    from engine.telemetry.adapters.raw_request import SentRequest
-    from engine.telemetry.relay import Relay
+    from engine.telemetry.adapters.raw_request import RawIngestRequest
+    from engine.telemetry.relay import IngestRelay
 
-DRAIN_EVERY_S = 0.25
-MOST_AT_ONCE = 2_500
+DRAIN_INTERVAL_S = 0.25
+MAX_RECORDS_PER_DRAIN = 2_500
 """Maximum records that are taken from one queue before other tasks run: about 0.1 s of work."""
-MOST_RECORDS_A_SECOND = 8_000
+MAX_RECORDS_PER_SECOND = 8_000
 """Sustained rate at which the engine reads and relays records. It and five agents decode each one."""
 BURST_S = 5
 NO_SUCH_METRIC = "no gauge of this name has come; see metric in [[limit]]"
-DOOR_AGAIN_S = 5.0
+BIND_RETRY_S = 5.0
 """Delay before retrying a port that another process is using."""
 
 log = structlog.get_logger()
 
 
-class Sources:
+class LiveTelemetrySources:
     """All telemetry listeners and pollers of one process."""
 
     def __init__(
         self,
-        settings: Settings,
-        paths: RunPaths,
+        settings: EngineSettings,
+        paths: DataPaths,
         place: int,
         process: str,
         see: Callable[[Observation], None],
         clock: Clock,
-        keep: Callable[[Sequence[Point | LogRecord | Span], int], None] | None = None,
+        keep: Callable[[Sequence[MetricPoint | LogRecord | TraceSpan], int], None] | None = None,
         manifest: Manifest | None = None,
-        remember: Callable[[Point | Span], None] | None = None,
+        remember: Callable[[MetricPoint | TraceSpan], None] | None = None,
         relays_to: int = 0,
         register: SourceRegister | None = None,
         in_question: Callable[[], Collection[str]] = frozenset,
@@ -102,15 +102,15 @@ class Sources:
         """The queues of records sent to this process's own port and relayed from the shared port."""
         self._sent_with_shared_token = Intake()
         """Records sent to this agent's own port with the token that every application has."""
-        self._numbers = ProcessNumbers()
+        self._numbers = ProcessSampler()
         self._told_levels = {(bound.service, str(bound.kind)) for bound in settings.limit}
         """The levels for which the settings name a metric, which takes precedence over process statistics."""
         self._drained = asyncio.Event()
-        self._relay: Relay | None = None
-        self._budget = Budget(MOST_RECORDS_A_SECOND, BURST_S * MOST_RECORDS_A_SECOND)
+        self._relay: IngestRelay | None = None
+        self._budget = Budget(MAX_RECORDS_PER_SECOND, BURST_S * MAX_RECORDS_PER_SECOND)
         self._lost: dict[str, int] = {}
         """The dropped-record counts at the previous check, by stage."""
-        self._direct, self._direct_with_shared_token = SentDirectly(), SentDirectly()
+        self._direct, self._direct_with_shared_token = DirectSenders(), DirectSenders()
         self._relays_to = relays_to
         self._settings = settings
         self._paths = paths
@@ -120,7 +120,7 @@ class Sources:
         self._clock = clock
         self._in_question = in_question
         self._agents = agents or settings.agents
-        self._answered = AnsweredBefore(answered)
+        self._answered = HealthyOnceUrls(answered)
         self._rng = random.Random(place)
         self._hearing = Ingest(
             {(bound.service, bound.metric): bound for bound in settings.limit},
@@ -145,7 +145,9 @@ class Sources:
             for it in settings.limit
         }
         promised = settings.promise.url if settings.promise is not None else ""
-        self._entry = entry_of(manifest, promised, settings.health) if manifest is not None else ""
+        self._entry = (
+            entry_service(manifest, promised, settings.health) if manifest is not None else ""
+        )
         self._latency_ms = manifest.objective.latency_ms if manifest is not None else 0
         is_beside = paths.apart is None and bool(on_this_machine(settings.resources))
         sources = LogSources(settings, clock, paths.log_socket if is_beside else None)
@@ -184,11 +186,11 @@ class Sources:
 
     def _ask_in_turn(self, tasks: asyncio.TaskGroup, phase_ms: int) -> None:
         """Start the synthetic probe and the health checks."""
-        settings, questions = self._settings, list[Question]()
+        settings, questions = self._settings, list[UrlCheck]()
         page = ""
         if settings.promise is not None and self._entry:
             first = settings.prometheus[0] if settings.prometheus else None
-            promise = PromiseKept(
+            promise = SyntheticProbe(
                 settings.promise.asked(first),
                 (settings.promise.service or self._entry, self._latency_ms),
                 *(self._see, self._clock, phase_ms, self.register, self._answered),
@@ -199,13 +201,13 @@ class Sources:
                 tasks.create_task(promise.run())
         # The probe's URL measures user impact and does not identify a faulty service.
         urls = {service: url for service, url in settings.health.items() if url != page}
-        health = HealthQuestions(
+        health = HealthChecker(
             *(urls, self._see, self._clock, phase_ms, self.register, settings.host, self._answered)
         )
         questions += health.questions()
         if questions:
-            place = Place(self._place, self._agents)
-            in_turn = InTurn(questions, place, self._clock, self._in_question)
+            place = RotationSlot(self._place, self._agents)
+            in_turn = CheckRunner(questions, place, self._clock, self._in_question)
             tasks.create_task(in_turn.run())
 
     async def _listen(self) -> None:
@@ -214,8 +216,8 @@ class Sources:
         If the processes run on separate machines, there is no relay and each has only its own port.
         """
         # Import lazily: OpenTelemetry's message types take a tenth of a small process's memory.
-        from engine.telemetry.adapters.listener import open_doors
-        from engine.telemetry.relay import Relay, relayed
+        from engine.telemetry.adapters.listener import serve_ingest
+        from engine.telemetry.relay import IngestRelay, receive_relayed
 
         doors = self._settings.doors
         assert doors is not None
@@ -224,11 +226,11 @@ class Sources:
         shared = self._paths.apart is None
         async with AsyncExitStack() as doors_open, asyncio.TaskGroup() as tasks:
             if shared and self._relays_to:
-                relay = Relay([self._paths.relay_socket(it) for it in range(self._relays_to)])
+                relay = IngestRelay([self._paths.relay_socket(it) for it in range(self._relays_to)])
                 tasks.create_task(relay.run())
                 self._relay = relay
                 everybodys = partial(
-                    open_doors,
+                    serve_ingest,
                     *(self._relayed, token, self._address(0), self._clock, names, self.register),
                     copy=relay.copy,
                     budget=self._budget,
@@ -236,13 +238,13 @@ class Sources:
                 tasks.create_task(_keep_open(everybodys, self._address(0).port))
             elif shared:
                 socket = self._paths.relay_socket(self._place)
-                await doors_open.enter_async_context(relayed(socket, self._take_copy))
+                await doors_open.enter_async_context(receive_relayed(socket, self._take_copy))
             if self._place or not shared:
                 own = self._address(self._place)
                 # On a host of its own, a generated token is known to this process alone.
                 is_shared = shared or doors.token_file or doors.token_variable
                 door = partial(
-                    open_doors,
+                    serve_ingest,
                     self._sent_with_shared_token if is_shared else self._sent,
                     *(token, own, self._clock, names, self.register),
                     trusted=(agent_token(self._paths, self._process), self._sent),
@@ -250,10 +252,10 @@ class Sources:
                 tasks.create_task(_keep_open(door, own.port))
             await asyncio.Event().wait()
 
-    def _address(self, place: int) -> Listen:
+    def _address(self, place: int) -> ListenConfig:
         doors = self._settings.doors
         assert doors is not None
-        return Listen(
+        return ListenConfig(
             doors.host,
             doors.port + place if doors.port else 0,
             Path(doors.certificate) if doors.certificate else None,
@@ -261,13 +263,13 @@ class Sources:
             doors.names,
         )
 
-    async def _take_copy(self, sent: "SentRequest") -> None:
+    async def _take_copy(self, sent: "RawIngestRequest") -> None:
         """Accept a request from the relay. While the queue is full, the relay buffers or drops further ones."""
-        from engine.telemetry.adapters.raw_request import TurnedAway, read
+        from engine.telemetry.adapters.raw_request import IngestRejection, read
 
         try:
             batch = await asyncio.to_thread(read, sent, self._fleet_names)
-        except TurnedAway as error:
+        except IngestRejection as error:
             log.warning("copy_unreadable", path=sent.path, why=error.why)
             return
         while not self._relayed.offer(batch, urgent=sent.is_alert):
@@ -277,7 +279,7 @@ class Sources:
     def _watch_aws(self, tasks: asyncio.TaskGroup) -> None:
         # Import lazily: boto3 takes half a second to import.
         from engine.core.aws.clients import client
-        from engine.telemetry.adapters.aws_status import ANSWERS_WITHIN_S, AwsStatus
+        from engine.telemetry.adapters.aws_status import TIMEOUT_S, AwsStatus
         from engine.telemetry.adapters.cloudwatch_source import CloudWatch
 
         settings, rng = self._settings, self._rng
@@ -289,14 +291,14 @@ class Sources:
             tasks.create_task(watch.run())
         bindings = on_aws(settings.resources)
         if bindings:
-            quick = partial(client, read_timeout_s=ANSWERS_WITHIN_S)
+            quick = partial(client, read_timeout_s=TIMEOUT_S)
             status = AwsStatus(bindings, quick, self._see, self._clock, rng, self.register)
             tasks.create_task(status.run())
 
     def _see_status(self, seen: Observation) -> None:
         """Pass on the status of the local services, and collect the statistics of their processes."""
         self._see(seen)
-        if not isinstance(seen, StatusSeen) or self._paths.apart is not None:
+        if not isinstance(seen, StatusObservation) or self._paths.apart is not None:
             return
         processes = {str(it.name): it.process for it in seen.status.services if it.process > 1}
         points, levels = self._numbers.look(processes, seen.at_ms)
@@ -311,20 +313,20 @@ class Sources:
     async def _drain(self) -> None:
         while True:
             self._read_logs()
-            now_ms, sent = self._clock.unix_ms(), self._sent.take(MOST_AT_ONCE)
+            now_ms, sent = self._clock.unix_ms(), self._sent.take(MAX_RECORDS_PER_DRAIN)
             self._direct.note(sent, now_ms)
             # Any holder of the shared token can send the same forgery to every agent's port.
-            shared = self._sent_with_shared_token.take(MOST_AT_ONCE)
+            shared = self._sent_with_shared_token.take(MAX_RECORDS_PER_DRAIN)
             self._direct_with_shared_token.note(shared, now_ms)
-            relayed = self._relayed.take(MOST_AT_ONCE)
+            relayed = self._relayed.take(MAX_RECORDS_PER_DRAIN)
             copied = self._direct_with_shared_token.without(relayed, now_ms)
             copied = self._direct.without((*shared, *copied), now_ms)
             self._drained.set()
-            self.hear([*self.intake.take(MOST_AT_ONCE), *sent], now_ms, copied)
+            self.hear([*self.intake.take(MAX_RECORDS_PER_DRAIN), *sent], now_ms, copied)
             self._tell_losses(now_ms)
             slept_ns = self._clock.monotonic_ns()
-            await asyncio.sleep(DRAIN_EVERY_S)
-            late_s = (self._clock.monotonic_ns() - slept_ns) / 1e9 - DRAIN_EVERY_S
+            await asyncio.sleep(DRAIN_INTERVAL_S)
+            late_s = (self._clock.monotonic_ns() - slept_ns) / 1e9 - DRAIN_INTERVAL_S
             self._budget.adapt(late_s)
 
     def _tell_losses(self, now_ms: int) -> None:
@@ -368,4 +370,4 @@ async def _keep_open(door: Callable[[], AbstractAsyncContextManager[object]], po
             is_told = True
             mend = "end what listens there, or change port in [doors]"
             log.warning("door_is_taken", port=port, mend=mend)
-        await asyncio.sleep(DOOR_AGAIN_S)
+        await asyncio.sleep(BIND_RETRY_S)

@@ -15,23 +15,23 @@ from contextlib import (
 
 import structlog
 
-from engine.core.paths import RunPaths
-from engine.core.process.socket_file import serve_socket, while_he_stays
+from engine.core.paths import DataPaths
+from engine.core.process.socket_file import run_until_disconnect, serve_socket
 from engine.server.shared_log import SharedLog
-from engine.telemetry.actuator_logs import read_wish
+from engine.telemetry.actuator_logs import parse_log_request
 from engine.telemetry.log_commands import Argv
 
 __all__ = ["serve_log_socket"]
 
-PATIENCE_S = 5.0
-MAX_CALLERS = 2_048
+REQUEST_TIMEOUT_S = 5.0
+MAX_CONNECTIONS = 2_048
 """Concurrent connections: the engine and five agents for each of 300 services."""
 
 log = structlog.get_logger()
 
 
 def serve_log_socket(
-    paths: RunPaths, logs: Mapping[str, Argv]
+    paths: DataPaths, logs: Mapping[str, Argv]
 ) -> AbstractAsyncContextManager[None]:
     """Serve the output of the commands in ``logs`` to clients that request them by name."""
     shared = {name: SharedLog(argv) for name, argv in logs.items()}
@@ -41,13 +41,13 @@ def serve_log_socket(
         nonlocal callers
         callers += 1
         try:
-            async with asyncio.timeout(PATIENCE_S):
-                wish = read_wish(await reader.readline())
-            if wish.log not in logs or callers > MAX_CALLERS:
+            async with asyncio.timeout(REQUEST_TIMEOUT_S):
+                wish = parse_log_request(await reader.readline())
+            if wish.log not in logs or callers > MAX_CONNECTIONS:
                 log.warning("log_not_told", log=wish.log, callers=callers)
                 return
             # A log may be silent for days, so only EOF shows that the client has disconnected.
-            await while_he_stays(shared[wish.log].tell(wish.since_s, writer), reader.read())
+            await run_until_disconnect(shared[wish.log].tell(wish.since_s, writer), reader.read())
         except (OSError, TimeoutError, ValueError) as error:
             log.warning("log_not_told", why=str(error) or type(error).__name__)
         finally:

@@ -9,22 +9,22 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from engine.config.loader import LogFile, Settings
+from engine.config.loader import EngineSettings, LogFile
 from engine.core.clock import Clock
-from engine.remediation.orchestrators.base_binding import Bound
-from engine.remediation.orchestrators.registry import follows
+from engine.remediation.orchestrators.base_binding import OrchestratorBinding
+from engine.remediation.orchestrators.registry import logs_module
 from engine.remediation.orchestrators.systemd.binding import Systemd
 from engine.telemetry.actuator_logs import log_of_actuator
-from engine.telemetry.adapters.log_lines import Format
+from engine.telemetry.adapters.log_lines import LogFormat
 from engine.telemetry.followed_logs import FollowedLog
 from engine.telemetry.log_commands import (
     Argv,
     CommandLog,
-    Journal,
+    JournalFollower,
     JournalUnit,
-    Opened,
+    LogOpener,
     docker_logs,
-    printed_by,
+    fixed_command,
 )
 from engine.telemetry.log_rotation import tail_of
 
@@ -36,7 +36,7 @@ class LogSources:
 
     def __init__(
         self,
-        settings: Settings,
+        settings: EngineSettings,
         clock: Clock,
         actuator: Path | None = None,
         speaks: Callable[[str], str] | None = None,
@@ -53,7 +53,7 @@ class LogSources:
         self._clock = clock
         self._units: dict[bool, dict[str, str]] = {False: {}, True: {}}
         """The service of each systemd unit, grouped by whether it is a user unit."""
-        self._levels = {_whole(it.unit): it.level for it in settings.log if it.unit}
+        self._levels = {_full_unit_name(it.unit): it.level for it in settings.log if it.unit}
         by_file: dict[str, list[LogFile]] = {}
         for log in settings.log:
             if log.path:
@@ -68,10 +68,14 @@ class LogSources:
         journalled = {log.service for log in settings.log if not log.path}
         for service, binding in settings.resources.items():
             if isinstance(binding, Systemd) and service not in journalled:
-                self._units[binding.user][_whole(binding.unit)] = service
-            elif isinstance(binding, Bound) and binding.keeps_log and service not in named:
+                self._units[binding.user][_full_unit_name(binding.unit)] = service
+            elif (
+                isinstance(binding, OrchestratorBinding)
+                and binding.keeps_log
+                and service not in named
+            ):
                 chosen = partial(speaks, service) if speaks is not None else None
-                name, argv = follows(binding).follow(binding, chosen)
+                name, argv = logs_module(binding).follow(binding, chosen)
                 self._ask(name, service, argv)
         for user, units in self._units.items():
             self._follow_units(units, user=user)
@@ -85,12 +89,12 @@ class LogSources:
 
     def _follow_named(self, log: LogFile) -> None:
         if log.unit:
-            self._units[False][_whole(log.unit)] = log.service
+            self._units[False][_full_unit_name(log.unit)] = log.service
         elif log.container:
             name, argv = f"of container {log.container}", docker_logs(log.container)
             self._ask(name, log.service, argv, log.level)
         else:
-            argv = printed_by(log.command)
+            argv = fixed_command(log.command)
             self._run(" ".join(log.command), log.service, argv, None, log.level, (log.service,))
 
     def _ask(self, name: str, service: str, argv: Argv, level: str = "") -> None:
@@ -103,28 +107,28 @@ class LogSources:
         name: str,
         service: str,
         argv: Argv,
-        opened: Opened | None = None,
+        opened: LogOpener | None = None,
         level: str = "",
         writers: tuple[str, ...] = (),
     ) -> None:
         command = CommandLog(argv, self._clock, opened)
         self.commands.append(command)
-        self.logs.append(FollowedLog(name, service, Format.PLAIN, command, level, writers))
+        self.logs.append(FollowedLog(name, service, LogFormat.PLAIN, command, level, writers))
 
     def _follow_units(self, units: dict[str, str], *, user: bool) -> None:
         if not units:
             return
-        journal = Journal(tuple(units), self._clock, user=user)
+        journal = JournalFollower(tuple(units), self._clock, user=user)
         self.commands.append(journal.command)
         self.logs += [
             FollowedLog(
-                *(f"of {unit}", service, Format.JOURNALD, JournalUnit(journal, unit)),
+                *(f"of {unit}", service, LogFormat.JOURNALD, JournalUnit(journal, unit)),
                 self._levels.get(unit, ""),
             )
             for unit, service in units.items()
         ]
 
 
-def _whole(unit: str) -> str:
+def _full_unit_name(unit: str) -> str:
     """Return the full unit name that journald uses, such as ``orders.service`` for ``orders``."""
     return unit if "." in unit else f"{unit}.service"

@@ -7,7 +7,7 @@ from contextlib import suppress
 import structlog
 from msgspec.structs import replace
 
-from engine.consensus.bus.remote import far_of
+from engine.consensus.bus.remote import read_remote_bus
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.node_status import (
@@ -17,22 +17,22 @@ from engine.consensus.cluster.node_status import (
     NodeInfo,
     read_status,
 )
-from engine.consensus.state_machine import Council
+from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.core.interfaces import Bus
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.process.release import version_running
 from engine.core.signing import Verifier
-from engine.core.types import AuthorId, Post
-from engine.notify.engine_status import Situation
+from engine.core.types import AuthorId, EnrolledRole
+from engine.notify.engine_status import EngineStatusReport
 from engine.remediation.resources.bindings import Binding
 from engine.server.nodes.enrolment import request_of, server_at
-from engine.server.nodes.join_protocol import unchecked
+from engine.server.nodes.join_protocol import decode_unverified_request
 from engine.server.nodes.node_registry import NodeRegistry
 from engine.server.nodes.reports import ENGINE
 from engine.stream.state import ScreenState
-from engine.telemetry.samples import Observation, StatusSeen
+from engine.telemetry.samples import Observation, StatusObservation
 
 __all__ = ["NodeMonitor"]
 
@@ -47,8 +47,8 @@ class NodeMonitor:
 
     def __init__(
         self,
-        paths: RunPaths,
-        council: Council,
+        paths: DataPaths,
+        council: IncidentStateMachine,
         founding: Manifest,
         verifier: Verifier,
         clock: Clock,
@@ -91,17 +91,17 @@ class NodeMonitor:
 
     def _read_files(self) -> None:
         posts = amendments_of(self._council.genesis).posts
-        servers = far_of(self._paths).servers if posts else ()
+        servers = read_remote_bus(self._paths).servers if posts else ()
         self._bus_servers = {it for it in posts if server_at(self._paths, it) in servers}
-        for monitor in (name for name, it in posts.items() if it.post is Post.WATCHER):
+        for monitor in (name for name, it in posts.items() if it.post is EnrolledRole.WATCHER):
             with suppress(Malformed):  # No request is stored.
-                request = unchecked(request_of(self._paths, monitor))
+                request = decode_unverified_request(request_of(self._paths, monitor))
                 # Requests made while joining have no epoch yet, and do not prove that the monitor
                 # ran.
                 if request.known >= 0:
                     self._current.earlier_contact(monitor, request.at_ms)
 
-    def take_report(self, author: AuthorId, statuses: Sequence[StatusSeen]) -> None:
+    def take_report(self, author: AuthorId, statuses: Sequence[StatusObservation]) -> None:
         """Record a node's report with its unfiltered service states."""
         now_ms = self._clock.unix_ms()
         self._current.contact(author, now_ms)
@@ -110,7 +110,7 @@ class NodeMonitor:
 
     def see(self, seen: Observation) -> None:
         """Record an unfiltered observation of the engine's own host."""
-        if isinstance(seen, StatusSeen):
+        if isinstance(seen, StatusObservation):
             self._current.take_services(ENGINE, seen.status, self._clock.unix_ms())
 
     def resources(self, own: Mapping[str, Binding]) -> Mapping[str, Binding]:
@@ -128,7 +128,7 @@ class NodeMonitor:
         notices = (*state.notices[: MAX_NOTICES - len(own)], *own)
         return replace(state, swarm=swarm, nodes=rows, notices=notices)
 
-    def notified(self, situation: Situation) -> Situation:
+    def notified(self, situation: EngineStatusReport) -> EngineStatusReport:
         """Return ``situation`` with failures added for duplicate copies of moved services."""
         registry, now_ms = self._current, situation.at_ms
         return replace(

@@ -13,65 +13,65 @@ from engine.consensus.cluster.policy import read_rules
 from engine.consensus.ledger.replay import Replay
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, decode
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import Domain, Verifier
 from engine.core.types import IncidentKey, Signed, Submission
-from engine.incidents.views.situation import ended, troubles
-from engine.incidents.views.timelines import Story
-from engine.notify.engine_socket import Caller
-from engine.notify.engine_status import Situation, Users, Word
-from engine.notify.responses import TELLER
-from engine.notify.settings import Orders, read_tell
-from engine.notify.summary.impact import Feelings
+from engine.incidents.views.situation import closed_incident_summaries, troubles
+from engine.incidents.views.timelines import IncidentTimelines
+from engine.notify.engine_socket import NotifierConnection
+from engine.notify.engine_status import CurrentUserImpact, EngineStatusReport, NotifierReply
+from engine.notify.responses import NOTIFIER_AUTHOR
+from engine.notify.settings import NotifierProcessConfig, read_notify_config
+from engine.notify.summary.impact import ImpactTracker
 from engine.remediation.resources.bindings import Binding
 from engine.telemetry.sliding_window import SlidingWindow
 
-LOOK_EVERY_S = 0.25
-SPEAK_EVERY_MS = 2_000
+POLL_INTERVAL_S = 0.25
+HEARTBEAT_INTERVAL_MS = 2_000
 """Interval for resending an unchanged state, because the notifier treats silence as an alarm."""
-WITHIN_S = 5.0
-PATIENCE_MS = 10_000
+TIMEOUT_S = 5.0
+NOTIFIER_SILENT_MS = 10_000
 """Time without a reply from the notifier after which the UI shows a warning."""
 
-Entrance = Callable[[Submission, bytes], str]
+SubmissionRelay = Callable[[Submission, bytes], str]
 
 log = structlog.get_logger()
 
 
-def orders_of(paths: RunPaths) -> Orders | None:
+def notify_settings_of(paths: DataPaths) -> NotifierProcessConfig | None:
     """Return the notification settings of the instance at ``paths``, or None if there are none.
 
     Raises:
         Malformed: The settings or the policy are invalid.
     """
     settings = settings_of(paths)
-    tell = settings.tell if settings is not None else read_tell(paths.tell)
-    orders = Orders(tell, read_rules(paths.policy).handover)
+    tell = settings.tell if settings is not None else read_notify_config(paths.tell)
+    orders = NotifierProcessConfig(tell, read_rules(paths.policy).handover)
     return orders if tell is not None or orders.ways else None
 
 
-class Informer:
+class NotifierClient:
     """Sends the current state to the notifier, if one is running."""
 
     def __init__(
         self,
-        paths: RunPaths,
+        paths: DataPaths,
         replay: Replay,
         verifier: Verifier,
         clock: Clock,
-        bring_in: Entrance,
+        bring_in: SubmissionRelay,
         *,
         has_teller: bool,
     ) -> None:
         """Create the client. ``bring_in`` submits the notifier's acknowledgements and notes to the log."""
-        self._caller = Caller(paths.teller_socket) if has_teller else None
+        self._caller = NotifierConnection(paths.teller_socket) if has_teller else None
         self._replay = replay
         self._verifier = verifier
         self._clock = clock
         self._bring_in = bring_in
         self._said: deque[int] = deque(maxlen=64)
-        self._word = Word()
-        self._told: Situation | None = None
+        self._word = NotifierReply()
+        self._told: EngineStatusReport | None = None
         self._heard_ms = clock.monotonic_ns() // 1_000_000
         self._lonely = ""
 
@@ -80,27 +80,27 @@ class Informer:
         """The UI notices about notification delivery."""
         if self._caller is None:
             return (self._lonely,) if self._lonely else ()
-        if self._clock.monotonic_ns() // 1_000_000 - self._heard_ms > PATIENCE_MS:
+        if self._clock.monotonic_ns() // 1_000_000 - self._heard_ms > NOTIFIER_SILENT_MS:
             return ("the teller does not answer, so nobody is told of anything: main.py doctor",)
         return self._word.notices
 
-    async def tell(self, situation: Situation) -> None:
+    async def tell(self, situation: EngineStatusReport) -> None:
         """Send ``situation`` to the notifier if it has changed or a heartbeat is due."""
         if self._caller is None:
-            self._lonely = _unheard(situation)
+            self._lonely = _no_channel_notice(situation)
             return
-        held = tuple(it for it in self._said if self._replay.holds(TELLER, it))
+        held = tuple(it for it in self._said if self._replay.holds(NOTIFIER_AUTHOR, it))
         situation, before = replace(situation, ordered=held), self._told
         # User impact figures change constantly, so they wait for the next heartbeat or other
         # change.
         if (
             before is not None
-            and 0 <= situation.at_ms - before.at_ms < SPEAK_EVERY_MS
+            and 0 <= situation.at_ms - before.at_ms < HEARTBEAT_INTERVAL_MS
             and replace(situation, at_ms=before.at_ms, users=before.users) == before
         ):
             return
         try:
-            async with asyncio.timeout(WITHIN_S):
+            async with asyncio.timeout(TIMEOUT_S):
                 self._word = await self._caller.tell(situation)
         except (OSError, TimeoutError):
             self._told = None
@@ -117,8 +117,8 @@ class Informer:
         except Malformed as error:
             log.warning("teller_not_understood", why=str(error))
             return
-        key = amendments_of(self._replay.council.genesis).speakers.get(TELLER)
-        if submission.author != TELLER or key is None:
+        key = amendments_of(self._replay.council.genesis).speakers.get(NOTIFIER_AUTHOR)
+        if submission.author != NOTIFIER_AUTHOR or key is None:
             return
         if self._verifier.verify(key, Domain.SUBMISSION, signed.payload, signed.signature):
             why = self._bring_in(submission, payload)
@@ -128,7 +128,7 @@ class Informer:
                 self._said.append(submission.counter)
 
 
-def _unheard(situation: Situation) -> str:
+def _no_channel_notice(situation: EngineStatusReport) -> str:
     """Return the UI notice for when an incident needs a person and no channel is configured."""
     if not situation.alarms:
         return ""
@@ -143,27 +143,27 @@ def situation_of(
     opened_ms: Mapping[IncidentKey, int],
     resources: Mapping[str, Binding],
     now_ms: int,
-    timelines: Story | None = None,
-    feelings: Feelings | None = None,
-) -> Situation:
+    timelines: IncidentTimelines | None = None,
+    feelings: ImpactTracker | None = None,
+) -> EngineStatusReport:
     """Build the notifier's input from the state machine and the engine's own telemetry window."""
     council = replay.council
     found, alarms = troubles(council, window, opened_ms, resources, now_ms, feelings)
-    key = amendments_of(council.genesis).speakers.get(TELLER, b"")
+    key = amendments_of(council.genesis).speakers.get(NOTIFIER_AUTHOR, b"")
     failing = feelings.failing if feelings is not None else None
     is_blind = window.is_stale(now_ms)
-    return Situation(
+    return EngineStatusReport(
         at_ms=now_ms,
         fleet=council.manifest.name,
         cluster=council.cluster.hex(),
         epoch=council.genesis.epoch,
         blind=is_blind,
         troubles=found,
-        ended=ended(council, timelines, feelings),
+        ended=closed_incident_summaries(council, timelines, feelings),
         alarms=alarms,
         speaker=key.hex(),
         format=council.law.fold,
         users=None
         if failing is None or is_blind
-        else Users(council.manifest.objective.subject, failing),
+        else CurrentUserImpact(council.manifest.objective.subject, failing),
     )

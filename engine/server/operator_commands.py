@@ -12,78 +12,79 @@ import structlog
 
 from engine.consensus.cluster import first_operator
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.cluster.next_epoch import AGAIN
+from engine.consensus.cluster.next_epoch import RETRY_HINT
 from engine.consensus.ledger.replay import Replay
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, decode
 from engine.core.interfaces import Bus
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import Domain, Verifier
 from engine.core.types import (
-    Accepted,
-    Approved,
     AuthorId,
-    Duty,
-    Frozen,
+    AutomationFrozen,
+    AutomationUnfrozen,
+    InvitationAccepted,
     NodeJoined,
-    Refused,
+    OperatorRole,
+    PlanApproved,
+    PlanRejected,
     Signed,
     Submission,
-    Thawed,
     UndoRequested,
 )
 from engine.remediation.actuator import freeze_socket
-from engine.remediation.actuator.socket_reply import Answer, read_answer, refusal
-from engine.server.nodes import join_protocol as joining
-from engine.stream import deploy_commands as deploying
-from engine.stream import drill_commands as drilling
+from engine.remediation.actuator.socket_reply import SocketReply, format_refusal, parse_reply
+from engine.server.nodes import join_protocol
+from engine.stream import deploy_commands, drill_commands
 from engine.stream.deploy_commands import Deployer
-from engine.stream.direct_commands import OrderIntake
-from engine.stream.drill_commands import Drills
-from engine.stream.wire import READING, WISH, Command, Reply
+from engine.stream.direct_commands import DirectCommandVerifier
+from engine.stream.drill_commands import DrillController
+from engine.stream.wire import ABOUT_QUERY, ABOUT_REQUEST, CommandReply, SignedCommand
 
 MAX_RELAYS = 20
 """Maximum number of operator commands being submitted to the log at once."""
 RELAY_TRIES = 20
 RELAY_EVERY_S = 0.5
 
-Knock = Callable[[bytes], Awaitable[str]]
+FreezeSender = Callable[[bytes], Awaitable[str]]
 """A function that sends an operator's signed command to the actuator and returns the reply."""
 
 log = structlog.get_logger()
 
 
-class BackChannel:
+class OperatorCommandRouter:
     """Verifies and routes the commands that UI clients send."""
 
     def __init__(
         self,
-        paths: RunPaths,
+        paths: DataPaths,
         replay: Replay,
         verifier: Verifier,
         bus: Bus,
         clock: Clock,
         deployer: Deployer | None,
-        drills: Drills | None,
-        knock: Knock | None = None,
+        drills: DrillController | None,
+        knock: FreezeSender | None = None,
     ) -> None:
         """Handle commands for the cluster that ``replay`` follows. ``knock`` sends a freeze to the actuator."""
-        self._knock = knock or partial(freeze_socket.knock, paths.freeze_socket)
+        self._knock = knock or partial(freeze_socket.send_freeze_command, paths.freeze_socket)
         self._replay = replay
         self._verifier = verifier
         self._bus = bus
         self._clock = clock
         self._deployer = deployer
         self._drills = drills
-        self._orders = OrderIntake(replay.council.genesis, verifier)
+        self._orders = DirectCommandVerifier(replay.council.genesis, verifier)
         self._relays: set[asyncio.Task[None]] = set()
-        self.grant: Callable[[bytes], str] = lambda _: refusal("this engine grants no wishes")
+        self.grant: Callable[[bytes], str] = lambda _: format_refusal(
+            "this engine grants no wishes"
+        )
         """Handles a signed operator request, as the engine's local socket does."""
-        self.read: Callable[[bytes], Awaitable[Answer]] | None = None
+        self.read: Callable[[bytes], Awaitable[SocketReply]] | None = None
         """Handles an operator's request to run a read-only command on this host."""
-        self.join: Callable[[bytes], Answer] | None = None
+        self.join: Callable[[bytes], SocketReply] | None = None
         """Handles requests from nodes, including those that are joining."""
-        self.enrol_first: Callable[[bytes], Answer] | None = None
+        self.enrol_first: Callable[[bytes], SocketReply] | None = None
         """Handles the enrolment of the first operator of a deployment that has none."""
 
     def close(self) -> None:
@@ -91,47 +92,52 @@ class BackChannel:
         for relay in self._relays:
             relay.cancel()
 
-    async def take(self, command: Command) -> Reply:
+    async def take(self, command: SignedCommand) -> CommandReply:
         """Route one command. A signed submission goes to the log, and a freeze also to the actuator."""
-        if command.about == deploying.ABOUT:
+        if command.about == deploy_commands.ABOUT:
             return await self._deploy(command)
-        if command.about == drilling.ABOUT:
+        if command.about == drill_commands.ABOUT:
             return await self._drill(command)
-        if command.about == WISH:
-            answer = read_answer(self.grant(command.payload))
-            return Reply(command.id, accepted=not answer.refused, reason=answer.words)
-        enrol = {joining.ABOUT: self.join, first_operator.ABOUT: self.enrol_first}.get(
+        if command.about == ABOUT_REQUEST:
+            answer = parse_reply(self.grant(command.payload))
+            return CommandReply(command.id, accepted=not answer.refused, reason=answer.words)
+        enrol = {join_protocol.ABOUT: self.join, first_operator.ABOUT: self.enrol_first}.get(
             command.about
         )
         if enrol is not None:
             answer = enrol(command.payload)
-            return Reply(command.id, accepted=not answer.refused, reason=answer.words)
-        if command.about == READING and self.read is not None:
+            return CommandReply(command.id, accepted=not answer.refused, reason=answer.words)
+        if command.about == ABOUT_QUERY and self.read is not None:
             answer = await self.read(command.payload)
-            return Reply(command.id, accepted=not answer.refused, reason=answer.words)
+            return CommandReply(command.id, accepted=not answer.refused, reason=answer.words)
         try:
             signed = decode(command.payload, Signed)
             submission = decode(signed.payload, Submission)
         except Malformed as error:
-            return Reply(command.id, accepted=False, reason=str(error))
+            return CommandReply(command.id, accepted=False, reason=str(error))
         # The agents verify it too, but a client with only a token must not be able to flood them.
         key = self._key_for(submission)
         if key is None or not self._verifier.verify(
             key, Domain.SUBMISSION, signed.payload, signed.signature
         ):
-            return Reply(command.id, accepted=False, reason="not signed by an operator")
+            return CommandReply(command.id, accepted=False, reason="not signed by an operator")
         if why := self._why_no_guest(submission):
-            return Reply(command.id, accepted=False, reason=why)
-        if not _saw_what_it_names(command, submission):
-            return Reply(command.id, accepted=False, reason="it names another plan than was shown")
-        if any(isinstance(operation, Frozen | Thawed) for operation in submission.operations):
+            return CommandReply(command.id, accepted=False, reason=why)
+        if not _matches_shown_plan(command, submission):
+            return CommandReply(
+                command.id, accepted=False, reason="it names another plan than was shown"
+            )
+        if any(
+            isinstance(operation, AutomationFrozen | AutomationUnfrozen)
+            for operation in submission.operations
+        ):
             answer = await self._ask_actuator(submission, command.payload)
             # Actuators on other nodes receive it too, and verify the signature themselves.
             await self._bus.publish("freeze.engine", command.payload)
             if answer.refused:
-                return Reply(command.id, accepted=False, reason=answer.words)
+                return CommandReply(command.id, accepted=False, reason=answer.words)
         why = self.bring_in(submission, command.payload)
-        return Reply(command.id, accepted=not why, reason=why)
+        return CommandReply(command.id, accepted=not why, reason=why)
 
     def _key_for(self, submission: Submission) -> bytes | None:
         """Return the key that must have signed ``submission``.
@@ -141,7 +147,7 @@ class BackChannel:
         """
         constitution, author = self._replay.council.genesis, submission.author
         match submission.operations:
-            case (Accepted(),):
+            case (InvitationAccepted(),):
                 invited = amendments_of(constitution).invitations.get(author)
                 return invited.public_key if invited is not None else None
             case (NodeJoined(),):
@@ -158,7 +164,7 @@ class BackChannel:
         The state machine would ignore the operation without giving the client a reason.
         """
         match submission.operations:
-            case (Accepted() | NodeJoined() as accepted,):
+            case (InvitationAccepted() | NodeJoined() as accepted,):
                 changes = self._replay.council.changes
                 return changes.objection(
                     self._replay.council.sequence_number + 1,
@@ -169,25 +175,27 @@ class BackChannel:
             case _:
                 return ""
 
-    async def _ask_actuator(self, submission: Submission, payload: bytes) -> Answer:
+    async def _ask_actuator(self, submission: Submission, payload: bytes) -> SocketReply:
         """Send a freeze or unfreeze to the actuator and return its reply.
 
         If the actuator is unreachable, a freeze is still submitted to the agents, so that they
         certify nothing new.
         """
         try:
-            return read_answer(await self._knock(payload))
+            return parse_reply(await self._knock(payload))
         except (OSError, TimeoutError):
-            stops = any(isinstance(operation, Frozen) for operation in submission.operations)
+            stops = any(
+                isinstance(operation, AutomationFrozen) for operation in submission.operations
+            )
             told = stops and not self.bring_in(submission, payload)
             why = "the actuator does not answer" + ("; the agents are told to stop" if told else "")
-            return Answer(refusal(why), refused=True)
+            return SocketReply(format_refusal(why), refused=True)
 
     def bring_in(self, submission: Submission, payload: bytes) -> str:
         """Start submitting an operator's signed submission to the log. Return "" or the reason for refusal."""
         epoch = self._replay.council.genesis.epoch
         if submission.epoch != epoch:
-            return f"signed for epoch {submission.epoch}, it is epoch {epoch} now: {AGAIN}"
+            return f"signed for epoch {submission.epoch}, it is epoch {epoch} now: {RETRY_HINT}"
         if len(self._relays) >= MAX_RELAYS:
             return "too many commands are on their way"
         task = asyncio.create_task(self._relay(submission, payload))
@@ -195,34 +203,34 @@ class BackChannel:
         task.add_done_callback(self._relays.discard)
         return ""
 
-    async def _deploy(self, command: Command) -> Reply:
+    async def _deploy(self, command: SignedCommand) -> CommandReply:
         """Pass an operator's signed command to the deployer."""
         if self._deployer is None:
-            return Reply(command.id, accepted=False, reason="this engine cannot deploy")
+            return CommandReply(command.id, accepted=False, reason="this engine cannot deploy")
         self._orders.follow(self._replay.council.genesis)
         try:
             order = self._orders.take(command.payload, command.seen, self._clock.unix_ms())
             self._require_governing(order.author)
         except Malformed as error:
-            return Reply(command.id, accepted=False, reason=str(error))
+            return CommandReply(command.id, accepted=False, reason=str(error))
         reason = await self._deployer.order(order)
-        return Reply(command.id, accepted=not reason, reason=reason)
+        return CommandReply(command.id, accepted=not reason, reason=reason)
 
-    async def _drill(self, command: Command) -> Reply:
+    async def _drill(self, command: SignedCommand) -> CommandReply:
         """Pass an operator's signed command to the drills. It never enters the log, which the agents read."""
         if self._drills is None:
-            return Reply(command.id, accepted=False, reason="this engine knows of no drills")
+            return CommandReply(command.id, accepted=False, reason="this engine knows of no drills")
         self._orders.follow(self._replay.council.genesis)
         try:
             order = self._orders.take_drill(command.payload, self._clock.unix_ms())
             self._require_governing(order.author)
         except Malformed as error:
-            return Reply(command.id, accepted=False, reason=str(error))
+            return CommandReply(command.id, accepted=False, reason=str(error))
         reason = await self._drills.order(order)
-        return Reply(command.id, accepted=not reason, reason=reason)
+        return CommandReply(command.id, accepted=not reason, reason=reason)
 
     def _require_governing(self, author: AuthorId) -> None:
-        if not self._replay.council.law.lets(author, Duty.GOVERN):
+        if not self._replay.council.law.lets(author, OperatorRole.GOVERN):
             raise Malformed("it takes another duty than this operator has")
 
     async def _relay(self, submission: Submission, payload: bytes) -> None:
@@ -237,11 +245,11 @@ class BackChannel:
         log.error("command_not_ordered", author=submission.author, counter=submission.counter)
 
 
-def _saw_what_it_names(command: Command, submission: Submission) -> bool:
+def _matches_shown_plan(command: SignedCommand, submission: Submission) -> bool:
     """Check that a command about a plan refers to exactly the plan that the operator was shown."""
     plans = {
         operation.plan.hex()
         for operation in submission.operations
-        if isinstance(operation, Approved | Refused | UndoRequested)
+        if isinstance(operation, PlanApproved | PlanRejected | UndoRequested)
     }
     return not plans or plans == {command.seen}

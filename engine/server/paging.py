@@ -3,7 +3,20 @@
 ``engine.incidents.views.alarms`` defines the alarms, and ``engine.notify`` delivers them.
 """
 
-from engine.incidents.views.alarms import DEAD_MAN_MS, Alarm, DeadMan, handed_over, violated
+from engine.incidents.views.alarms import (
+    DEAD_MAN_MS,
+    DeadManAlarm,
+    EscalationAlarm,
+    escalation_alarms,
+    fault_limit_alarms,
+)
 from engine.notify.handover import HandOver
 
-__all__ = ["DEAD_MAN_MS", "Alarm", "DeadMan", "HandOver", "handed_over", "violated"]
+__all__ = [
+    "DEAD_MAN_MS",
+    "DeadManAlarm",
+    "EscalationAlarm",
+    "HandOver",
+    "escalation_alarms",
+    "fault_limit_alarms",
+]

@@ -4,30 +4,30 @@ import sys
 from datetime import timedelta
 from pathlib import Path
 
-from engine.consensus.cluster.operator_requests import ReadingWanted, read_wish
+from engine.consensus.cluster.operator_requests import ReadOnlyCommandRequest, read_operator_request
 from engine.consensus.ledger.replay import Replay
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import Verifier
-from engine.remediation.actuator.socket_reply import Answer, refusal
-from engine.remediation.orchestrators.tool_query import Silent, ask
-from engine.stream.remote_queries import ASKED_FROM, objection_to, zone_name
+from engine.remediation.actuator.socket_reply import SocketReply, format_refusal
+from engine.remediation.orchestrators.tool_query import ToolQueryError, query_tool
+from engine.stream.remote_queries import CLIENT_COLUMNS_ENV, remote_query_error, zone_name
 
 MAIN = Path(__file__).resolve().parents[2] / "main.py"
-AT_ONCE = 2
+MAX_CONCURRENT = 2
 """Maximum number of commands at once. Each is a process that may replay the whole ledger."""
-WITHIN_S = 100.0
+TIMEOUT_S = 100.0
 """Time limit for one command. An LLM may take a minute to answer."""
-MOST_MINUTES_EAST = 24 * 60
-MOST_CHARACTERS = 1 << 20
+MAX_UTC_OFFSET_MINUTES = 24 * 60
+MAX_OUTPUT_CHARACTERS = 1 << 20
 """Maximum length of a command's output. An HTML postmortem has about 50,000 characters."""
 
 
-class Readings:
+class RemoteReadRunner:
     """Runs remote operators' read-only commands against the local instance."""
 
-    def __init__(self, paths: RunPaths, replay: Replay, verifier: Verifier, clock: Clock) -> None:
+    def __init__(self, paths: DataPaths, replay: Replay, verifier: Verifier, clock: Clock) -> None:
         """Accept requests from the operators in the effective configuration of ``replay``."""
         self._paths = paths
         self._replay = replay
@@ -35,44 +35,44 @@ class Readings:
         self._clock = clock
         self._running = 0
 
-    async def answer(self, raw: bytes) -> Answer:
+    async def answer(self, raw: bytes) -> SocketReply:
         """Run the command in the signed request ``raw``, and return its output or the reason for refusal."""
         try:
             constitution, now_ms = self._replay.council.genesis, self._clock.unix_ms()
-            wish = read_wish(raw, constitution, self._verifier, now_ms)
-            if not isinstance(wish, ReadingWanted):
+            wish = read_operator_request(raw, constitution, self._verifier, now_ms)
+            if not isinstance(wish, ReadOnlyCommandRequest):
                 raise Malformed("nothing is asked")
-            if why := objection_to(wish.words):
+            if why := remote_query_error(wish.words):
                 raise Malformed(why)
-            if abs(wish.minutes_east) > MOST_MINUTES_EAST:
+            if abs(wish.minutes_east) > MAX_UTC_OFFSET_MINUTES:
                 raise Malformed("there is no such time zone")
-            if self._running >= AT_ONCE:
+            if self._running >= MAX_CONCURRENT:
                 raise Malformed("others are asking; try again in a moment")
         except Malformed as error:
-            return Answer(refusal(str(error)), refused=True)
+            return SocketReply(format_refusal(str(error)), refused=True)
         self._running += 1
         try:
             return await self._run(wish)
         finally:
             self._running -= 1
 
-    async def _run(self, wish: ReadingWanted) -> Answer:
+    async def _run(self, wish: ReadOnlyCommandRequest) -> SocketReply:
         zone = zone_name(timedelta(minutes=wish.minutes_east))
         where = ("--run-dir", str(self._paths.private))
-        terminal = (f"TZ={zone}", f"{ASKED_FROM}={wish.columns or ''}")
+        terminal = (f"TZ={zone}", f"{CLIENT_COLUMNS_ENV}={wish.columns or ''}")
         argv = ("nice", "env", *terminal, sys.executable, str(MAIN), *wish.words, *where)
         try:
-            code, text, complaint = await ask(*argv, within_s=WITHIN_S)
+            code, text, complaint = await query_tool(*argv, within_s=TIMEOUT_S)
         except (
-            Silent,
+            ToolQueryError,
             FileNotFoundError,
             ValueError,
         ) as error:  # ValueError: a NUL byte in an argument.
             why = str(error).replace("nice ", "the engine ", 1)
-            return Answer(refusal(why), refused=True)
-        if len(text) > MOST_CHARACTERS:
+            return SocketReply(format_refusal(why), refused=True)
+        if len(text) > MAX_OUTPUT_CHARACTERS:
             text, code = "", 1
             complaint = (
                 "the answer is too long to be sent; ask for less, or on the engine's machine"
             )
-        return Answer(text or complaint.strip(), refused=bool(code) and not text)
+        return SocketReply(text or complaint.strip(), refused=bool(code) and not text)

@@ -6,22 +6,22 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.consensus.state_machine import Council
+from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
-from engine.incidents.runbooks.instance_search import RunLibrary, runbooks_of
+from engine.core.paths import DataPaths
+from engine.incidents.runbooks.instance_search import InstanceRunbookSearch, runbook_directory
 from engine.stream.past_incidents import PastIncident
 from engine.stream.state import IncidentRow, ScreenState
 
-LOOK_EVERY_S = 0.5
+POLL_INTERVAL_S = 0.5
 
 
-class RunbookNaming:
+class RunbookLookup:
     """Searches the runbooks in a worker thread, because a directory with thousands of them is slow."""
 
-    def __init__(self, paths: RunPaths, council: Council) -> None:
+    def __init__(self, paths: DataPaths, council: IncidentStateMachine) -> None:
         """Search the configured runbook directory for the incidents of ``council``."""
-        self._folder = runbooks_of(paths.root)
+        self._folder = runbook_directory(paths.root)
         self._ledger = paths.engine_ledger
         self._council = council
         self._wanted: PastIncident | None = None
@@ -57,7 +57,7 @@ class RunbookNaming:
             wanted = self._wanted
             if wanted is not None and (self._named is None or self._named[0] != wanted):
                 self._named = wanted, await asyncio.to_thread(self._look_up, self._folder, wanted)
-            await asyncio.sleep(LOOK_EVERY_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
 
     def _look_up(self, folder: Path, incident: PastIncident | None) -> str:
         try:
@@ -73,7 +73,7 @@ class RunbookNaming:
         return ""
 
     def _found(self, folder: Path, incident: PastIncident | None) -> str:
-        library = RunLibrary(self._ledger, folder)
+        library = InstanceRunbookSearch(self._ledger, folder)
         try:
             found = library.runbook_for(incident) if incident is not None else None
             return f"{found.title} ({library.place_of(found)})" if found is not None else ""

@@ -6,28 +6,28 @@ from collections import deque
 from collections.abc import Sequence
 
 from engine.telemetry.log_commands import (
-    AGAIN_S,
-    OWN,
     READ_BYTES,
-    SPEAKS_APART,
+    RESTART_DELAYS_S,
+    SEPARATE_STDERR_TOOLS,
     STEADY_S,
+    TOOL_MESSAGE_PREFIX,
     Argv,
-    printing,
+    command_output,
 )
 from engine.telemetry.logs import LineAssembler
 
 __all__ = ["SharedLog"]
 
-MOST_KEPT = 2_000
+MAX_KEPT_LINES = 2_000
 """Lines that are kept for clients that connect slightly later than the others."""
-MOST_BEHIND = 4 << 20
+MAX_UNREAD_BYTES = 4 << 20
 """A client with more unread bytes is disconnected. It reconnects and resumes from its position."""
-CHOSEN_EVERY_S = 3.0
+SOURCE_CHECK_INTERVAL_S = 3.0
 """How often to check whether the log of another process instance should be followed."""
 
-MOST_ENDS = 3
+MAX_CONSECUTIVE_EXITS = 3
 """Exits in a row before giving up. A process that is being replaced briefly has no log."""
-LOOKS_BACK_S = 15
+LOOKBACK_S = 15
 """How far back to read after switching process instances, to include the cause of an exit."""
 
 
@@ -38,7 +38,7 @@ class SharedLog:
         """Follow the command from ``argv``, which may change when the process instance changes."""
         self._argv = argv
         self._listeners: set[asyncio.StreamWriter] = set()
-        self._kept: deque[tuple[int, bytes]] = deque(maxlen=MOST_KEPT)
+        self._kept: deque[tuple[int, bytes]] = deque(maxlen=MAX_KEPT_LINES)
         """Recent lines, each with its arrival time in Unix seconds."""
         self._following: asyncio.Task[None] | None = None
         self._again_s = float("-inf")
@@ -77,16 +77,18 @@ class SharedLog:
                 began_s, chosen = time.monotonic(), tuple(self._argv(0))
                 argv = self._argv(since_s)
                 if not argv:  # There is no process instance whose log could be read.
-                    self._again_s = began_s + CHOSEN_EVERY_S
+                    self._again_s = began_s + SOURCE_CHECK_INTERVAL_S
                     since_s = int(time.time())
                     continue
                 trouble = await self._hear(argv, chosen)
                 ended_s = time.monotonic()
                 is_other = tuple(self._argv(0)) != chosen
                 self._ends = 0 if is_other or ended_s - began_s >= STEADY_S else self._ends + 1
-                self._again_s = ended_s + AGAIN_S[min(self._ends, len(AGAIN_S) - 1)]
-                since_s = int(time.time()) - (LOOKS_BACK_S if is_other else 0)
-                if trouble is not None and self._ends >= MOST_ENDS:
+                self._again_s = (
+                    ended_s + RESTART_DELAYS_S[min(self._ends, len(RESTART_DELAYS_S) - 1)]
+                )
+                since_s = int(time.time()) - (LOOKBACK_S if is_other else 0)
+                if trouble is not None and self._ends >= MAX_CONSECUTIVE_EXITS:
                     self._pass_on([trouble] if trouble else [])
                     return
         finally:
@@ -100,27 +102,32 @@ class SharedLog:
         """
         lines, own = LineAssembler(), b""
         try:
-            async with printing(argv) as printed:
+            async with command_output(argv) as printed:
                 reading = asyncio.ensure_future(printed.read(READ_BYTES))
                 try:
                     while True:
-                        await asyncio.wait([reading], timeout=CHOSEN_EVERY_S)
+                        await asyncio.wait([reading], timeout=SOURCE_CHECK_INTERVAL_S)
                         if not reading.done():
                             if tuple(self._argv(0)) != chosen:
                                 return None
                             continue
                         chunk = reading.result()
                         if not chunk:
-                            return own if own or argv[0] not in SPEAKS_APART else None
+                            return own if own or argv[0] not in SEPARATE_STDERR_TOOLS else None
                         found = lines.feed(chunk)
-                        own = next((it for it in reversed(found) if it.startswith(OWN)), own)
-                        self._pass_on([it for it in found if not it.startswith(OWN)])
+                        own = next(
+                            (it for it in reversed(found) if it.startswith(TOOL_MESSAGE_PREFIX)),
+                            own,
+                        )
+                        self._pass_on(
+                            [it for it in found if not it.startswith(TOOL_MESSAGE_PREFIX)]
+                        )
                         reading = asyncio.ensure_future(printed.read(READ_BYTES))
                 finally:
                     reading.cancel()
                     await asyncio.wait([reading])
         except OSError as error:
-            return OWN + str(error).encode()
+            return TOOL_MESSAGE_PREFIX + str(error).encode()
 
     def _pass_on(self, lines: Sequence[bytes]) -> None:
         now_s = int(time.time())
@@ -128,5 +135,5 @@ class SharedLog:
         self._kept.extend((now_s, line) for line in ended)
         for writer in tuple(self._listeners):
             writer.write(b"".join(ended))
-            if writer.transport.get_write_buffer_size() > MOST_BEHIND:
+            if writer.transport.get_write_buffer_size() > MAX_UNREAD_BYTES:
                 writer.transport.abort()

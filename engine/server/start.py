@@ -12,17 +12,17 @@ import structlog
 
 from engine.config.loader import settings_of
 from engine.consensus.bus import server
-from engine.consensus.bus.nats import reach_bus, show_bus_key
-from engine.consensus.cluster import bootstrap as founding
-from engine.consensus.cluster.agent_generations import in_office
+from engine.consensus.bus.nats import connect_to_bus, create_and_publish_bus_key
+from engine.consensus.cluster import bootstrap
+from engine.consensus.cluster.agent_generations import active_generation
 from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.consensus.cluster.genesis import ACTUATOR, Genesis
 from engine.consensus.ledger.sqlite import open_ledger
 from engine.core.clock import SystemClock
-from engine.core.net.access import Listen
-from engine.core.paths import RunPaths
+from engine.core.net.access import ListenConfig
+from engine.core.paths import DataPaths
 from engine.core.process.fork_server import ForkServer
-from engine.core.process.instance_lock import stay_alone
+from engine.core.process.instance_lock import acquire_instance_lock
 from engine.core.process.logging_setup import log_to_stderr
 from engine.core.process.supervisor import (
     Child,
@@ -32,20 +32,25 @@ from engine.core.process.supervisor import (
 )
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import AuthorId
-from engine.llm.credentials import key_kept_from_others
-from engine.llm.settings import Models, read_models, with_deployed, write_models
-from engine.notify.process import write_orders
-from engine.notify.secrets import kept_from_others
-from engine.remediation.actuator.freeze_tcp import knock_far
+from engine.llm.credentials import withhold_api_key
+from engine.llm.settings import (
+    LlmConfig,
+    read_llm_config,
+    with_deployment_defaults,
+    write_worker_config,
+)
+from engine.notify.process import write_notifier_config
+from engine.notify.secrets import withhold_notifier_secrets
+from engine.remediation.actuator.freeze_tcp import send_remote_freeze_command
 from engine.server.agent_replacement import MAIN, agent_children
 from engine.server.engine import Engine
 from engine.server.nodes.bus_access import BUS
 from engine.server.nodes.enrolment import hosted_anywhere
-from engine.server.notifier_client import orders_of
+from engine.server.notifier_client import notify_settings_of
 from engine.stream.deploy_commands import Deployer
-from engine.stream.drill_commands import Drills
+from engine.stream.drill_commands import DrillController
 
-__all__ = ["OPERATOR", "Abroad", "run_engine"]
+__all__ = ["OPERATOR", "DistributedSetup", "run_engine"]
 
 OPERATOR = AuthorId("operator")
 log = structlog.get_logger()
@@ -54,7 +59,7 @@ ENGINE = "engine"
 """The engine's user name on the bus."""
 
 
-class Abroad(NamedTuple):
+class DistributedSetup(NamedTuple):
     """The parts of a multi-machine swarm that are not on the engine's host."""
 
     servers: tuple[str, ...]
@@ -68,32 +73,34 @@ class Abroad(NamedTuple):
     """
 
 
-def _bus_child(paths: RunPaths, size: int) -> Child:
+def _bus_child(paths: DataPaths, size: int) -> Child:
     """Return the child process definition for the engine's own bus server."""
-    if taken := server.leave_taken_port(paths):
+    if taken := server.disable_remote_if_port_taken(paths):
         log.warning("bus_door_is_taken", at=taken, mend="end what listens there")
-    prepared = server.prepare(paths, [agent for agent, _ in founding.swarm_of(size)])
+    prepared = server.prepare(paths, [agent for agent, _ in bootstrap.agent_roster(size)])
     return Child(BUS, list(prepared.argv), paths.bus / "nats.err")
 
 
 def swarm_children(
-    paths: RunPaths, size: int, elsewhere: Collection[AuthorId] = ()
+    paths: DataPaths, size: int, elsewhere: Collection[AuthorId] = ()
 ) -> Sequence[Child]:
     """Return the child processes for the agents, except those in ``elsewhere`` or active on a node."""
-    agents, now = [agent for agent, _ in founding.swarm_of(size)], _last_constitution(paths)
+    agents, now = [agent for agent, _ in bootstrap.agent_roster(size)], _last_epoch_config(paths)
     # A node may have been assigned an agent that it never started.
     hosted = hosted_anywhere(paths) if now is not None else ()
-    away = [it for it, which in hosted if now is not None and in_office(paths, it, now) == which]
+    away = [
+        it for it, which in hosted if now is not None and active_generation(paths, it, now) == which
+    ]
     return agent_children(paths, agents, now, {*elsewhere, *away})
 
 
-def actuator_child(paths: RunPaths) -> Child:
+def actuator_child(paths: DataPaths) -> Child:
     """Return the child process definition for the actuator."""
     argv = [sys.executable, str(MAIN), "actuator", "--run-dir", str(paths.root)]
     return Child("actuator", argv, paths.actuator / "actuator.err")
 
 
-def teller_child(paths: RunPaths, environment: Mapping[str, str] | None) -> Child:
+def notifier_child(paths: DataPaths, environment: Mapping[str, str] | None) -> Child:
     """Return the child process definition for the notifier. ``environment`` holds its secrets, if any."""
     argv = [sys.executable, str(MAIN), "teller", "--run-dir", str(paths.root)]
     if paths.apart is not None:
@@ -102,7 +109,7 @@ def teller_child(paths: RunPaths, environment: Mapping[str, str] | None) -> Chil
     return Child("teller", argv, paths.teller / "teller.err", environment, outlives=True)
 
 
-def scribe_child(paths: RunPaths, key: Mapping[str, str]) -> Child:
+def llm_worker_child(paths: DataPaths, key: Mapping[str, str]) -> Child:
     """Return the child process definition for the LLM worker, the only one with ``key`` in its environment."""
     argv = [sys.executable, str(MAIN), "scribe", "--run-dir", str(paths.root)]
     if paths.apart is not None:
@@ -111,17 +118,17 @@ def scribe_child(paths: RunPaths, key: Mapping[str, str]) -> Child:
     return Child("scribe", argv, paths.scribe / "scribe.err", environment)
 
 
-def models_of(paths: RunPaths) -> Models | None:
+def llm_settings_of(paths: DataPaths) -> LlmConfig | None:
     """Return the LLM settings of the instance at ``paths``, or None if no LLM is configured.
 
     Raises:
         Malformed: The settings are invalid.
     """
     settings = settings_of(paths)
-    return settings.models if settings is not None else read_models(paths.models)
+    return settings.models if settings is not None else read_llm_config(paths.models)
 
 
-def _last_constitution(paths: RunPaths) -> Genesis | None:
+def _last_epoch_config(paths: DataPaths) -> Genesis | None:
     """Return the epoch configuration at the end of the engine's ledger, or None if there is no ledger."""
     if not paths.engine_ledger.exists():
         return None
@@ -135,13 +142,13 @@ def _last_constitution(paths: RunPaths) -> Genesis | None:
 
 
 async def run_engine(
-    paths: RunPaths,
+    paths: DataPaths,
     size: int,
     elsewhere: Collection[AuthorId] = (),
-    listen: Listen | None = None,
+    listen: ListenConfig | None = None,
     deployer: Deployer | None = None,
-    drills: Drills | None = None,
-    abroad: Abroad | None = None,
+    drills: DrillController | None = None,
+    abroad: DistributedSetup | None = None,
 ) -> None:
     """Run the engine of the instance at ``paths`` until cancelled.
 
@@ -163,14 +170,14 @@ async def run_engine(
 
     forks = ForkServer("engine.cli.agent", "engine.server.agent_process", "engine.cli.actuator")
     supervisor = Supervisor(clock, changed, forks)
-    orders, models = orders_of(paths), models_of(paths)
+    orders, models = notify_settings_of(paths), llm_settings_of(paths)
     hidden = ExitStack()
     if abroad is not None:
-        await stay_alone(paths.engine, "engine", founding.wait_s(paths))
-        show_bus_key(paths, ENGINE)
+        await acquire_instance_lock(paths.engine, "engine", bootstrap.wait_s(paths))
+        create_and_publish_bus_key(paths, ENGINE)
     try:
-        models_key = hidden.enter_context(key_kept_from_others(models))
-        environment = hidden.enter_context(kept_from_others())
+        models_key = hidden.enter_context(withhold_api_key(models))
+        environment = hidden.enter_context(withhold_notifier_secrets())
         if abroad is None:
             supervisor.add(_bus_child(paths, size))
             if ACTUATOR not in elsewhere:
@@ -178,32 +185,34 @@ async def run_engine(
         for child in swarm_children(paths, size, elsewhere):
             supervisor.add(child)
         if orders is not None:
-            write_orders(paths, orders)
-            supervisor.add(teller_child(paths, environment))
+            write_notifier_config(paths, orders)
+            supervisor.add(notifier_child(paths, environment))
         # A socket left by a killed LLM worker would make clients wait for it.
         paths.scribe_socket.unlink(missing_ok=True)
         if models is not None:
-            write_models(paths, with_deployed(models, os.environ))
-            supervisor.add(scribe_child(paths, models_key))
+            write_worker_config(paths, with_deployment_defaults(models, os.environ))
+            supervisor.add(llm_worker_child(paths, models_key))
         if not paths.genesis.exists():
             manifest = read_manifest(paths.manifest)
             operators = abroad.operators if abroad is not None else {}
             for name, key in operators.items():
-                founding.publish_half(paths, name, key)
-            await founding.found(
+                bootstrap.publish_public_key(paths, name, key)
+            await bootstrap.bootstrap_cluster(
                 paths,
                 manifest.name,
                 size,
                 [*operators] or [OPERATOR],
                 with_probe=not paths.settings.exists(),
             )
-        constitution = await founding.constitution(paths)
+        constitution = await bootstrap.wait_for_genesis(paths)
         knock = None
         if abroad is not None:
             key, verifier = constitution[0].actuator, Ed25519Verifier()
-            knock = partial(knock_far, abroad.actuator, public_key=key, verifier=verifier)
-        bus = await reach_bus(paths, ENGINE, abroad.servers if abroad is not None else ())
-        listen = listen or Listen()
+            knock = partial(
+                send_remote_freeze_command, abroad.actuator, public_key=key, verifier=verifier
+            )
+        bus = await connect_to_bus(paths, ENGINE, abroad.servers if abroad is not None else ())
+        listen = listen or ListenConfig()
         try:
             await Engine(
                 paths,

@@ -14,12 +14,19 @@ from websockets.server import ServerProtocol
 
 from engine.consensus.cluster.genesis import Genesis
 from engine.core.codec import Malformed
-from engine.core.net.access import Grant, Listen, Scope, check, shown_token
+from engine.core.net.access import AccessScope, Grant, ListenConfig, check, presented_token
 from engine.core.signing import Ed25519Verifier
-from engine.stream.fanout import Counters
+from engine.stream.fanout import StreamCounters
 from engine.stream.issued_tokens import Revocations
-from engine.stream.key_auth import CountsNot, Keyed, admitted, is_signed, key_of, nobody
-from engine.stream.metrics import CONTENT_TYPE, Metric, exposition
+from engine.stream.key_auth import (
+    KeyGrant,
+    KeyNotAccepted,
+    is_signed,
+    key_of,
+    no_pending_key,
+    verify_signed_token,
+)
+from engine.stream.metrics import CONTENT_TYPE, EngineMetric, exposition
 from engine.stream.peer import Peer
 
 SPARE_DESCRIPTORS = 64
@@ -27,7 +34,7 @@ SPARE_DESCRIPTORS = 64
 STALE_S = 5.0
 """Time without a published state after which ``/healthz`` reports the engine as unhealthy."""
 
-REVOKED_S = 0.5
+REVOCATION_CHECK_S = 0.5
 """Interval between checks for revoked tokens and keys."""
 UNAUTHORISED = 4401
 """WebSocket close code for a revoked token or key (an application code, RFC 6455, 7.4.2)."""
@@ -39,12 +46,12 @@ class Admission:
     def __init__(
         self,
         token: str,
-        listen: Listen,
-        counters: Counters,
-        metrics: Callable[[], Iterable[Metric]],
+        listen: ListenConfig,
+        counters: StreamCounters,
+        metrics: Callable[[], Iterable[EngineMetric]],
         revoked: Path | None = None,
         constitution: Callable[[], Genesis] | None = None,
-        awaited: Callable[[str], bytes] = nobody,
+        awaited: Callable[[str], bytes] = no_pending_key,
     ) -> None:
         self._token = token
         self._awaited = awaited
@@ -93,7 +100,7 @@ class Admission:
     async def dismiss_revoked(self) -> None:
         """Periodically close the connections with a revoked token or key, until the task is cancelled."""
         while True:
-            await asyncio.sleep(REVOKED_S)
+            await asyncio.sleep(REVOCATION_CHECK_S)
             for peer in [it for it in self._open if self._is_dismissed(it.grant)]:
                 peer.close(UNAUTHORISED, "your key counts no more")
             if self._dismissals.refresh():
@@ -103,7 +110,7 @@ class Admission:
 
     def _is_dismissed(self, grant: Grant) -> bool:
         """Check whether ``grant`` is based on an operator key that has since been revoked or replaced."""
-        if not isinstance(grant, Keyed) or self._constitution is None:
+        if not isinstance(grant, KeyGrant) or self._constitution is None:
             return False
         known, _ = key_of(grant.name, self._constitution(), self._awaited)
         return known != grant.public_key
@@ -138,11 +145,11 @@ class Admission:
             grant = self._grant(request)
         except Malformed as error:
             self._counters.unauthorised += 1
-            return protocol.reject(401 if isinstance(error, CountsNot) else 403, f"{error}\n")
+            return protocol.reject(401 if isinstance(error, KeyNotAccepted) else 403, f"{error}\n")
         if grant is None:
             self._counters.unauthorised += 1
             return protocol.reject(401, "wrong, expired or missing bearer token\n")
-        if path == "/metrics" and grant.scope >= Scope.VIEWER:
+        if path == "/metrics" and grant.scope >= AccessScope.VIEWER:
             return self._exposed(protocol)
         if path != "/":
             return protocol.reject(404, "there are /, /healthz and /metrics\n")
@@ -165,7 +172,7 @@ class Admission:
         now_ms = int(time.time() * 1000)
         if is_signed(shown) and self._constitution is not None:
             now = self._constitution()
-            return admitted(shown, now, self._verifier, now_ms, self._awaited)
+            return verify_signed_token(shown, now, self._verifier, now_ms, self._awaited)
         grant = check(self._token, shown, now_ms)
         self._revocations.refresh()
         return None if grant is None or grant in self._revocations else grant
@@ -173,7 +180,7 @@ class Admission:
     @staticmethod
     def _shown(request: Request) -> str | None:
         offered = ",".join(request.headers.get_all("Sec-WebSocket-Protocol"))
-        return shown_token(
+        return presented_token(
             request.headers.get_all("Authorization"), [name.strip() for name in offered.split(",")]
         )
 

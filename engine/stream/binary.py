@@ -16,14 +16,20 @@ from typing import Annotated, Any, NamedTuple, TypeVar
 import msgspec
 
 from engine.core.codec import Malformed
-from engine.core.io.bounded_json import uncollected
-from engine.stream.extension_columns import LATER, first_names, first_values, later_of, with_later
-from engine.stream.sections import LISTS, LONG, SINGLES, TABLES, Section
-from engine.stream.state import LedgerRow, Row, ScreenState, TimelineEntry
-from engine.stream.state_delta import growth
-from engine.stream.wire import BINARY, Changes, LedgerGrowth, TimelineGrowth
+from engine.core.io.bounded_json import gc_paused
+from engine.stream.extension_columns import (
+    EXTENSION_SECTION,
+    base_column_names,
+    base_column_values,
+    changed_extension_columns,
+    with_extension_columns,
+)
+from engine.stream.sections import LIST_COLUMNS, LISTS, SINGLES, TABLES, Section
+from engine.stream.state import LedgerRow, ScreenState, StreamRow, TimelineEntry
+from engine.stream.state_delta import list_delta
+from engine.stream.wire import BINARY, LedgerGrowth, StateChanges, TimelineGrowth
 
-T = TypeVar("T", bound=Row)
+T = TypeVar("T", bound=StreamRow)
 
 HEADER = struct.Struct("<BBHIIIQ")
 """Little-endian layout: kind, version, flags, epoch, seq, base and the engine's monotonic time in ns."""
@@ -35,7 +41,7 @@ KEYFRAME = 2
 EMPTY = ScreenState()
 
 
-class Kind(IntEnum):
+class BinaryFrameKind(IntEnum):
     """The type of message in a binary frame."""
 
     SNAPSHOT = 1
@@ -57,13 +63,15 @@ class Header(NamedTuple):
     t_ns: int
 
 
-_Place = Annotated[int, msgspec.Meta(ge=0)]
+_RowIndex = Annotated[int, msgspec.Meta(ge=0)]
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder = msgspec.msgpack.Decoder(dict[int, msgspec.Raw])
 
 
-def pack_header(kind: Kind, epoch: int, seq: int, base: int, t_ns: int, flags: int = 0) -> bytes:
+def pack_header(
+    kind: BinaryFrameKind, epoch: int, seq: int, base: int, t_ns: int, flags: int = 0
+) -> bytes:
     """Encode the header of a binary frame."""
     return HEADER.pack(kind, VERSION, flags, epoch, seq, base, t_ns)
 
@@ -93,25 +101,25 @@ def encode_changes(old: ScreenState, new: ScreenState) -> bytes:
         before, after = _part(old, section), _part(new, section)
         if before is not after and before != after:
             body[section] = None if after is None else _patch(before, after)
-            later += [(section, 0, *it) for it in later_of(before, after)]
+            later += [(section, 0, *it) for it in changed_extension_columns(before, after)]
     for section in TABLES:
         rows = _table(_part(old, section), _part(new, section))
         if any(rows):
             body[section] = rows
             later += _later_in_table(section, _part(old, section), _part(new, section))
     for section in LISTS:
-        dropped, appended = growth(_part(old, section), _part(new, section))
+        dropped, appended = list_delta(_part(old, section), _part(new, section))
         if dropped or appended:
-            body[section] = (dropped, [first_values(row) for row in appended])
+            body[section] = (dropped, [base_column_values(row) for row in appended])
             later += [
                 (section, place, *it)
                 for place, row in enumerate(appended)
-                for it in later_of(None, row)
+                for it in changed_extension_columns(None, row)
             ]
     if old.notices != new.notices:
         body[Section.NOTICES] = new.notices
     if later:
-        body[LATER] = later
+        body[EXTENSION_SECTION] = later
     return _encoder.encode(body)
 
 
@@ -119,73 +127,73 @@ def _part(state: ScreenState, section: Section) -> Any:  # noqa: ANN401 -- as ma
     return getattr(state, section.name.lower())
 
 
-def _patch(before: Row | None, after: Row) -> list[object]:
+def _patch(before: StreamRow | None, after: StreamRow) -> list[object]:
     """Return the bit mask and the values of the columns in which ``after`` differs from ``before``."""
     mask = 0
     patch: list[object] = [0]
-    for place, name in enumerate(first_names(type(after))):
+    for place, name in enumerate(base_column_names(type(after))):
         value = getattr(after, name)
         known = None if before is None else getattr(before, name)
         if before is not None and (known is value or known == value):
             continue
         mask |= 1 << place
-        patch.append(growth(known or (), value) if isinstance(value, tuple) else value)
+        patch.append(list_delta(known or (), value) if isinstance(value, tuple) else value)
     patch[0] = mask
     return patch
 
 
 def _table(
-    old: Mapping[str, Row], new: Mapping[str, Row]
+    old: Mapping[str, StreamRow], new: Mapping[str, StreamRow]
 ) -> tuple[list[int], list[list[object]], list[list[object]]]:
     """Return a table's delta: the indexes of removed rows, patches of changed rows, and new rows."""
     if old is new:
         return [], [], []
     gone: list[int] = []
     changed: list[list[object]] = []
-    for place, key in enumerate(_places(old)):
+    for place, key in enumerate(_sorted_keys(old)):
         row = new.get(key)
         if row is None:
             gone.append(place)
         elif row is not old[key] and row != old[key]:
             changed.append([place, *_patch(old[key], row)])
     fresh: list[list[object]] = [
-        [key, *first_values(row)] for key, row in new.items() if key not in old
+        [key, *base_column_values(row)] for key, row in new.items() if key not in old
     ]
     return gone, changed, fresh
 
 
 def _later_in_table(
-    section: Section, old: Mapping[str, Row], new: Mapping[str, Row]
+    section: Section, old: Mapping[str, StreamRow], new: Mapping[str, StreamRow]
 ) -> list[tuple[int, str | int, str, object]]:
     return [
         (section, key, *it)
         for key, row in new.items()
         if row is not (known := old.get(key))
-        for it in later_of(known, row)
+        for it in changed_extension_columns(known, row)
     ]
 
 
-def _places(table: Mapping[str, Row]) -> list[str]:
+def _sorted_keys(table: Mapping[str, StreamRow]) -> list[str]:
     return sorted(table, key=str.encode)
 
 
 # --- decoding ------------------------------------------------------------------------------------
 
 
-def decode_changes(old: ScreenState, payload: bytes | memoryview) -> Changes:
+def decode_changes(old: ScreenState, payload: bytes | memoryview) -> StateChanges:
     """Decode the delta in ``payload`` against the base state ``old``.
 
     Raises:
         Malformed: The payload is not valid output of ``encode_changes`` or does not match ``old``.
     """
     try:
-        with uncollected():
+        with gc_paused():
             return _changes(old, _decoder.decode(payload))
     except (msgspec.DecodeError, ValueError, IndexError, RecursionError, OverflowError) as error:
         raise Malformed(f"no state of {BINARY}: {error}") from None
 
 
-def _changes(old: ScreenState, body: dict[int, msgspec.Raw]) -> Changes:
+def _changes(old: ScreenState, body: dict[int, msgspec.Raw]) -> StateChanges:
     if Section.AT_MS not in body:
         raise ValueError("it has no time")
     # The values are untyped here, but each one is decoded to its section's type before it is
@@ -211,9 +219,9 @@ def _changes(old: ScreenState, body: dict[int, msgspec.Raw]) -> Changes:
             found[name] = msgspec.msgpack.decode(raw, type=tuple[str, ...])
         else:
             found[name] = msgspec.msgpack.decode(raw, type=int)
-    if LATER in body:
-        _add_later(found, body[LATER])
-    return Changes(**found)
+    if EXTENSION_SECTION in body:
+        _add_later(found, body[EXTENSION_SECTION])
+    return StateChanges(**found)
 
 
 def _add_later(found: dict[str, Any], raw: msgspec.Raw) -> None:
@@ -231,11 +239,11 @@ def _add_later(found: dict[str, Any], raw: msgspec.Raw) -> None:
         rows = found.get(name)
         if section in LISTS and rows is not None and type(key) is int and key >= 0:
             appended = grown.setdefault(name, list(rows.append) if name not in grown else [])
-            appended[key] = with_later(appended[key], columns)
+            appended[key] = with_extension_columns(appended[key], columns)
         elif section in TABLES and rows is not None and key in rows:
-            rows[key] = with_later(rows[key], columns)
+            rows[key] = with_extension_columns(rows[key], columns)
         elif section in SINGLES and rows is not None:
-            found[name] = with_later(rows, columns)
+            found[name] = with_extension_columns(rows, columns)
         else:
             raise ValueError(f"{name} has no row {key!r} whose columns could be set")
     for name, appended in grown.items():
@@ -244,7 +252,7 @@ def _add_later(found: dict[str, Any], raw: msgspec.Raw) -> None:
 
 def _patched(before: T | None, patch: list[Any], kind: type[T]) -> T:
     """Return ``before`` with the column values in ``patch`` applied."""
-    names = first_names(kind)
+    names = base_column_names(kind)
     mask = patch[0] if patch else None
     if type(mask) is not int or not 0 <= mask < 1 << len(names):
         raise ValueError(f"{mask!r} is no mask of {len(names)} columns")
@@ -253,7 +261,7 @@ def _patched(before: T | None, patch: list[Any], kind: type[T]) -> T:
         raise ValueError(f"{len(patch) - 1} values for {len(marked)} columns")
     values = {} if before is None else msgspec.structs.asdict(before)
     for name, value in zip(marked, patch[1:], strict=True):
-        if name in LONG[kind]:
+        if name in LIST_COLUMNS[kind]:
             dropped, appended = msgspec.convert(value, tuple[int, tuple[Any, ...]])
             known = values.get(name, ())
             if not 0 <= dropped <= len(known):
@@ -269,9 +277,9 @@ def _rows(
 ) -> tuple[tuple[str, ...], dict[str, T]]:
     """Decode a table's delta into the keys of the removed rows, and the changed or new rows."""
     gone, changed, fresh = msgspec.msgpack.decode(
-        raw, type=tuple[list[_Place], list[list[Any]], list[list[Any]]]
+        raw, type=tuple[list[_RowIndex], list[list[Any]], list[list[Any]]]
     )
-    places = _places(old)
+    places = _sorted_keys(old)
     if max(len(gone), len(changed)) > len(places):
         raise ValueError(f"more rows have changed than the {len(places)} that there are")
     rows = {}
@@ -285,10 +293,10 @@ def _rows(
 
 
 def _appended(raw: msgspec.Raw, kind: type[T]) -> tuple[int, tuple[T, ...]]:
-    dropped, rows = msgspec.msgpack.decode(raw, type=tuple[_Place, list[list[Any]]])
+    dropped, rows = msgspec.msgpack.decode(raw, type=tuple[_RowIndex, list[list[Any]]])
     return dropped, tuple(row_of(values, kind) for values in rows)
 
 
 def row_of(values: list[Any], kind: type[T]) -> T:
     """Build a row of type ``kind`` from the values of all its base columns."""
-    return msgspec.convert(dict(zip(first_names(kind), values, strict=True)), kind)
+    return msgspec.convert(dict(zip(base_column_names(kind), values, strict=True)), kind)

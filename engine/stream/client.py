@@ -4,7 +4,7 @@ import os
 import socket
 from typing import TYPE_CHECKING
 
-from engine.stream.pace import Pace, TokenBucket
+from engine.stream.pace import ClientPace, TokenBucket
 from engine.stream.publication import Cursor
 
 if TYPE_CHECKING:
@@ -12,20 +12,20 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from engine.stream.peer import Peer
-    from engine.stream.wire import Ack, Command, Lane, Status
+    from engine.stream.wire import Ack, Lane, RateStatus, SignedCommand
 
 SEND_BUFFER_BYTES = 32768
 """Size of the socket's send buffer.
 
 By default the kernel buffers megabytes for a stalled client, which hides the stall for a minute.
 """
-MESSAGES_A_SECOND = 20.0
-MESSAGES_AT_ONCE = 100.0
-COMMANDS_A_SECOND = 5.0
-COMMANDS_AT_ONCE = 20.0
+MESSAGES_PER_SECOND = 20.0
+MESSAGE_BURST = 100.0
+COMMANDS_PER_SECOND = 5.0
+COMMAND_BURST = 20.0
 
 
-class Client:
+class ConnectedClient:
     """An admitted UI client. It receives updates after it has sent ``Start``."""
 
     __slots__ = (
@@ -53,14 +53,14 @@ class Client:
         self.started = False
         self.lanes: Sequence[Lane] = ()
         self.cursor = Cursor()
-        self.pace = Pace(1, now_s)
-        self.messages = TokenBucket(MESSAGES_A_SECOND, MESSAGES_AT_ONCE, now_s)
+        self.pace = ClientPace(1, now_s)
+        self.messages = TokenBucket(MESSAGES_PER_SECOND, MESSAGE_BURST, now_s)
         self.commands: TokenBucket | None = None
-        self.orders: tuple[Command, ...] = ()
+        self.orders: tuple[SignedCommand, ...] = ()
         """The client's commands that have not been answered yet."""
         self.obeying: asyncio.Task[None] | None = None
         """The task that executes the client's pending commands."""
-        self.status: Status | None = None
+        self.status: RateStatus | None = None
         """A status message to send with the client's next frame."""
         self.ack: Ack | None = None
         self.skipped = 0
@@ -81,7 +81,7 @@ class Client:
     def may_command(self, now_s: float) -> bool:
         """Check the command rate limit. Its bucket is created lazily, as most clients send no commands."""
         if self.commands is None:
-            self.commands = TokenBucket(COMMANDS_A_SECOND, COMMANDS_AT_ONCE, now_s)
+            self.commands = TokenBucket(COMMANDS_PER_SECOND, COMMAND_BURST, now_s)
         return self.commands.take(now_s)
 
     @property

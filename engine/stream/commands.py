@@ -7,40 +7,39 @@ import msgspec
 
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.genesis import read as read_genesis
-from engine.consensus.ledger.epoch_file import CHARTERS, read_charters
+from engine.consensus.ledger.epoch_file import EPOCHS_FILE_NAME, read_epoch_configs
 from engine.core.codec import digest_of, encode
 from engine.core.signing import Domain, Ed25519Signer, Ed25519Verifier, KeyFileError, Signer
 from engine.core.types import (
     MAX_TEXT,
-    Acknowledged,
     AgentId,
-    Approved,
+    AgentKeyReplaced,
     AuthorId,
+    AutomationFrozen,
+    AutomationUnfrozen,
     CommandId,
-    Configured,
     Digest,
-    Frozen,
+    IncidentAcknowledged,
     IncidentKey,
-    Noted,
+    IncidentTakenOver,
+    NoteAdded,
     Operation,
-    Refused,
-    Replaced,
+    PlanApproved,
+    PlanRejected,
+    PolicyChanged,
     Signed,
     Submission,
-    TakenOver,
-    Thawed,
     UndoRequested,
 )
-from engine.stream import deploy_commands as deploying
-from engine.stream import drill_commands as drilling
-from engine.stream.deploy_commands import DeployOrder, DeployVerb
-from engine.stream.direct_commands import HOLDS_MS
-from engine.stream.drill_commands import DrillOrder
+from engine.stream import deploy_commands, drill_commands
+from engine.stream.deploy_commands import DeployCommand, DeployVerb
+from engine.stream.direct_commands import COMMAND_TTL_MS
+from engine.stream.drill_commands import DrillCommand
 from engine.stream.state import IncidentRow
-from engine.stream.wire import Command
+from engine.stream.wire import SignedCommand
 
 
-class Shown(msgspec.Struct, frozen=True):
+class DisplayedPlan(msgspec.Struct, frozen=True):
     """The incident version and the plan that were displayed when an operator made a decision."""
 
     incident: IncidentKey
@@ -50,7 +49,7 @@ class Shown(msgspec.Struct, frozen=True):
     not_after_ms: int
 
     @classmethod
-    def of(cls, row: IncidentRow) -> "Shown":
+    def of(cls, row: IncidentRow) -> "DisplayedPlan":
         """Capture the incident version and the plan that ``row`` shows."""
         return cls(IncidentKey(row.key), row.version, row.plan_digest, row.not_after_ms)
 
@@ -60,7 +59,7 @@ class Shown(msgspec.Struct, frozen=True):
         return Digest(bytes.fromhex(self.plan))
 
 
-ACKNOWLEDGED_MS = 3_600_000
+ACKNOWLEDGEMENT_TTL_MS = 3_600_000
 """How long an acknowledgement of an incident stays valid."""
 
 
@@ -88,10 +87,10 @@ class Operator:
         signer = Ed25519Signer.load(key)
         constitution = read_genesis(genesis)
         name = _name_of(signer, constitution, key)
-        charters = genesis.with_name(CHARTERS)
+        charters = genesis.with_name(EPOCHS_FILE_NAME)
 
         def newest() -> int:
-            return read_charters(charters, constitution, Ed25519Verifier())[-1].epoch
+            return read_epoch_configs(charters, constitution, Ed25519Verifier())[-1].epoch
 
         return cls(name, signer, constitution.cluster, newest)
 
@@ -114,26 +113,26 @@ class Operator:
         """The ID of the operator's cluster."""
         return self._cluster
 
-    def approve(self, shown: Shown, now_ms: int) -> Command:
+    def approve(self, shown: DisplayedPlan, now_ms: int) -> SignedCommand:
         """Sign an approval of exactly the displayed plan, valid until that plan expires."""
         command = self._next(now_ms)
         until_ms = shown.not_after_ms
         return self._signed(
             command,
-            Approved(command, shown.incident, shown.version, shown.plan_digest, until_ms),
+            PlanApproved(command, shown.incident, shown.version, shown.plan_digest, until_ms),
             shown.plan,
         )
 
-    def refuse(self, shown: Shown, now_ms: int) -> Command:
+    def refuse(self, shown: DisplayedPlan, now_ms: int) -> SignedCommand:
         """Sign a rejection of exactly the displayed plan."""
         command = self._next(now_ms)
         return self._signed(
             command,
-            Refused(command, shown.incident, shown.version, shown.plan_digest),
+            PlanRejected(command, shown.incident, shown.version, shown.plan_digest),
             shown.plan,
         )
 
-    def undo(self, shown: Shown, now_ms: int) -> Command:
+    def undo(self, shown: DisplayedPlan, now_ms: int) -> SignedCommand:
         """Sign a request to undo the displayed plan after it was executed."""
         command = self._next(now_ms)
         return self._signed(
@@ -142,17 +141,19 @@ class Operator:
             shown.plan,
         )
 
-    def take_over(self, shown: Shown, now_ms: int) -> Command:
+    def take_over(self, shown: DisplayedPlan, now_ms: int) -> SignedCommand:
         """Sign a command that takes manual control of the incident from the swarm."""
         command = self._next(now_ms)
-        return self._signed(command, TakenOver(command, shown.incident, shown.version))
+        return self._signed(command, IncidentTakenOver(command, shown.incident, shown.version))
 
-    def acknowledge(self, incident: IncidentKey, now_ms: int) -> Command:
+    def acknowledge(self, incident: IncidentKey, now_ms: int) -> SignedCommand:
         """Sign an acknowledgement of the incident, which suppresses further pages for an hour."""
         command = self._next(now_ms)
-        return self._signed(command, Acknowledged(command, incident, now_ms + ACKNOWLEDGED_MS))
+        return self._signed(
+            command, IncidentAcknowledged(command, incident, now_ms + ACKNOWLEDGEMENT_TTL_MS)
+        )
 
-    def note(self, incident: IncidentKey, text: str, now_ms: int) -> Command:
+    def note(self, incident: IncidentKey, text: str, now_ms: int) -> SignedCommand:
         """Sign a note for the incident's record.
 
         Raises:
@@ -161,25 +162,25 @@ class Operator:
         if not 0 < len(text) <= MAX_TEXT:
             raise ValueError(f"a note has 1 to {MAX_TEXT} characters, this one has {len(text)}")
         command = self._next(now_ms)
-        return self._signed(command, Noted(command, incident, text))
+        return self._signed(command, NoteAdded(command, incident, text))
 
-    def freeze(self, now_ms: int) -> Command:
+    def freeze(self, now_ms: int) -> SignedCommand:
         """Sign a command that freezes all automation."""
         command = self._next(now_ms)
-        return self._signed(command, Frozen(command))
+        return self._signed(command, AutomationFrozen(command))
 
-    def thaw(self, now_ms: int) -> Command:
+    def thaw(self, now_ms: int) -> SignedCommand:
         """Sign a command that unfreezes automation."""
         command = self._next(now_ms)
-        return self._signed(command, Thawed(command))
+        return self._signed(command, AutomationUnfrozen(command))
 
     def deploy(
         self, verb: DeployVerb, environment: str, now_ms: int, *, plan: str = "", typed: str = ""
-    ) -> Command:
+    ) -> SignedCommand:
         """Sign a deployment command for an environment. ``plan`` is the displayed plan's digest."""
         command = self._next(now_ms)
         order = encode(
-            DeployOrder(
+            DeployCommand(
                 self._cluster,
                 self.name,
                 self._counter,
@@ -187,33 +188,35 @@ class Operator:
                 environment,
                 plan,
                 typed,
-                now_ms + HOLDS_MS,
+                now_ms + COMMAND_TTL_MS,
             )
         )
         payload = encode(Signed(order, self._signer.sign(Domain.DEPLOYMENT, order)))
-        return Command(command, payload, key=command, seen=plan, about=deploying.ABOUT)
+        return SignedCommand(command, payload, key=command, seen=plan, about=deploy_commands.ABOUT)
 
-    def drill(self, experiment: str, seed: int, now_ms: int) -> Command:
+    def drill(self, experiment: str, seed: int, now_ms: int) -> SignedCommand:
         """Sign a command that runs a drill experiment on the fleet."""
         command = self._next(now_ms)
-        until_ms = now_ms + HOLDS_MS
+        until_ms = now_ms + COMMAND_TTL_MS
         order = encode(
-            DrillOrder(self._cluster, self.name, self._counter, experiment, seed, until_ms)
+            DrillCommand(self._cluster, self.name, self._counter, experiment, seed, until_ms)
         )
         payload = encode(Signed(order, self._signer.sign(Domain.DRILL, order)))
-        return Command(command, payload, key=command, about=drilling.ABOUT)
+        return SignedCommand(command, payload, key=command, about=drill_commands.ABOUT)
 
-    def replace(self, agent: AgentId, public_key: bytes, claim: bytes, now_ms: int) -> Command:
+    def replace(
+        self, agent: AgentId, public_key: bytes, claim: bytes, now_ms: int
+    ) -> SignedCommand:
         """Sign a command that replaces ``agent``'s key. ``claim`` proves possession of ``public_key``."""
         command = self._next(now_ms)
-        return self._signed(command, Replaced(command, agent, public_key, claim))
+        return self._signed(command, AgentKeyReplaced(command, agent, public_key, claim))
 
-    def configure(self, rules: bytes, now_ms: int) -> Command:
+    def configure(self, rules: bytes, now_ms: int) -> SignedCommand:
         """Sign a command that applies the encoded policy ``rules`` from the next epoch on."""
         command = self._next(now_ms)
-        return self._signed(command, Configured(command, rules))
+        return self._signed(command, PolicyChanged(command, rules))
 
-    def order(self, make: Callable[[CommandId], Operation], now_ms: int) -> Command:
+    def order(self, make: Callable[[CommandId], Operation], now_ms: int) -> SignedCommand:
         """Sign the operation that ``make`` builds from a new command ID."""
         command = self._next(now_ms)
         return self._signed(command, make(command))
@@ -224,12 +227,12 @@ class Operator:
         self._counter = max(self._counter + 1, now_ms)
         return CommandId(f"{self.name}-{self._counter}")
 
-    def _signed(self, command: CommandId, operation: Operation, seen: str = "") -> Command:
+    def _signed(self, command: CommandId, operation: Operation, seen: str = "") -> SignedCommand:
         submission = encode(
             Submission(self._cluster, self.epoch, self.name, self._counter, (operation,))
         )
         signature = self._signer.sign(Domain.SUBMISSION, submission)
-        return Command(command, encode(Signed(submission, signature)), key=command, seen=seen)
+        return SignedCommand(command, encode(Signed(submission, signature)), key=command, seen=seen)
 
 
 def fingerprint(public_key: bytes) -> str:

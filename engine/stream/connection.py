@@ -4,10 +4,10 @@ import random
 
 import msgspec
 
-from engine.stream.wire import Event, Reply, Snapshot
+from engine.stream.wire import CommandReply, LaneEvent, StateSnapshot
 
 FIRST_DELAY_S = 0.25
-LONGEST_DELAY_S = 8.0
+MAX_DELAY_S = 8.0
 """Maximum retry delay: long enough to spare a starting engine, short enough that users wait for it."""
 
 
@@ -17,7 +17,7 @@ class Connected(msgspec.Struct, frozen=True):
     address: str
 
 
-class Waiting(msgspec.Struct, frozen=True):
+class ReconnectPending(msgspec.Struct, frozen=True):
     """The connection is down. Carries the reason and the time of the next attempt."""
 
     reason: str
@@ -26,29 +26,29 @@ class Waiting(msgspec.Struct, frozen=True):
     attempt: int
 
 
-class Received(msgspec.Struct, frozen=True):
+class StateReceived(msgspec.Struct, frozen=True):
     """A new state was received from the engine."""
 
-    snapshot: Snapshot
+    snapshot: StateSnapshot
     received_ns: int
     """Monotonic time at which the state arrived, in nanoseconds."""
 
 
-class Answered(msgspec.Struct, frozen=True):
+class ReplyReceived(msgspec.Struct, frozen=True):
     """The engine's reply to a command."""
 
-    reply: Reply
+    reply: CommandReply
 
 
-class Happened(msgspec.Struct, frozen=True):
+class EventsReceived(msgspec.Struct, frozen=True):
     """Events from the subscribed lanes, delivered in order and once each."""
 
-    events: tuple[Event, ...]
+    events: tuple[LaneEvent, ...]
     lost: int = 0
     """Number of earlier events that were missed because the engine no longer has them."""
 
 
-LinkEvent = Connected | Waiting | Received | Happened | Answered
+LinkEvent = Connected | ReconnectPending | StateReceived | EventsReceived | ReplyReceived
 
 
 def delay_s(attempt: int, rng: random.Random) -> float:
@@ -57,5 +57,5 @@ def delay_s(attempt: int, rng: random.Random) -> float:
     The backoff is exponential, and jitter picks 50 to 100 % of it, so that a thousand clients of
     the same engine do not all reconnect at once.
     """
-    span = min(LONGEST_DELAY_S, FIRST_DELAY_S * float(1 << min(attempt - 1, 16)))
+    span = min(MAX_DELAY_S, FIRST_DELAY_S * float(1 << min(attempt - 1, 16)))
     return span * rng.uniform(0.5, 1.0)

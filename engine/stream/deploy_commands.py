@@ -13,7 +13,7 @@ import msgspec
 from engine.core.types import AuthorId, Digest
 from engine.stream.state import DeployRow
 
-__all__ = ["ABOUT", "DeployOrder", "DeployVerb", "Deployer"]
+__all__ = ["ABOUT", "DeployCommand", "DeployVerb", "Deployer"]
 
 ABOUT = "deploy"
 """The value of ``Command.about`` for deployment commands."""
@@ -30,7 +30,7 @@ class DeployVerb(StrEnum):
     DESTROY = "destroy"
 
 
-class DeployOrder(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+class DeployCommand(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """An operator's request for a deployment action on one environment."""
 
     cluster: Digest
@@ -57,7 +57,7 @@ class Deployer(Protocol):
         """Keep ``rows`` up to date until the task is cancelled."""
         ...
 
-    async def order(self, order: DeployOrder) -> str:
+    async def order(self, order: DeployCommand) -> str:
         """Start the requested action. Return the reason if it is rejected, or else an empty string.
 
         A started action continues even if the engine exits.

@@ -10,18 +10,18 @@ from engine.consensus.cluster.genesis import Genesis
 from engine.core.codec import Malformed, decode
 from engine.core.signing import Domain, Verifier
 from engine.core.types import AuthorId, Signed
-from engine.stream.deploy_commands import DeployOrder, DeployVerb
-from engine.stream.drill_commands import DrillOrder
+from engine.stream.deploy_commands import DeployCommand, DeployVerb
+from engine.stream.drill_commands import DrillCommand
 
-__all__ = ["HOLDS_MS", "OrderIntake"]
+__all__ = ["COMMAND_TTL_MS", "DirectCommandVerifier"]
 
-HOLDS_MS = 60_000
+COMMAND_TTL_MS = 60_000
 """Lifetime of a command. An older one is assumed to have been delayed on purpose."""
 
-AnOrder = TypeVar("AnOrder", DeployOrder, DrillOrder)
+DirectCommandT = TypeVar("DirectCommandT", DeployCommand, DrillCommand)
 
 
-class OrderIntake:
+class DirectCommandVerifier:
     """Verifier that accepts each command only once, and only from an operator of this cluster."""
 
     def __init__(self, genesis: Genesis, verifier: Verifier) -> None:
@@ -33,7 +33,7 @@ class OrderIntake:
         """Use the operator keys in the epoch configuration ``constitution`` from now on."""
         self._genesis = constitution
 
-    def take(self, payload: bytes, seen: str, now_ms: int) -> DeployOrder:
+    def take(self, payload: bytes, seen: str, now_ms: int) -> DeployCommand:
         """Verify and return the deployment command in ``payload``.
 
         Args:
@@ -45,24 +45,26 @@ class OrderIntake:
             Malformed: The command is invalid, not signed by an operator, for another cluster,
                 expired, replayed, or for a plan other than the displayed one.
         """
-        order = self._checked(payload, DeployOrder, Domain.DEPLOYMENT, now_ms)
+        order = self._checked(payload, DeployCommand, Domain.DEPLOYMENT, now_ms)
         if order.verb is DeployVerb.APPROVE and (not order.plan or order.plan != seen):
             raise Malformed("it names another plan than was shown")
         self._last[order.author] = order.counter
         return order
 
-    def take_drill(self, payload: bytes, now_ms: int) -> DrillOrder:
+    def take_drill(self, payload: bytes, now_ms: int) -> DrillCommand:
         """Verify and return the drill command in ``payload``, an encoded ``Signed``.
 
         Raises:
             Malformed: The command is invalid, not signed by an operator, for another cluster,
                 expired at the Unix time ``now_ms``, or replayed.
         """
-        order = self._checked(payload, DrillOrder, Domain.DRILL, now_ms)
+        order = self._checked(payload, DrillCommand, Domain.DRILL, now_ms)
         self._last[order.author] = order.counter
         return order
 
-    def _checked(self, payload: bytes, kind: type[AnOrder], domain: Domain, now_ms: int) -> AnOrder:
+    def _checked(
+        self, payload: bytes, kind: type[DirectCommandT], domain: Domain, now_ms: int
+    ) -> DirectCommandT:
         signed = decode(payload, Signed)
         order = decode(signed.payload, kind)
         key = self._genesis.operators.get(order.author)
@@ -70,12 +72,12 @@ class OrderIntake:
             raise Malformed("not signed by an operator")
         if order.cluster != self._genesis.cluster:
             raise Malformed("signed for another cluster")
-        if not now_ms <= order.not_after_ms <= now_ms + 2 * HOLDS_MS:
+        if not now_ms <= order.not_after_ms <= now_ms + 2 * COMMAND_TTL_MS:
             raise Malformed("too old, or the clocks of screen and engine differ by a minute")
         if order.counter <= self._last.get(order.author, 0):
             raise Malformed("it came before")
         return order
 
 
-OrderDesk = OrderIntake
+OrderDesk = DirectCommandVerifier
 """Its former name."""

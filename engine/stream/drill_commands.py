@@ -12,13 +12,13 @@ import msgspec
 from engine.core.types import AuthorId, Digest
 from engine.stream.state import DrillRow
 
-__all__ = ["ABOUT", "DrillOrder", "Drills"]
+__all__ = ["ABOUT", "DrillCommand", "DrillController"]
 
 ABOUT = "drill"
 """The value of ``Command.about`` for drill commands."""
 
 
-class DrillOrder(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+class DrillCommand(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """An operator's request to run a drill experiment on the fleet."""
 
     cluster: Digest
@@ -31,7 +31,7 @@ class DrillOrder(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fi
     not_after_ms: int
 
 
-class Drills(Protocol):
+class DrillController(Protocol):
     """The engine's interface to drills. ``main.py`` injects it to keep fault injection out of the engine."""
 
     @property
@@ -39,7 +39,7 @@ class Drills(Protocol):
         """The drill status for UI clients. It never reveals the target of a running drill."""
         ...
 
-    async def order(self, order: DrillOrder) -> str:
+    async def order(self, order: DrillCommand) -> str:
         """Start the requested drill. Return the reason if it is rejected, or else an empty string."""
         ...
 

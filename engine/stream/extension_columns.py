@@ -16,21 +16,27 @@ from engine.stream.state import (
     DrillRow,
     IncidentRow,
     LinkRow,
-    Row,
     ServiceRow,
     SourceRow,
+    StreamRow,
     TimelineEntry,
 )
 
-__all__ = ["LATER", "first_names", "first_values", "later_of", "with_later"]
+__all__ = [
+    "EXTENSION_SECTION",
+    "base_column_names",
+    "base_column_values",
+    "changed_extension_columns",
+    "with_extension_columns",
+]
 
-LATER = 12
+EXTENSION_SECTION = 12
 """Number of the section for extension columns, which is a list of ``[section, row, name, value]``.
 
 ``row`` is the key for a table, the index among the appended rows for a list, and 0 for a single row.
 """
 
-_FIRST: dict[type[Row], int] = {
+_BASE_COLUMN_COUNTS: dict[type[StreamRow], int] = {
     AgentRow: 11,
     DeployRow: 20,
     DrillRow: 4,
@@ -41,24 +47,26 @@ _FIRST: dict[type[Row], int] = {
     TimelineEntry: 6,
 }
 """Number of base columns of each row type. Unlisted types have only base columns."""
-_DEFAULTS: dict[type[Row], dict[str, object]] = {
+_DEFAULTS: dict[type[StreamRow], dict[str, object]] = {
     kind: {field.name: field.default for field in msgspec.structs.fields(kind)[count:]}
-    for kind, count in _FIRST.items()
+    for kind, count in _BASE_COLUMN_COUNTS.items()
 }
-T = TypeVar("T", bound=Row)
+T = TypeVar("T", bound=StreamRow)
 
 
-def first_names(kind: type[Row]) -> tuple[str, ...]:
+def base_column_names(kind: type[StreamRow]) -> tuple[str, ...]:
     """Return the names of a row type's base columns, in order."""
-    return kind.__struct_fields__[: _FIRST.get(kind)]
+    return kind.__struct_fields__[: _BASE_COLUMN_COUNTS.get(kind)]
 
 
-def first_values(row: Row) -> tuple[Any, ...]:
+def base_column_values(row: StreamRow) -> tuple[Any, ...]:
     """Return the values of a row's base columns, in order."""
-    return msgspec.structs.astuple(row)[: _FIRST.get(type(row))]
+    return msgspec.structs.astuple(row)[: _BASE_COLUMN_COUNTS.get(type(row))]
 
 
-def later_of(before: Row | None, after: Row | None) -> list[tuple[str, object]]:
+def changed_extension_columns(
+    before: StreamRow | None, after: StreamRow | None
+) -> list[tuple[str, object]]:
     """Return the name and value of each extension column that differs from ``before`` or its default."""
     return [
         (name, value)
@@ -67,7 +75,7 @@ def later_of(before: Row | None, after: Row | None) -> list[tuple[str, object]]:
     ]
 
 
-def with_later(row: T, found: Iterable[tuple[str, Any]]) -> T:
+def with_extension_columns(row: T, found: Iterable[tuple[str, Any]]) -> T:
     """Return ``row`` with the given extension columns set. Unknown names are ignored.
 
     Raises:

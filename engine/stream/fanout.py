@@ -10,29 +10,29 @@ from collections.abc import Callable
 
 import msgspec
 
-from engine.stream.client import Client
+from engine.stream.client import ConnectedClient
 from engine.stream.frames import status_frame
-from engine.stream.pace import Verdict
-from engine.stream.publication import HEARTBEAT_S, NOWHERE, Cursor, Publication
-from engine.stream.sending import AT_ONCE, OneByOne
-from engine.stream.wire import CLASSES, Status
+from engine.stream.pace import PaceDecision
+from engine.stream.publication import HEARTBEAT_S, NO_STATE, Cursor, Publication
+from engine.stream.sending import SEND_BATCH, SequentialSender
+from engine.stream.wire import RATE_CLASSES, RateStatus
 
-TURN_S = 0.002
+YIELD_AFTER_S = 0.002
 """CPU time after which the fan-out yields to the event loop, which it shares with the engine."""
-ALIKE = 8
+MAX_SHARED_GROUPS = 8
 """Maximum number of client groups per batch that get a shared frame on the fast path.
 
 The clients of a group have the same encoding, lanes and cursor.
 """
-LOOK_S = 0.5
+PACE_CHECK_S = 0.5
 """Interval between rate checks of clients that are keeping up."""
-AWAY_S = 3.0
+SUSPENDED_AFTER_S = 3.0
 """A gap this long between two passes means that the server was stalled, not the clients."""
 _TRY_AGAIN_LATER = 1013
 """The WebSocket close code "Try Again Later" (RFC 6455 registry)."""
 
 
-class Counters(msgspec.Struct):
+class StreamCounters(msgspec.Struct):
     """Statistics of the stream server since it started."""
 
     sent: int = 0
@@ -55,15 +55,15 @@ class Counters(msgspec.Struct):
 class FanOut:
     """The connected clients, grouped by rate class, and the loop that sends their updates."""
 
-    def __init__(self, publication: Publication, counters: Counters) -> None:
+    def __init__(self, publication: Publication, counters: StreamCounters) -> None:
         self._publication = publication
         self._counters = counters
-        self._classes: dict[int, dict[Client, None]] = {hz: {} for hz in CLASSES}
-        self._due_s: dict[int, float] = dict.fromkeys(CLASSES, 0.0)
-        self._looked_s: dict[int, float] = dict.fromkeys(CLASSES, 0.0)
+        self._classes: dict[int, dict[ConnectedClient, None]] = {hz: {} for hz in RATE_CLASSES}
+        self._due_s: dict[int, float] = dict.fromkeys(RATE_CLASSES, 0.0)
+        self._looked_s: dict[int, float] = dict.fromkeys(RATE_CLASSES, 0.0)
         self._wake = asyncio.Event()
         self._lags: deque[float] = deque(maxlen=512)
-        self._sending = OneByOne()
+        self._sending = SequentialSender()
         self.pass_us = 0.0
         """CPU time per client in the last pass, in microseconds."""
 
@@ -82,7 +82,7 @@ class FanOut:
         return False
 
     @property
-    def clients(self) -> list[Client]:
+    def clients(self) -> list[ConnectedClient]:
         """All clients that receive updates."""
         return [client for members in self._classes.values() for client in members]
 
@@ -95,7 +95,7 @@ class FanOut:
         """Wake the send loop, because there is a new update or a client needs to catch up."""
         self._wake.set()
 
-    def join(self, client: Client) -> None:
+    def join(self, client: ConnectedClient) -> None:
         """Add ``client`` and send it its first update immediately."""
         self._classes[client.pace.hz][client] = None
         new = self._publication.commit(time.monotonic(), time.monotonic_ns())
@@ -106,12 +106,12 @@ class FanOut:
         if new or not self._publication.is_current(client.cursor, client.lanes):
             self.wake()
 
-    def catch_up(self, client: Client) -> None:
+    def catch_up(self, client: ConnectedClient) -> None:
         """Immediately update a client that has skipped updates, if it can accept one now."""
         if client.skipped and client.drained:
             self._serve(client, time.monotonic())
 
-    def leave(self, client: Client) -> None:
+    def leave(self, client: ConnectedClient) -> None:
         """Stop sending updates to ``client``."""
         for members in self._classes.values():
             members.pop(client, None)
@@ -140,7 +140,7 @@ class FanOut:
                 continue
             await self._sleep_until(min(self._due_s[hz] for hz in inhabited))
             now = time.monotonic()
-            if now - before > AWAY_S:
+            if now - before > SUSPENDED_AFTER_S:
                 # This process or machine was suspended, so the clients' acknowledgements are still
                 # unread.
                 for client in self.clients:
@@ -165,23 +165,23 @@ class FanOut:
     async def _serve_class(self, hz: int, now: float) -> bool:
         """Send one tick's updates to a rate class, and return whether any client is still behind."""
         members = list(self._classes[hz])
-        look = now - self._looked_s[hz] > LOOK_S
+        look = now - self._looked_s[hz] > PACE_CHECK_S
         if look:
             self._looked_s[hz] = now
-        left: list[Client] = []
-        late: list[Client] = []
+        left: list[ConnectedClient] = []
+        late: list[ConnectedClient] = []
 
-        def write_shared(part: list[Client]) -> None:
+        def write_shared(part: list[ConnectedClient]) -> None:
             left.extend(self._write_shared(part))
             if look:
                 self._judge(part, now)
 
-        def serve(part: list[Client]) -> None:
+        def serve(part: list[ConnectedClient]) -> None:
             late.extend(client for client in part if self._serve(client, now))
 
-        busy_s = await _in_turns(members, write_shared)
+        busy_s = await _run_in_batches(members, write_shared)
         # Serve the slower clients last, so that they do not delay the others.
-        busy_s += await _in_turns(left, serve)
+        busy_s += await _run_in_batches(left, serve)
         self.pass_us = busy_s / len(members) * 1e6 if members else 0.0
         period = 1 / hz
         pause = max(period, 2 * busy_s)
@@ -190,17 +190,19 @@ class FanOut:
         self._due_s[hz] = max(self._due_s[hz] + pause, now + pause / 2)
         return bool(late)
 
-    def _write_shared(self, members: list[Client]) -> list[Client]:
+    def _write_shared(self, members: list[ConnectedClient]) -> list[ConnectedClient]:
         """Send shared frames to groups of ``members``, and return the clients that need the slow path."""
         left = members
-        for _ in range(ALIKE):
+        for _ in range(MAX_SHARED_GROUPS):
             first = next((client for client in left if client.quiet), None)
             if first is None:
                 break
             left = self._write_alike(first, left)
         return left
 
-    def _write_alike(self, first: Client, members: list[Client]) -> list[Client]:
+    def _write_alike(
+        self, first: ConnectedClient, members: list[ConnectedClient]
+    ) -> list[ConnectedClient]:
         """Send one frame to all ``members`` with the same cursor as ``first``, and return the others.
 
         This is the hot path for nearly every client on every tick, so it checks only that a client
@@ -208,7 +210,7 @@ class FanOut:
         """
         base = first.cursor
         ready = [client for client in members if client.quiet and client.cursor is base]
-        left: list[Client] = []
+        left: list[ConnectedClient] = []
         if len(ready) < len(members):
             left = [client for client in members if not (client.quiet and client.cursor is base)]
         if self._publication.is_current(base, first.lanes):
@@ -224,8 +226,8 @@ class FanOut:
 
     @staticmethod
     def _not_served(
-        clients: list[Client], taken: list[int], frame: bytes, base: Cursor
-    ) -> list[Client]:
+        clients: list[ConnectedClient], taken: list[int], frame: bytes, base: Cursor
+    ) -> list[ConnectedClient]:
         """Handle incomplete writes, and return the clients whose socket accepted nothing.
 
         Their cursor is reset to ``base``. After a partial write, the rest of the frame is buffered.
@@ -242,20 +244,20 @@ class FanOut:
                     left.append(client)
         return left
 
-    def _judge(self, members: list[Client], now: float) -> None:
+    def _judge(self, members: list[ConnectedClient], now: float) -> None:
         """Promote or demote the clients that have accepted all frames so far, as their pace requires."""
         for client in members:
             if client.quiet:
                 verdict = client.pace.drained(now)
-                if verdict is not Verdict.KEEP:
+                if verdict is not PaceDecision.KEEP:
                     self._reclass(client, verdict)
 
-    def _serve(self, client: Client, now: float) -> bool:
+    def _serve(self, client: ConnectedClient, now: float) -> bool:
         """Update one client if it can accept a frame, and return whether it is still behind."""
         publication = self._publication
         if client.drained:
             verdict = client.pace.drained(now)
-            if verdict is not Verdict.KEEP:
+            if verdict is not PaceDecision.KEEP:
                 self._reclass(client, verdict)
             self._send(client)
             return not publication.is_current(client.cursor, client.lanes)
@@ -265,16 +267,16 @@ class FanOut:
             client.skipped += 1
             self._counters.skipped += 1
         verdict = client.pace.stalled(now)
-        if verdict is Verdict.EVICT:
+        if verdict is PaceDecision.EVICT:
             self._evict(client)
-        elif verdict is not Verdict.KEEP:
+        elif verdict is not PaceDecision.KEEP:
             self._reclass(client, verdict)
         return True
 
-    def _send(self, client: Client) -> None:
+    def _send(self, client: ConnectedClient) -> None:
         if self._publication.is_current(client.cursor, client.lanes) and not client.skipped:
             return
-        if client.skipped or client.cursor.seq == NOWHERE:
+        if client.skipped or client.cursor.seq == NO_STATE:
             self._counters.snapshots += 1
         frame, client.cursor = self._publication.bundle(
             client.form, client.lanes, client.cursor, client.skipped
@@ -287,33 +289,35 @@ class FanOut:
         client.write(frame)
         self._counters.sent += 1
 
-    def _reclass(self, client: Client, verdict: Verdict) -> None:
+    def _reclass(self, client: ConnectedClient, verdict: PaceDecision) -> None:
         self.leave(client)
         self._classes[client.pace.hz][client] = None
-        demoted = verdict is Verdict.DEMOTED
+        demoted = verdict is PaceDecision.DEMOTED
         self._counters.demoted += demoted
         client.quiet = False
-        client.status = Status(client.pace.hz, "too slow" if demoted else "it keeps up again")
+        client.status = RateStatus(client.pace.hz, "too slow" if demoted else "it keeps up again")
 
-    def _evict(self, client: Client) -> None:
+    def _evict(self, client: ConnectedClient) -> None:
         self._counters.evicted += 1
         self.leave(client)
         client.peer.close(_TRY_AGAIN_LATER, "too slow")
 
 
-async def _in_turns(clients: list[Client], serve: Callable[[list[Client]], None]) -> float:
+async def _run_in_batches(
+    clients: list[ConnectedClient], serve: Callable[[list[ConnectedClient]], None]
+) -> float:
     """Call ``serve`` on batches of ``clients``, yielding to the event loop, and return the CPU seconds.
 
     Only the CPU time of ``serve`` counts, so that other load on the machine or the event loop does
     not lower the update rate.
     """
     busy_s = turn_s = 0.0
-    for start in range(0, len(clients), AT_ONCE):
-        if turn_s > TURN_S:
+    for start in range(0, len(clients), SEND_BATCH):
+        if turn_s > YIELD_AFTER_S:
             turn_s = 0.0
             await asyncio.sleep(0)
         began_s = time.thread_time()
-        serve(clients[start : start + AT_ONCE])
+        serve(clients[start : start + SEND_BATCH])
         took_s = time.thread_time() - began_s
         busy_s, turn_s = busy_s + took_s, turn_s + took_s
     return busy_s

@@ -15,27 +15,31 @@ from engine.stream.binary import (
     GAP,
     HEADER,
     KEYFRAME,
-    Kind,
+    BinaryFrameKind,
     decode_changes,
     encode_changes,
     pack_header,
     row_of,
     unpack_header,
 )
-from engine.stream.extension_columns import first_values, later_of, with_later
+from engine.stream.extension_columns import (
+    base_column_values,
+    changed_extension_columns,
+    with_extension_columns,
+)
 from engine.stream.state import LedgerRow, ScreenState, TimelineEntry
 from engine.stream.state_delta import OutOfOrder, apply, diff
 from engine.stream.wire import (
     BINARY,
     MAX_DOWNSTREAM_BYTES,
+    CommandReply,
     Delta,
-    Event,
-    Events,
     Lane,
-    Reply,
+    LaneEvent,
+    LaneEventBatch,
+    RateStatus,
     ServerMessage,
-    Snapshot,
-    Status,
+    StateSnapshot,
     decode_from_server,
     encode_message,
 )
@@ -60,7 +64,7 @@ _status = msgspec.msgpack.Decoder(tuple[int, str])
 _reply = msgspec.msgpack.Decoder(tuple[str, bool, str])
 
 
-def framed(payload: bytes, opcode: int) -> bytes:
+def websocket_frame(payload: bytes, opcode: int) -> bytes:
     """Wrap ``payload`` in a single server-to-client WebSocket frame."""
     size = len(payload)
     if size < 126:
@@ -72,7 +76,7 @@ def framed(payload: bytes, opcode: int) -> bytes:
 
 def text_frame(message: ServerMessage) -> bytes:
     """Encode a message as a JSON text frame, which is valid in both subprotocols."""
-    return framed(encode_message(message), TEXT_OPCODE)
+    return websocket_frame(encode_message(message), TEXT_OPCODE)
 
 
 # --- state ---------------------------------------------------------------------------------------
@@ -83,63 +87,70 @@ def snapshot_payload(form: str, state: ScreenState) -> bytes:
     return encode_changes(EMPTY, state) if form == BINARY else b""
 
 
-def snapshot_frame(form: str, snapshot: Snapshot, payload: bytes, t_ns: int) -> bytes:
+def snapshot_frame(form: str, snapshot: StateSnapshot, payload: bytes, t_ns: int) -> bytes:
     """Encode a snapshot frame. ``payload`` is the result of ``snapshot_payload`` for its state."""
     if form != BINARY:
         return text_frame(snapshot)
     flags = KEYFRAME | (GAP if snapshot.gap else 0)
-    header = pack_header(Kind.SNAPSHOT, snapshot.epoch, snapshot.seq, snapshot.skipped, t_ns, flags)
-    return framed(header + payload, BINARY_OPCODE)
+    header = pack_header(
+        BinaryFrameKind.SNAPSHOT, snapshot.epoch, snapshot.seq, snapshot.skipped, t_ns, flags
+    )
+    return websocket_frame(header + payload, BINARY_OPCODE)
 
 
-def delta_frame(form: str, old: Snapshot, new: Snapshot, t_ns: int) -> bytes:
+def delta_frame(form: str, old: StateSnapshot, new: StateSnapshot, t_ns: int) -> bytes:
     """Encode the delta frame from ``old`` to ``new``, which may be several states apart."""
     if form != BINARY:
         return text_frame(Delta(new.epoch, old.seq, new.seq, diff(old.state, new.state)))
-    header = pack_header(Kind.DELTA, new.epoch, new.seq, old.seq, t_ns)
-    return framed(header + encode_changes(old.state, new.state), BINARY_OPCODE)
+    header = pack_header(BinaryFrameKind.DELTA, new.epoch, new.seq, old.seq, t_ns)
+    return websocket_frame(header + encode_changes(old.state, new.state), BINARY_OPCODE)
 
 
 # --- other messages -------------------------------------------------------------------------------
 
 
-def events_frame(form: str, events: Events, t_ns: int) -> bytes:
+def events_frame(form: str, events: LaneEventBatch, t_ns: int) -> bytes:
     """Encode a frame with a batch of events."""
     if form != BINARY:
         return text_frame(events)
-    header = pack_header(Kind.EVENTS, events.epoch, events.upto, events.after, t_ns)
+    header = pack_header(BinaryFrameKind.EVENTS, events.epoch, events.upto, events.after, t_ns)
     payload = _encode([_columns_of(event) for event in events.events])
-    return framed(header + payload, BINARY_OPCODE)
+    return websocket_frame(header + payload, BINARY_OPCODE)
 
 
-def status_frame(form: str, epoch: int, status: Status, t_ns: int) -> bytes:
+def status_frame(form: str, epoch: int, status: RateStatus, t_ns: int) -> bytes:
     """Encode a frame that tells a client its current rate class."""
     if form != BINARY:
         return text_frame(status)
-    header = pack_header(Kind.STATUS, epoch, 0, 0, t_ns)
-    return framed(header + _encode((status.hz, status.reason)), BINARY_OPCODE)
+    header = pack_header(BinaryFrameKind.STATUS, epoch, 0, 0, t_ns)
+    return websocket_frame(header + _encode((status.hz, status.reason)), BINARY_OPCODE)
 
 
-def reply_message(form: str, epoch: int, reply: Reply, t_ns: int) -> bytes:
+def reply_message(form: str, epoch: int, reply: CommandReply, t_ns: int) -> bytes:
     """Encode the payload of a command reply, to be sent as a binary or a text message."""
     if form != BINARY:
         return encode_message(reply)
-    header = pack_header(Kind.REPLY, epoch, 0, 0, t_ns)
+    header = pack_header(BinaryFrameKind.REPLY, epoch, 0, 0, t_ns)
     return header + _encode((reply.id, reply.accepted, reply.reason))
 
 
-def _columns_of(event: Event) -> _EventColumns:
+def _columns_of(event: LaneEvent) -> _EventColumns:
     if event.trace is not None:
         return _EventColumns(event.lane, event.incident, list(msgspec.structs.astuple(event.trace)))
     row = event.timeline or event.ledger
     assert row is not None
-    return _EventColumns(event.lane, event.incident, list(first_values(row)), later_of(None, row))
+    return _EventColumns(
+        event.lane,
+        event.incident,
+        list(base_column_values(row)),
+        changed_extension_columns(None, row),
+    )
 
 
 # --- client side ----------------------------------------------------------------------------------
 
 
-def read_message(data: bytes | str, known: Snapshot | None) -> ServerMessage | None:
+def read_message(data: bytes | str, known: StateSnapshot | None) -> ServerMessage | None:
     """Decode a server message. Return None for an unknown kind or a delta without a base state.
 
     A binary delta can only be decoded against its base state ``known``, so it is returned as the
@@ -157,19 +168,21 @@ def read_message(data: bytes | str, known: Snapshot | None) -> ServerMessage | N
     body = memoryview(data)[HEADER.size :]
     try:
         match header.kind:
-            case Kind.SNAPSHOT:
+            case BinaryFrameKind.SNAPSHOT:
                 state = apply(EMPTY, decode_changes(EMPTY, body))
                 gap = bool(header.flags & GAP)
-                return Snapshot(header.epoch, header.seq, state, gap, header.base if gap else 0)
-            case Kind.DELTA:
-                return _folded(known, header.epoch, header.base, header.seq, body)
-            case Kind.EVENTS:
+                return StateSnapshot(
+                    header.epoch, header.seq, state, gap, header.base if gap else 0
+                )
+            case BinaryFrameKind.DELTA:
+                return _apply_binary_delta(known, header.epoch, header.base, header.seq, body)
+            case BinaryFrameKind.EVENTS:
                 events = tuple(map(_event_of, _events.decode(body)))
-                return Events(header.epoch, header.base, header.seq, events)
-            case Kind.STATUS:
-                return Status(*_status.decode(body))
-            case Kind.REPLY:
-                return Reply(*_reply.decode(body))
+                return LaneEventBatch(header.epoch, header.base, header.seq, events)
+            case BinaryFrameKind.STATUS:
+                return RateStatus(*_status.decode(body))
+            case BinaryFrameKind.REPLY:
+                return CommandReply(*_reply.decode(body))
             case _:
                 return None
     except (msgspec.DecodeError, RecursionError, ValueError) as error:
@@ -178,23 +191,23 @@ def read_message(data: bytes | str, known: Snapshot | None) -> ServerMessage | N
         raise Malformed(f"no message of {BINARY}: {error}") from None
 
 
-def _folded(
-    known: Snapshot | None, epoch: int, base: int, seq: int, body: memoryview
-) -> Snapshot | None:
+def _apply_binary_delta(
+    known: StateSnapshot | None, epoch: int, base: int, seq: int, body: memoryview
+) -> StateSnapshot | None:
     if known is None:
         return None
     if (epoch, base) != (known.epoch, known.seq):
         raise OutOfOrder(f"a delta on update {base} of epoch {epoch}, but this one has {known.seq}")
-    return Snapshot(epoch, seq, apply(known.state, decode_changes(known.state, body)))
+    return StateSnapshot(epoch, seq, apply(known.state, decode_changes(known.state, body)))
 
 
-def _event_of(columns: _EventColumns) -> Event:
+def _event_of(columns: _EventColumns) -> LaneEvent:
     values = columns.columns
     match columns.lane:
         case Lane.TIMELINE:
-            entry = with_later(row_of(values, TimelineEntry), columns.later)
-            return Event(columns.lane, columns.incident, timeline=entry)
+            entry = with_extension_columns(row_of(values, TimelineEntry), columns.later)
+            return LaneEvent(columns.lane, columns.incident, timeline=entry)
         case Lane.LEDGER:
-            return Event(columns.lane, columns.incident, ledger=row_of(values, LedgerRow))
+            return LaneEvent(columns.lane, columns.incident, ledger=row_of(values, LedgerRow))
         case Lane.TRACE:
-            return Event(columns.lane, trace=msgspec.convert(values, TraceEvent))
+            return LaneEvent(columns.lane, trace=msgspec.convert(values, TraceEvent))

@@ -17,56 +17,62 @@ from websockets.server import ServerProtocol
 from engine.consensus.cluster.genesis import Genesis
 from engine.core.codec import Malformed
 from engine.core.io.files import PRIVATE, replace_file
-from engine.core.net.access import Grant, Listen, Scope
+from engine.core.net.access import AccessScope, Grant, ListenConfig
 from engine.core.net.token import load_or_create_token
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.stream.admission import UNAUTHORISED, Admission
-from engine.stream.client import Client
-from engine.stream.fanout import Counters, FanOut
+from engine.stream.client import ConnectedClient
+from engine.stream.fanout import FanOut, StreamCounters
 from engine.stream.frames import reply_message
-from engine.stream.key_auth import nobody
-from engine.stream.listening import listening, listening_outside
-from engine.stream.metrics import Metric
-from engine.stream.pace import Pace
+from engine.stream.key_auth import no_pending_key
+from engine.stream.listening import listen_for_remote_clients, listening
+from engine.stream.metrics import EngineMetric
+from engine.stream.pace import ClientPace
 from engine.stream.peer import Peer
-from engine.stream.publication import EVENTS_RING, NOWHERE, RING, Cursor, Publication
-from engine.stream.remote_listener import let_others_in
+from engine.stream.publication import (
+    EVENT_RING_SIZE,
+    NO_STATE,
+    STATE_RING_SIZE,
+    Cursor,
+    Publication,
+)
+from engine.stream.remote_listener import manage_remote_listener
 from engine.stream.replies import Replies
 from engine.stream.sections import COLUMNS
 from engine.stream.state import ScreenState
 from engine.stream.wire import (
+    ABOUT_QUERY,
     BINARY,
     LANES,
     MAX_COMMAND_BYTES,
     MAX_UPSTREAM_BYTES,
-    READING,
     Ack,
-    Command,
-    Event,
+    CommandReply,
     Hello,
-    Reply,
+    LaneEvent,
     Resync,
-    Start,
+    SignedCommand,
+    StartStream,
     decode_from_client,
     encode_message,
 )
 
-START_S = 5.0
-"""Time within which a client must send ``Start``, or it is disconnected."""
-ANSWER_S = 120.0
+START_TIMEOUT_S = 5.0
+"""Time within which a client must send ``StartStream``, or it is disconnected."""
+REPLY_TIMEOUT_S = 120.0
 """How long a command-only client may stay connected for its reply, which may involve an LLM call."""
-MAX_ORDERS = 20
+MAX_PENDING_COMMANDS = 20
 """Maximum number of queued commands per client."""
 _GOING_AWAY = 1012
 _POLICY = 1008
 _LIMITS = {
     "message": MAX_UPSTREAM_BYTES,
     "command": MAX_COMMAND_BYTES,
-    "ring": RING,
-    "events": EVENTS_RING,
+    "ring": STATE_RING_SIZE,
+    "events": EVENT_RING_SIZE,
 }
 
-CommandHandler = Callable[[Command], Awaitable[Reply]]
+CommandHandler = Callable[[SignedCommand], Awaitable[CommandReply]]
 """Callback that forwards an operator's signed command. It always replies and never raises."""
 
 
@@ -79,17 +85,17 @@ class Hub:
         token: str,
         epoch: int,
         on_command: CommandHandler,
-        listen: Listen | None = None,
-        metrics: Callable[[], Iterable[Metric]] = tuple,
+        listen: ListenConfig | None = None,
+        metrics: Callable[[], Iterable[EngineMetric]] = tuple,
         revoked: Path | None = None,
         constitution: Callable[[], Genesis] | None = None,
-        awaited: Callable[[str], bytes] = nobody,
+        awaited: Callable[[str], bytes] = no_pending_key,
     ) -> None:
         self._replies = Replies(on_command)
-        self._listen = listen or Listen()
+        self._listen = listen or ListenConfig()
         self._constitution = constitution
         self._publication = Publication(epoch)
-        self.counters = Counters()
+        self.counters = StreamCounters()
         self._fan_out = FanOut(self._publication, self.counters)
         self._admission = Admission(
             token,
@@ -114,7 +120,7 @@ class Hub:
         return len(self._fan_out)
 
     @property
-    def screens(self) -> list[Client]:
+    def screens(self) -> list[ConnectedClient]:
         """The clients that are receiving updates."""
         return self._fan_out.clients
 
@@ -134,7 +140,7 @@ class Hub:
         self._publication.offer(state)
         self._fan_out.wake()
 
-    def tell(self, events: Iterable[Event]) -> None:
+    def tell(self, events: Iterable[LaneEvent]) -> None:
         """Publish ``events``. Every client receives all events of the lanes that it subscribed to."""
         self._publication.happened(events)
         self._fan_out.wake()
@@ -151,7 +157,7 @@ class Hub:
             async with self._working():
                 yield self
 
-    async def let_in(self, listen: Listen) -> None:
+    async def let_in(self, listen: ListenConfig) -> None:
         """Listen for remote clients at ``listen``, replacing any earlier remote listener.
 
         Raises:
@@ -159,7 +165,9 @@ class Hub:
             OSError: The address is not local or is already in use.
         """
         self.shut_out()
-        server, self.tls_address = await listening_outside(listen, lambda tls: Peer(self, tls))
+        server, self.tls_address = await listen_for_remote_clients(
+            listen, lambda tls: Peer(self, tls)
+        )
         self._outer, self._admission.listen = server, listen
 
     def shut_out(self) -> None:
@@ -187,22 +195,30 @@ class Hub:
                 self._admission.close_all(_GOING_AWAY, "the engine is going away")
                 await self._admission.empty()
 
-    def _own_metrics(self) -> Iterable[Metric]:
-        yield Metric("stream_clients", self.clients, "Screens that get updates.")
-        yield Metric("stream_connections", self.connections, "Open connections of any kind.")
-        yield Metric("stream_seq", self._publication.current.seq, "Number of the newest state.")
-        yield Metric("stream_eseq", self._publication.events.last, "Number of the newest event.")
-        yield Metric("stream_pass_us", self._fan_out.pass_us, "Last fan-out, us a client.")
-        yield Metric("loop_lag_p99_seconds", self._fan_out.lag_p99_s, "Lateness of the event loop.")
-        yield Metric(
+    def _own_metrics(self) -> Iterable[EngineMetric]:
+        yield EngineMetric("stream_clients", self.clients, "Screens that get updates.")
+        yield EngineMetric("stream_connections", self.connections, "Open connections of any kind.")
+        yield EngineMetric(
+            "stream_seq", self._publication.current.seq, "Number of the newest state."
+        )
+        yield EngineMetric(
+            "stream_eseq", self._publication.events.last, "Number of the newest event."
+        )
+        yield EngineMetric("stream_pass_us", self._fan_out.pass_us, "Last fan-out, us a client.")
+        yield EngineMetric(
+            "loop_lag_p99_seconds", self._fan_out.lag_p99_s, "Lateness of the event loop."
+        )
+        yield EngineMetric(
             "stream_io_uring", self._fan_out.by_uring, "1: one system call serves many screens."
         )
-        yield Metric(
+        yield EngineMetric(
             "stream_lag_ms", self._fan_out.lag_ms, "Of the screen that is furthest behind."
         )
         for name in self.counters.__struct_fields__:
             value = getattr(self.counters, name)
-            yield Metric(f"stream_{name}_total", value, f"{name}, since the start.", "counter")
+            yield EngineMetric(
+                f"stream_{name}_total", value, f"{name}, since the start.", "counter"
+            )
 
     # --- connection callbacks ---------------------------------------------------------------------
 
@@ -215,9 +231,9 @@ class Hub:
         return self._admission.admit(protocol, request)
 
     def greet(self, peer: Peer) -> None:
-        """Send ``Hello`` to an admitted client, and start the timeout for its ``Start``."""
+        """Send ``Hello`` to an admitted client, and start the timeout for its ``StartStream``."""
         self._admission.entered(peer)
-        peer.client = Client(peer, time.monotonic())
+        peer.client = ConnectedClient(peer, time.monotonic())
         hello = Hello(
             peer.form,
             self._publication.current.epoch,
@@ -228,7 +244,7 @@ class Hub:
             cluster_epoch=self._constitution().epoch if self._constitution is not None else 0,
         )
         peer.say(encode_message(hello), text=True)
-        peer.end_after(START_S, _POLICY, f"no start within {START_S:.0f} s")
+        peer.end_after(START_TIMEOUT_S, _POLICY, f"no start within {START_TIMEOUT_S:.0f} s")
 
     def may_say(self, peer: Peer) -> bool:
         """Check the client's message rate limit, and close the connection if it is exceeded."""
@@ -244,7 +260,9 @@ class Hub:
         try:
             message = decode_from_client(data)
             # A client may send commands without subscribing through Start.
-            if isinstance(message, Start) is client.started and not isinstance(message, Command):
+            if isinstance(message, StartStream) is client.started and not isinstance(
+                message, SignedCommand
+            ):
                 raise Malformed(
                     "start may be said once"
                     if client.started
@@ -254,16 +272,16 @@ class Hub:
             self._turn_away(peer, str(error))
             return
         match message:
-            case Start() if peer.grant.scope is Scope.GUEST:
+            case StartStream() if peer.grant.scope is AccessScope.GUEST:
                 self._turn_away(peer, "a one-time key opens nothing but the way to one's own")
-            case Start():
+            case StartStream():
                 self._begin(client, message)
             case Ack():
                 client.ack, client.pace.acked = message, time.monotonic()
             case Resync():
-                client.cursor, client.quiet = Cursor(NOWHERE, client.cursor.eseq), False
+                client.cursor, client.quiet = Cursor(NO_STATE, client.cursor.eseq), False
                 self._fan_out.wake()
-            case Command():
+            case SignedCommand():
                 self._command(client, message)
 
     def drained(self, peer: Peer) -> None:
@@ -280,17 +298,17 @@ class Hub:
             self._fan_out.leave(client)
             # Cancel a read-only query, since nobody awaits it and few can run at once. Other
             # commands still complete.
-            if client.obeying is not None and [it.about for it in client.orders] == [READING]:
+            if client.obeying is not None and [it.about for it in client.orders] == [ABOUT_QUERY]:
                 client.obeying.cancel()
 
-    def _begin(self, client: Client, start: Start) -> None:
+    def _begin(self, client: ConnectedClient, start: StartStream) -> None:
         peer = client.peer
         if peer.grant.expires_ms:
             peer.end_after(_seconds_left(peer.grant), UNAUTHORISED, "the token has expired")
         else:
             peer.stay()
         client.started = True
-        client.pace = Pace(start.hz, time.monotonic())
+        client.pace = ClientPace(start.hz, time.monotonic())
         client.lanes = tuple(sorted(set(start.lanes)))
         client.cursor = self._publication.cursor(start.resume)
         self._fan_out.join(client)
@@ -301,15 +319,15 @@ class Hub:
 
     # --- commands ---------------------------------------------------------------------------------
 
-    def _command(self, client: Client, command: Command) -> None:
+    def _command(self, client: ConnectedClient, command: SignedCommand) -> None:
         self.counters.commands += 1
         if not client.started:
             self._let_command(client.peer)
-        if client.peer.grant.scope is Scope.VIEWER:
-            self._reply(client, Reply(command.id, False, "this token is for looking only"))
-        elif len(client.orders) >= MAX_ORDERS or not client.may_command(time.monotonic()):
+        if client.peer.grant.scope is AccessScope.VIEWER:
+            self._reply(client, CommandReply(command.id, False, "this token is for looking only"))
+        elif len(client.orders) >= MAX_PENDING_COMMANDS or not client.may_command(time.monotonic()):
             self.counters.flooded += 1
-            self._reply(client, Reply(command.id, False, "too many commands; wait a second"))
+            self._reply(client, CommandReply(command.id, False, "too many commands; wait a second"))
         else:
             client.orders = (*client.orders, command)
             if len(client.orders) == 1:
@@ -319,19 +337,19 @@ class Hub:
 
     @staticmethod
     def _let_command(peer: Peer) -> None:
-        """Extend a command-only client's deadline to ``ANSWER_S``, but not beyond its token's expiry."""
-        if peer.grant.expires_ms and (left_s := _seconds_left(peer.grant)) < ANSWER_S:
+        """Extend a command-only client's deadline to ``REPLY_TIMEOUT_S``, but not beyond its token's expiry."""
+        if peer.grant.expires_ms and (left_s := _seconds_left(peer.grant)) < REPLY_TIMEOUT_S:
             peer.end_after(left_s, UNAUTHORISED, "the token has expired")
         else:
-            peer.end_after(ANSWER_S, _POLICY, f"no start within {ANSWER_S:.0f} s")
+            peer.end_after(REPLY_TIMEOUT_S, _POLICY, f"no start within {REPLY_TIMEOUT_S:.0f} s")
 
-    async def _obey(self, client: Client) -> None:
+    async def _obey(self, client: ConnectedClient) -> None:
         """Execute one client's queued commands in order, and send the replies."""
         while client.orders:
             self._reply(client, await self._replies.to(client.orders[0]))
             client.orders = client.orders[1:]
 
-    def _reply(self, client: Client, reply: Reply) -> None:
+    def _reply(self, client: ConnectedClient, reply: CommandReply) -> None:
         message = reply_message(
             client.form, self._publication.current.epoch, reply, time.monotonic_ns()
         )
@@ -340,14 +358,14 @@ class Hub:
 
 @asynccontextmanager
 async def open_hub(
-    paths: RunPaths,
+    paths: DataPaths,
     *,
     epoch: int,
     on_command: CommandHandler,
-    listen: Listen | None = None,
-    metrics: Callable[[], Iterable[Metric]] = tuple,
+    listen: ListenConfig | None = None,
+    metrics: Callable[[], Iterable[EngineMetric]] = tuple,
     constitution: Callable[[], Genesis] | None = None,
-    awaited: Callable[[str], bytes] = nobody,
+    awaited: Callable[[str], bytes] = no_pending_key,
 ) -> AsyncGenerator[Hub]:
     """Run a hub for the instance at ``paths``, and write its token and address files for clients.
 
@@ -366,7 +384,7 @@ async def open_hub(
     )
     async with hub.serving():
         replace_file(paths.stream_address, hub.address + "\n", mode=PRIVATE)
-        others = asyncio.create_task(let_others_in(paths, listen or Listen(), hub))
+        others = asyncio.create_task(manage_remote_listener(paths, listen or ListenConfig(), hub))
         try:
             yield hub
         finally:
@@ -375,8 +393,8 @@ async def open_hub(
             paths.stream_address.unlink(missing_ok=True)
 
 
-def _client_of(peer: Peer) -> Client:
-    assert isinstance(peer.client, Client)
+def _client_of(peer: Peer) -> ConnectedClient:
+    assert isinstance(peer.client, ConnectedClient)
     return peer.client
 
 

@@ -12,10 +12,10 @@ from engine.core.net.access import is_loopback
 from engine.core.types import AuthorId, Digest
 from engine.stream.saved_engines import is_name
 
-__all__ = ["Invitation", "address_of", "read_invitation"]
+__all__ = ["OperatorInvitation", "address_of", "read_invitation"]
 
 MAX_LENGTH = 1_024
-_WORD = re.compile(r"([^@/]+)@([^@/]+)/([A-Za-z0-9_-]+)")
+_INVITATION = re.compile(r"([^@/]+)@([^@/]+)/([A-Za-z0-9_-]+)")
 _COMMAND = re.compile(r"\s*(?:\S+\s+)*?(?:join|accept)\s+(?=\S+@)")
 """The command in front of the invitation, which is removed if the user pastes the whole line."""
 PRINTED_BY = "main.py operator invite"
@@ -29,7 +29,7 @@ class _Code(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=
     fingerprint: bytes
 
 
-class Invitation(msgspec.Struct, frozen=True):
+class OperatorInvitation(msgspec.Struct, frozen=True):
     """Everything that an invited user needs to register their own key with an engine."""
 
     person: AuthorId
@@ -57,7 +57,7 @@ class Invitation(msgspec.Struct, frozen=True):
         return f"{self.person}@{self.address}/{text}"
 
 
-def read_invitation(word: str, printed_by: str = PRINTED_BY) -> Invitation:
+def read_invitation(word: str, printed_by: str = PRINTED_BY) -> OperatorInvitation:
     """Parse a pasted invitation. ``printed_by`` names the issuing command in error messages.
 
     Raises:
@@ -66,7 +66,7 @@ def read_invitation(word: str, printed_by: str = PRINTED_BY) -> Invitation:
     no_word = f"this is no whole invitation: paste the line as {printed_by} has printed it"
     # Remove whitespace, because an email client may have wrapped the line.
     bare = "".join(_COMMAND.sub("", word, count=1).split()) if len(word) <= MAX_LENGTH else ""
-    found = _WORD.fullmatch(bare)
+    found = _INVITATION.fullmatch(bare)
     if found is None:
         raise Malformed(no_word)
     person, address, text = found.groups()
@@ -78,7 +78,7 @@ def read_invitation(word: str, printed_by: str = PRINTED_BY) -> Invitation:
     sizes = len(code.cluster), len(code.seed), len(code.fingerprint)
     if not is_name(person) or sizes not in ((32, 32, 32), (32, 32, 0)):
         raise Malformed(no_word)
-    return Invitation(
+    return OperatorInvitation(
         AuthorId(person),
         address_of(address),
         code.cluster,

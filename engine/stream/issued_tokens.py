@@ -19,7 +19,7 @@ ID_BYTES = 8
 MAX_REVOKED_BYTES = 1 << 20
 
 
-class Issued:
+class IssuedTokens:
     """The token records and the revocation list of one instance.
 
     Args:

@@ -14,25 +14,32 @@ import msgspec
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.genesis import Genesis
 from engine.core.codec import Malformed, decode, encode
-from engine.core.net.access import MAX_TOKEN, Grant, Scope
+from engine.core.net.access import MAX_TOKEN, AccessScope, Grant
 from engine.core.signing import Domain, Signer, Verifier
 from engine.core.types import AuthorId, Digest, Signed
 
-__all__ = ["CountsNot", "Keyed", "admitted", "is_signed", "key_of", "signed_token"]
+__all__ = [
+    "KeyGrant",
+    "KeyNotAccepted",
+    "is_signed",
+    "key_of",
+    "signed_token",
+    "verify_signed_token",
+]
 
-BEGINS = "k1."
-KEY_COUNTS_NOT = "this key does not count here, or no more"
-SIGNED_ELSEWHERE = "signed for another cluster"
-FRESH_MS = 60_000
+SIGNED_TOKEN_PREFIX = "k1."
+KEY_NOT_ACCEPTED = "this key does not count here, or no more"
+WRONG_CLUSTER = "signed for another cluster"
+MAX_TOKEN_AGE_MS = 60_000
 """Maximum age of a signed token, so that an intercepted token cannot be reused later."""
 
 
-def nobody(_name: str) -> bytes:
+def no_pending_key(_name: str) -> bytes:
     """Return an empty key. This is the default lookup, for when no machine is expected to join."""
     return b""
 
 
-class Caller(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+class SignedTokenClaims(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """The data that a client signs to authenticate."""
 
     cluster: Digest
@@ -41,11 +48,11 @@ class Caller(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields
     """The signing time by the client's clock, in Unix milliseconds."""
 
 
-class CountsNot(Malformed):
+class KeyNotAccepted(Malformed):
     """The key does not belong to anyone who may connect."""
 
 
-class Keyed(Grant, frozen=True):
+class KeyGrant(Grant, frozen=True):
     """A grant based on a client's own key. It is valid as long as the log lists that key."""
 
     public_key: bytes = b""
@@ -53,63 +60,63 @@ class Keyed(Grant, frozen=True):
 
 def signed_token(name: AuthorId, cluster: Digest, signer: Signer, now_ms: int) -> str:
     """Return a short-lived token that authenticates ``name`` with a signature."""
-    payload = encode(Caller(cluster, name, now_ms))
+    payload = encode(SignedTokenClaims(cluster, name, now_ms))
     signed = encode(Signed(payload, signer.sign(Domain.STREAM, payload)))
-    return BEGINS + base64.urlsafe_b64encode(signed).rstrip(b"=").decode()
+    return SIGNED_TOKEN_PREFIX + base64.urlsafe_b64encode(signed).rstrip(b"=").decode()
 
 
 def is_signed(shown: str) -> bool:
     """Check whether the token ``shown`` is a client's own signature rather than an issued token."""
-    return shown.startswith(BEGINS)
+    return shown.startswith(SIGNED_TOKEN_PREFIX)
 
 
-def admitted(
+def verify_signed_token(
     shown: str,
     constitution: Genesis,
     verifier: Verifier,
     now_ms: int,
-    awaited: Callable[[str], bytes] = nobody,
-) -> Keyed:
+    awaited: Callable[[str], bytes] = no_pending_key,
+) -> KeyGrant:
     """Verify the signed token ``shown`` against the epoch configuration, and return its grant.
 
     ``awaited`` looks up the one-time keys of machines that are expected to join.
 
     Raises:
-        CountsNot: The key is unknown or was revoked.
+        KeyNotAccepted: The key is unknown or was revoked.
         Malformed: The token is invalid, for another cluster or not fresh. Details are given only to
             holders of a valid key.
     """
     if len(shown) > MAX_TOKEN:
         raise Malformed("this is no signature of a person")
-    text = shown.removeprefix(BEGINS)
+    text = shown.removeprefix(SIGNED_TOKEN_PREFIX)
     try:
         raw = base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
     except (binascii.Error, ValueError):
         raise Malformed("this is no signature of a person") from None
     signed = decode(raw, Signed)
-    caller = decode(signed.payload, Caller)
+    caller = decode(signed.payload, SignedTokenClaims)
     key, scope = key_of(caller.name, constitution, awaited)
     if not key or not verifier.verify(key, Domain.STREAM, signed.payload, signed.signature):
-        raise CountsNot(KEY_COUNTS_NOT)
+        raise KeyNotAccepted(KEY_NOT_ACCEPTED)
     if caller.cluster != constitution.cluster:
-        raise Malformed(SIGNED_ELSEWHERE)
-    if abs(now_ms - caller.at_ms) > FRESH_MS:
+        raise Malformed(WRONG_CLUSTER)
+    if abs(now_ms - caller.at_ms) > MAX_TOKEN_AGE_MS:
         apart_s = abs(now_ms - caller.at_ms) // 1_000
         raise Malformed(f"the clocks of your machine and the engine's differ by {apart_s} s")
-    return Keyed(scope, caller.name, public_key=key)
+    return KeyGrant(scope, caller.name, public_key=key)
 
 
 def key_of(
-    name: str, constitution: Genesis, awaited: Callable[[str], bytes] = nobody
-) -> tuple[bytes, Scope]:
+    name: str, constitution: Genesis, awaited: Callable[[str], bytes] = no_pending_key
+) -> tuple[bytes, AccessScope]:
     """Return the public key and scope of the user or node ``name``. The key is empty if unknown."""
     author = AuthorId(name)
     if author in constitution.operators:
-        return constitution.operators[author], Scope.OPERATOR
+        return constitution.operators[author], AccessScope.OPERATOR
     amendments = amendments_of(constitution)
     known = (
         amendments.invitations.get(author)
         or amendments.posts.get(author)
         or amendments.join_tokens.get(author)
     )
-    return (known.public_key if known is not None else awaited(name), Scope.GUEST)
+    return (known.public_key if known is not None else awaited(name), AccessScope.GUEST)

@@ -16,36 +16,36 @@ from websockets.typing import Subprotocol
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.core.net.access import is_loopback
-from engine.core.net.certificates import trusting
+from engine.core.net.certificates import pinned_ssl_context
 from engine.stream.connection import (
-    Answered,
     Connected,
-    Happened,
+    EventsReceived,
     LinkEvent,
-    Received,
-    Waiting,
+    ReconnectPending,
+    ReplyReceived,
+    StateReceived,
     delay_s,
 )
 from engine.stream.frames import read_message
-from engine.stream.key_auth import KEY_COUNTS_NOT, SIGNED_ELSEWHERE
-from engine.stream.state_delta import OutOfOrder, fold
+from engine.stream.key_auth import KEY_NOT_ACCEPTED, WRONG_CLUSTER
+from engine.stream.state_delta import OutOfOrder, apply_delta
 from engine.stream.wire import (
     BINARY,
     DEFAULT_HZ,
     MAX_DOWNSTREAM_BYTES,
     Ack,
-    Command,
+    CommandReply,
     Delta,
-    Events,
     EventsLost,
     Hello,
     Lane,
-    Reply,
-    Resume,
+    LaneEventBatch,
+    RateStatus,
+    ResumePosition,
     Resync,
-    Snapshot,
-    Start,
-    Status,
+    SignedCommand,
+    StartStream,
+    StateSnapshot,
     encode_message,
 )
 
@@ -53,7 +53,7 @@ ANOTHER_ENGINE = "the engine there is another one than accepted your key"
 OPEN_TIMEOUT_S = 5.0
 MAX_LAG_MS = 3_600_000
 """Maximum lag reported to the engine. A larger value indicates clock skew."""
-MAX_REASON = 200
+MAX_REASON_BYTES = 200
 """Maximum number of bytes shown from the engine's rejection message."""
 SILENCE_S = 15.0
 """Time without a message after which the connection counts as dead. The engine sends every second."""
@@ -61,7 +61,7 @@ ACK_EVERY_S = 1.0
 """Interval between acknowledgements. The engine treats a client as slow after 3 s without one."""
 
 
-class Target(msgspec.Struct, frozen=True):
+class ConnectionTarget(msgspec.Struct, frozen=True):
     """An engine's URL, the bearer token for it and the TLS trust settings."""
 
     url: str
@@ -75,11 +75,11 @@ class Target(msgspec.Struct, frozen=True):
         return f"Target({self.url!r})"
 
 
-class NotFound(ValueError):
+class EngineUnavailable(ValueError):
     """No engine is available to connect to. The message gives the reason."""
 
 
-class Wish(msgspec.Struct, frozen=True):
+class StreamSubscription(msgspec.Struct, frozen=True):
     """A client's subscription: its update rate, event lanes and encoding."""
 
     hz: int = DEFAULT_HZ
@@ -91,11 +91,11 @@ class NotConnected(ValueError):
     """A command cannot be sent because there is no connection."""
 
 
-class Link:
+class StreamLink:
     """A reconnecting stream client. ``run`` never returns, and passes all events to ``on_event``.
 
     Args:
-        find: Returns the engine's address before each attempt. Raises ``NotFound`` if there is none.
+        find: Returns the engine's address before each attempt. Raises ``EngineUnavailable`` if there is none.
         on_event: Called in the event loop once per event, in order.
         clock: Provides the timestamps from which clients compute the age of the data.
         rng: Provides the jitter of the retry delay.
@@ -104,19 +104,19 @@ class Link:
 
     def __init__(
         self,
-        find: Callable[[], Target],
+        find: Callable[[], ConnectionTarget],
         on_event: Callable[[LinkEvent], None],
         clock: Clock,
         rng: random.Random,
-        wish: Wish | None = None,
+        wish: StreamSubscription | None = None,
     ) -> None:
-        self._wish = wish or Wish()
+        self._wish = wish or StreamSubscription()
         self._find = find
         self._on_event = on_event
         self._clock = clock
         self._rng = rng
         self._connection: ClientConnection | None = None
-        self._known: Snapshot | None = None
+        self._known: StateSnapshot | None = None
         self._epoch = 0
         self._eseq: int | None = None
         """Sequence number of the last event received, or None before the first connection."""
@@ -134,14 +134,14 @@ class Link:
             try:
                 await self._follow_once()
                 reason = "the engine closed the connection"
-            except (NotFound, Malformed) as error:
+            except (EngineUnavailable, Malformed) as error:
                 reason = str(error)
             except (OSError, InvalidHandshake, InvalidURI, ConnectionClosed, TimeoutError) as error:
-                reason = said_plainly(error)
+                reason = describe_connection_error(error)
             self._attempt += 1
             delay = delay_s(self._attempt, self._rng)
             retry_ns = self._clock.monotonic_ns() + int(delay * 1e9)
-            self._on_event(Waiting(reason, retry_ns, self._attempt))
+            self._on_event(ReconnectPending(reason, retry_ns, self._attempt))
             self._hurry.clear()
             try:
                 async with asyncio.timeout(delay):
@@ -153,8 +153,8 @@ class Link:
         """Retry the connection now instead of waiting for the backoff."""
         self._hurry.set()
 
-    async def send(self, command: Command) -> None:
-        """Send a command. Its reply arrives as an ``Answered`` event.
+    async def send(self, command: SignedCommand) -> None:
+        """Send a command. Its reply arrives as an ``ReplyReceived`` event.
 
         Raises:
             NotConnected: There is no connection, or it broke while the command was being sent.
@@ -181,7 +181,7 @@ class Link:
             raise Malformed(f"{url}: the engine did not say hello")
         if hello.epoch != self._epoch:
             self._known = None
-        start = Start(self._wish.hz, self._wish.lanes, self._resume())
+        start = StartStream(self._wish.hz, self._wish.lanes, self._resume())
         self._epoch, self.hz = hello.epoch, self._wish.hz
         await connection.send(encode_message(start), text=True)
         self._connection = connection
@@ -191,47 +191,47 @@ class Link:
                 data = await connection.recv()
             await self._take(connection, data)
 
-    def _resume(self) -> Resume | None:
+    def _resume(self) -> ResumePosition | None:
         """Return the position to resume from, or None if nothing has been received yet."""
         if self._known is None and self._eseq is None:
             return None
         seq = self._known.seq if self._known is not None else 0
-        return Resume(self._epoch, seq, self._eseq or 0)
+        return ResumePosition(self._epoch, seq, self._eseq or 0)
 
     async def _take(self, connection: ClientConnection, data: bytes | str) -> None:
         try:
             message = read_message(data, self._known)
             if isinstance(message, Delta):
                 # Without a base state, drop the delta. A snapshot is already on its way.
-                message = self._known and fold(self._known, message)
+                message = self._known and apply_delta(self._known, message)
         except OutOfOrder:
             self._known = None
             self.resyncs += 1
             await connection.send(encode_message(Resync()), text=True)
             return
         match message:
-            case Snapshot() as snapshot:
+            case StateSnapshot() as snapshot:
                 self._attempt = 0
                 self._show(snapshot)
                 await self._acknowledge(connection)
-            case Events() as events:
+            case LaneEventBatch() as events:
                 self._eseq = events.upto
-                self._on_event(Happened(events.events))
+                self._on_event(EventsReceived(events.events))
             case EventsLost() as lost:
                 self._eseq = lost.last
-                self._on_event(Happened((), lost.last - lost.first + 1))
-            case Reply() as reply:
-                self._on_event(Answered(reply))
-            case Status() as status:
+                self._on_event(EventsReceived((), lost.last - lost.first + 1))
+            case CommandReply() as reply:
+                self._on_event(ReplyReceived(reply))
+            case RateStatus() as status:
                 self.hz = status.hz
             case Hello():
                 raise Malformed("the engine said hello twice")
             case None:  # A newer version's message, or a delta without a base state.
                 pass
 
-    def _show(self, snapshot: Snapshot) -> None:
+    def _show(self, snapshot: StateSnapshot) -> None:
         self._known = snapshot
-        self._on_event(Received(snapshot, self._clock.monotonic_ns()))
+        self._on_event(StateReceived(snapshot, self._clock.monotonic_ns()))
 
     async def _acknowledge(self, connection: ClientConnection) -> None:
         """Acknowledge the current state once a second, since kernel buffers hide lag from the engine."""
@@ -246,11 +246,13 @@ class Link:
 
 
 @asynccontextmanager
-async def connected(target: Target, form: str = BINARY) -> AsyncGenerator[ClientConnection]:
+async def connected(
+    target: ConnectionTarget, form: str = BINARY
+) -> AsyncGenerator[ClientConnection]:
     """Open a connection to the engine at ``target`` for the duration of the context.
 
     Raises:
-        NotFound: See ``connecting``. Also raised if the certificate is not the pinned one.
+        EngineUnavailable: See ``connecting``. Also raised if the certificate is not the pinned one.
     """
     try:
         async with connecting(target, form) as connection:
@@ -258,22 +260,22 @@ async def connected(target: Target, form: str = BINARY) -> AsyncGenerator[Client
     except ssl.SSLCertVerificationError as error:
         if not target.pinned:
             raise
-        raise NotFound(
+        raise EngineUnavailable(
             f"the engine's certificate is not trusted: it is another one than you accepted "
             f"({error.verify_message}). If it was renewed there, have yourself dismissed and invited anew"
         ) from None
 
 
-def connecting(target: Target, form: str = BINARY) -> connect:
+def connecting(target: ConnectionTarget, form: str = BINARY) -> connect:
     """Prepare a connection to the engine at ``target`` without opening it.
 
     Raises:
-        NotFound: The address would expose the token, or the trusted certificate is unusable.
+        EngineUnavailable: The address would expose the token, or the trusted certificate is unusable.
     """
     check_address(target.url)
     return connect(
         target.url,
-        ssl=_trust(target),
+        ssl=_ssl_context(target),
         additional_headers={"Authorization": f"Bearer {target.token}"},
         subprotocols=[Subprotocol(form)],
         compression=None,
@@ -285,50 +287,52 @@ def connecting(target: Target, form: str = BINARY) -> connect:
     )
 
 
-def _trust(target: Target) -> ssl.SSLContext | None:
+def _ssl_context(target: ConnectionTarget) -> ssl.SSLContext | None:
     if not target.url.startswith("wss:"):
         return None
     try:
         if not target.pinned:
             return ssl.create_default_context(cafile=target.authority)
-        return trusting(target.pinned)
+        return pinned_ssl_context(target.pinned)
     except (OSError, ValueError) as error:  # An ssl.SSLError is an OSError.
         where = target.authority or "the certificate that was pinned"
-        raise NotFound(f"{where}: no certificate to trust: {error}") from None
+        raise EngineUnavailable(f"{where}: no certificate to trust: {error}") from None
 
 
 def check_address(url: str) -> None:
     """Reject an address that would send the token unencrypted over a network.
 
     Raises:
-        NotFound: The address is not a WebSocket URL, or uses ``ws://`` for a remote host.
+        EngineUnavailable: The address is not a WebSocket URL, or uses ``ws://`` for a remote host.
     """
     try:
         parts = urlsplit(url)
         host = parts.hostname or ""
         port = parts.port
     except ValueError as error:
-        raise NotFound(f"{url}: {error}") from None
+        raise EngineUnavailable(f"{url}: {error}") from None
     if parts.scheme not in {"ws", "wss"} or not host or port is None:
-        raise NotFound(f"{url}: no address of an engine; it looks like ws://127.0.0.1:PORT")
+        raise EngineUnavailable(
+            f"{url}: no address of an engine; it looks like ws://127.0.0.1:PORT"
+        )
     if parts.scheme == "ws" and not is_loopback(host):
-        raise NotFound(
+        raise EngineUnavailable(
             f"{url}: the token must not cross a network in the clear; use wss:// or a tunnel"
         )
 
 
 def _reason(refused: InvalidStatus) -> str:
     """Return the engine's rejection message, or an empty string if it has control characters."""
-    said = (refused.response.body or b"")[:MAX_REASON].decode(errors="replace").strip()
+    said = (refused.response.body or b"")[:MAX_REASON_BYTES].decode(errors="replace").strip()
     return said if said.isprintable() else ""
 
 
-def said_plainly(error: Exception) -> str:
+def describe_connection_error(error: Exception) -> str:
     """Return a readable explanation of a connection error."""
     match error:
-        case InvalidStatus() if _reason(error) == KEY_COUNTS_NOT:
+        case InvalidStatus() if _reason(error) == KEY_NOT_ACCEPTED:
             return "your key counts no more"
-        case InvalidStatus() if _reason(error) == SIGNED_ELSEWHERE:
+        case InvalidStatus() if _reason(error) == WRONG_CLUSTER:
             return ANOTHER_ENGINE
         case InvalidStatus() if error.response.status_code == 401:
             return "the engine refused the token"

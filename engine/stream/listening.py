@@ -7,19 +7,19 @@ import ssl
 from collections.abc import AsyncGenerator, Callable
 from contextlib import asynccontextmanager
 
-from engine.core.net.access import Listen
+from engine.core.net.access import ListenConfig
 from engine.stream.peer import Peer
 from engine.stream.tls import server_context
 
 BACKLOG = 4096
 """Size of the kernel's accept queue. It is large because all clients reconnect after a restart."""
-ACCEPTED_AT_ONCE = 4
+ACCEPT_BATCH = 4
 """Number of connections accepted per event loop iteration."""
 
 
 @asynccontextmanager
 async def listening(
-    listen: Listen, peer: Callable[[ssl.SSLContext | None], Peer], port: int = 0
+    listen: ListenConfig, peer: Callable[[ssl.SSLContext | None], Peer], port: int = 0
 ) -> AsyncGenerator[tuple[str, str]]:
     """Accept connections for the duration of the context.
 
@@ -43,7 +43,7 @@ async def listening(
     servers, outside = [inner], ""
     try:
         if context is not None:
-            outer, outside = await _serve_others(listen, peer, context)
+            outer, outside = await _serve_remote(listen, peer, context)
             servers.append(outer)
         yield f"ws://127.0.0.1:{at}", outside
     finally:
@@ -51,8 +51,8 @@ async def listening(
             server.close()
 
 
-async def listening_outside(
-    listen: Listen, peer: Callable[[ssl.SSLContext | None], Peer]
+async def listen_for_remote_clients(
+    listen: ListenConfig, peer: Callable[[ssl.SSLContext | None], Peer]
 ) -> tuple[asyncio.Server, str]:
     """Start accepting remote connections, and return the server and its URL.
 
@@ -61,11 +61,11 @@ async def listening_outside(
         OSError: The address is not local or is already in use.
     """
     listen.check()
-    return await _serve_others(listen, peer, server_context(listen))
+    return await _serve_remote(listen, peer, server_context(listen))
 
 
-async def _serve_others(
-    listen: Listen, peer: Callable[[ssl.SSLContext | None], Peer], context: ssl.SSLContext
+async def _serve_remote(
+    listen: ListenConfig, peer: Callable[[ssl.SSLContext | None], Peer], context: ssl.SSLContext
 ) -> tuple[asyncio.Server, str]:
     server, port = await _serve(listen.host, listen.port, peer, context)
     host = f"[{listen.host}]" if ":" in listen.host else listen.host
@@ -82,7 +82,7 @@ async def _serve(
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     raw = socket.create_server((host, port), family=family, backlog=BACKLOG)
     server = await asyncio.get_running_loop().create_server(
-        lambda: peer(context), sock=raw, backlog=ACCEPTED_AT_ONCE
+        lambda: peer(context), sock=raw, backlog=ACCEPT_BATCH
     )
     raw.listen(BACKLOG)  # asyncio has shrunk the backlog to the accept batch size.
     return server, int(raw.getsockname()[1])

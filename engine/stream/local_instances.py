@@ -13,17 +13,17 @@ from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
 from engine.core.net.token import read_token
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import KeyFileError
 from engine.stream.commands import Operator
 from engine.stream.connection import LinkEvent
-from engine.stream.link import Link, NotFound, Target, Wish
+from engine.stream.link import ConnectionTarget, EngineUnavailable, StreamLink, StreamSubscription
 
-HOW = "yours: main.py engine --config FILE, or a demonstration: main.py up"
+START_HINT = "yours: main.py engine --config FILE, or a demonstration: main.py up"
 """Hint for error messages: the commands that start an engine for your own fleet or for the demo."""
 
 
-class Run(msgspec.Struct, frozen=True):
+class RegisteredInstance(msgspec.Struct, frozen=True):
     """A registered instance: its data directory and the ID of the process that owns it."""
 
     root: str
@@ -32,9 +32,9 @@ class Run(msgspec.Struct, frozen=True):
     """The engine's private directory, if the data directory is shared with other machines."""
 
     @property
-    def paths(self) -> RunPaths:
+    def paths(self) -> DataPaths:
         """The paths of the instance's files."""
-        return RunPaths(Path(self.root), Path(self.apart) if self.apart else None)
+        return DataPaths(Path(self.root), Path(self.apart) if self.apart else None)
 
     @property
     def alive(self) -> bool:
@@ -55,36 +55,36 @@ def registry() -> Path:
     return Path(platformdirs.user_state_dir("incident-commander")) / "runs"
 
 
-def register(paths: RunPaths, pid: int, folder: Path | None = None) -> Path:
+def register(paths: DataPaths, pid: int, folder: Path | None = None) -> Path:
     """Register the instance at ``paths`` for UI clients. Delete the returned file when it stops."""
     place = folder or registry()
     place.mkdir(parents=True, exist_ok=True, mode=0o700)
     file = place / f"{paths.root.name}-{pid}.json"
     apart = str(paths.apart.resolve()) if paths.apart is not None else ""
-    run = Run(str(paths.root.resolve()), pid, apart=apart)
+    run = RegisteredInstance(str(paths.root.resolve()), pid, apart=apart)
     replace_file(file, msgspec.json.encode(run))
     return file
 
 
-def registered(paths: RunPaths) -> list[Path]:
+def registered(paths: DataPaths) -> list[Path]:
     """Return the registry files of the instance at ``paths``, including any left by a killed engine."""
     root = str(paths.root.resolve())
-    return [file for file, run in _entered(registry()) if run.root == root]
+    return [file for file, run in _read_registry(registry()) if run.root == root]
 
 
-def _entered(folder: Path) -> Iterator[tuple[Path, Run]]:
+def _read_registry(folder: Path) -> Iterator[tuple[Path, RegisteredInstance]]:
     """Yield each registry file in ``folder`` with its instance. Invalid files are skipped."""
     for file in folder.glob("*.json"):
         try:
-            yield file, msgspec.json.decode(file.read_bytes(), type=Run)
+            yield file, msgspec.json.decode(file.read_bytes(), type=RegisteredInstance)
         except (OSError, msgspec.DecodeError):
             continue
 
 
-def live_runs(folder: Path | None = None) -> list[Run]:
+def live_instances(folder: Path | None = None) -> list[RegisteredInstance]:
     """Return the instances whose process is alive, newest first. Invalid files are skipped."""
-    found: list[tuple[float, Run]] = []
-    for file, run in _entered(folder or registry()):
+    found: list[tuple[float, RegisteredInstance]] = []
+    for file, run in _read_registry(folder or registry()):
         try:
             changed = file.stat().st_mtime
         except OSError:
@@ -94,23 +94,23 @@ def live_runs(folder: Path | None = None) -> list[Run]:
     return [run for _, run in sorted(found, key=lambda pair: -pair[0])]
 
 
-def target_of(paths: RunPaths) -> Target:
+def target_of(paths: DataPaths) -> ConnectionTarget:
     """Return the current address and token of the engine of the instance at ``paths``.
 
     Raises:
-        NotFound: The engine has not written its address or its token yet.
+        EngineUnavailable: The engine has not written its address or its token yet.
     """
     try:
         url = paths.stream_address.read_text().strip()
     except OSError:
-        raise NotFound(f"the engine in {paths.root} is not up yet") from None
+        raise EngineUnavailable(f"the engine in {paths.root} is not up yet") from None
     try:
-        return Target(url, read_token(paths.stream_token))
+        return ConnectionTarget(url, read_token(paths.stream_token))
     except Malformed as error:
-        raise NotFound(str(error)) from None
+        raise EngineUnavailable(str(error)) from None
 
 
-class Place(msgspec.Struct, frozen=True):
+class EngineLocator(msgspec.Struct, frozen=True):
     """The options that select an engine. They are resolved on each attempt, as instances come and go."""
 
     root: Path | None = None
@@ -124,44 +124,48 @@ class Place(msgspec.Struct, frozen=True):
     apart: Path | None = None
     """The engine's private directory, if ``root`` is shared with other machines."""
 
-    def paths(self) -> RunPaths:
+    def paths(self) -> DataPaths:
         """Return the paths of the selected instance's files.
 
         Raises:
-            NotFound: No instance is running.
+            EngineUnavailable: No instance is running.
         """
         if self.root is not None:
-            return RunPaths(self.root, self.apart)
-        runs = live_runs(self.registry)
+            return DataPaths(self.root, self.apart)
+        runs = live_instances(self.registry)
         if not runs:
-            raise NotFound(f"no run is alive on this machine; start {HOW}")
+            raise EngineUnavailable(f"no run is alive on this machine; start {START_HINT}")
         return runs[0].paths
 
-    def target(self) -> Target:
+    def target(self) -> ConnectionTarget:
         """Return the engine's current address and token.
 
         Raises:
-            NotFound: There is no engine, or its token is unavailable.
+            EngineUnavailable: There is no engine, or its token is unavailable.
         """
         if not self.url:
             return target_of(self.paths())
         try:
-            return Target(self.url, read_token(self.token_file or self.paths().stream_token))
+            return ConnectionTarget(
+                self.url, read_token(self.token_file or self.paths().stream_token)
+            )
         except Malformed as error:
-            raise NotFound(str(error)) from None
+            raise EngineUnavailable(str(error)) from None
 
     def operator(self) -> Operator:
         """Load the instance's own operator identity, which signs commands.
 
         Raises:
-            NotFound: The operator's key or the cluster's genesis cannot be read.
+            EngineUnavailable: The operator's key or the cluster's genesis cannot be read.
         """
         paths = self.paths()
         try:
             return Operator.load(paths.operator_key, paths.genesis)
         except (KeyFileError, Malformed) as error:
-            raise NotFound(str(error)) from None
+            raise EngineUnavailable(str(error)) from None
 
-    def link(self, on_event: Callable[[LinkEvent], None], wish: Wish | None = None) -> Link:
+    def link(
+        self, on_event: Callable[[LinkEvent], None], wish: StreamSubscription | None = None
+    ) -> StreamLink:
         """Create a reconnecting client for this engine that uses the system clock and random source."""
-        return Link(self.target, on_event, SystemClock(), random.Random(), wish)
+        return StreamLink(self.target, on_event, SystemClock(), random.Random(), wish)

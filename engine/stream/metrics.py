@@ -7,7 +7,7 @@ from typing import NamedTuple
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
 
-class Metric(NamedTuple):
+class EngineMetric(NamedTuple):
     """One metric with its value, help text and type."""
 
     name: str
@@ -17,7 +17,7 @@ class Metric(NamedTuple):
     """The Prometheus metric type: ``gauge`` or ``counter``."""
 
 
-def exposition(metrics: Iterable[Metric]) -> str:
+def exposition(metrics: Iterable[EngineMetric]) -> str:
     """Format ``metrics`` as the body of a Prometheus scrape response."""
     lines = []
     for metric in metrics:
@@ -30,13 +30,13 @@ def exposition(metrics: Iterable[Metric]) -> str:
     return "\n".join([*lines, ""])
 
 
-def of_process() -> Iterable[Metric]:
+def process_metrics() -> Iterable[EngineMetric]:
     """Yield the CPU time and the peak memory usage of this process."""
     used = resource.getrusage(resource.RUSAGE_SELF)
-    yield Metric(
+    yield EngineMetric(
         "cpu_seconds_total",
         used.ru_utime + used.ru_stime,
         "Processor time of the engine.",
         "counter",
     )
-    yield Metric("peak_memory_bytes", used.ru_maxrss * 1024, "Most memory held at once.")
+    yield EngineMetric("peak_memory_bytes", used.ru_maxrss * 1024, "Most memory held at once.")

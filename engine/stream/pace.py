@@ -3,7 +3,7 @@
 from collections import deque
 from enum import Enum
 
-from engine.stream.wire import CLASSES
+from engine.stream.wire import RATE_CLASSES
 
 DEMOTE_S = 2.0
 """Stall duration after which a client is moved to a lower update rate."""
@@ -13,10 +13,10 @@ PROMOTE_S = 30.0
 """Time without problems after which a client moves one step back towards its requested rate."""
 ACK_S = 3.0
 """Time without an acknowledgement after which a client counts as slow, even if writes succeed."""
-MAX_DEMOTIONS_A_MINUTE = 3
+MAX_DEMOTIONS_PER_MINUTE = 3
 
 
-class Verdict(Enum):
+class PaceDecision(Enum):
     """The decision on a client's rate: keep, demote, promote or disconnect."""
 
     KEEP = "keep"
@@ -25,36 +25,36 @@ class Verdict(Enum):
     EVICT = "evict"
 
 
-def class_for(hz: int) -> int:
+def rate_class_for(hz: int) -> int:
     """Return the fastest rate class that does not exceed ``hz``, or else the slowest class."""
-    return next((rate for rate in CLASSES if rate <= hz), CLASSES[-1])
+    return next((rate for rate in RATE_CLASSES if rate <= hz), RATE_CLASSES[-1])
 
 
-class Pace:
+class ClientPace:
     """One client's rate class and its history of stalls and demotions."""
 
     __slots__ = ("_calm_since", "_demotions", "_stalled_since", "acked", "hz", "wanted")
 
     def __init__(self, hz: int, now_s: float) -> None:
-        self.wanted = self.hz = class_for(hz)
+        self.wanted = self.hz = rate_class_for(hz)
         self.acked = now_s
         """Time of the client's last acknowledgement."""
         self._stalled_since: float | None = None
         self._calm_since = now_s
         self._demotions: deque[float] | None = None
 
-    def stalled(self, now_s: float) -> Verdict:
+    def stalled(self, now_s: float) -> PaceDecision:
         """Record that the client still has unsent data, and return what to do with it."""
         if self._stalled_since is None:
             self._stalled_since = self._calm_since = now_s
-            return Verdict.KEEP
+            return PaceDecision.KEEP
         if now_s - self._stalled_since > EVICT_S:
-            return Verdict.EVICT
+            return PaceDecision.EVICT
         if now_s - self._calm_since > DEMOTE_S:
             return self._demote(now_s)
-        return Verdict.KEEP
+        return PaceDecision.KEEP
 
-    def drained(self, now_s: float) -> Verdict:
+    def drained(self, now_s: float) -> PaceDecision:
         """Record that the client has no unsent data, and return what to do with it."""
         self._stalled_since = None
         if now_s - self.acked > ACK_S and now_s - self._calm_since > ACK_S:
@@ -63,9 +63,9 @@ class Pace:
             return self._lower(now_s)
         if self.hz != self.wanted and now_s - self._calm_since > PROMOTE_S:
             self._calm_since = now_s
-            self.hz = CLASSES[CLASSES.index(self.hz) - 1]
-            return Verdict.PROMOTED
-        return Verdict.KEEP
+            self.hz = RATE_CLASSES[RATE_CLASSES.index(self.hz) - 1]
+            return PaceDecision.PROMOTED
+        return PaceDecision.KEEP
 
     def begin_anew(self, now_s: float) -> None:
         """Reset the timers after the server was suspended, so that the client is not blamed for it."""
@@ -73,20 +73,20 @@ class Pace:
         if self._stalled_since is not None:
             self._stalled_since = now_s
 
-    def _demote(self, now_s: float) -> Verdict:
+    def _demote(self, now_s: float) -> PaceDecision:
         if self._demotions is None:
-            self._demotions = deque(maxlen=MAX_DEMOTIONS_A_MINUTE + 1)
+            self._demotions = deque(maxlen=MAX_DEMOTIONS_PER_MINUTE + 1)
         self._demotions.append(now_s)
-        if len(self._demotions) > MAX_DEMOTIONS_A_MINUTE and now_s - self._demotions[0] < 60:
-            return Verdict.EVICT
+        if len(self._demotions) > MAX_DEMOTIONS_PER_MINUTE and now_s - self._demotions[0] < 60:
+            return PaceDecision.EVICT
         return self._lower(now_s)
 
-    def _lower(self, now_s: float) -> Verdict:
+    def _lower(self, now_s: float) -> PaceDecision:
         self._calm_since = now_s
-        if self.hz == CLASSES[-1]:
-            return Verdict.KEEP
-        self.hz = CLASSES[CLASSES.index(self.hz) + 1]
-        return Verdict.DEMOTED
+        if self.hz == RATE_CLASSES[-1]:
+            return PaceDecision.KEEP
+        self.hz = RATE_CLASSES[RATE_CLASSES.index(self.hz) + 1]
+        return PaceDecision.DEMOTED
 
 
 class TokenBucket:

@@ -6,14 +6,14 @@ from typing import Protocol
 import msgspec
 
 from engine.core.types import FaultKind
-from engine.stream.recording import Progress, Recording
-from engine.stream.state import Row
+from engine.stream.recording import Progress, StreamRecording
+from engine.stream.state import StreamRow
 
 NOTHING_DONE = "the swarm did nothing"
 """Text shown if no fix is recorded. It names the swarm, as people may have acted without a note."""
 
 
-class PastIncident(Row, frozen=True):
+class PastIncident(StreamRow, frozen=True):
     """Summary of one incident in a ledger. The incident may still be open."""
 
     key: str
@@ -59,7 +59,7 @@ class PastIncident(Row, frozen=True):
         return self.key.rpartition("#")[2]
 
 
-class Wanted(msgspec.Struct, frozen=True):
+class PastIncidentFilter(msgspec.Struct, frozen=True):
     """Search criteria for past incidents. An incident must match all of them."""
 
     words: tuple[str, ...] = ()
@@ -96,7 +96,7 @@ class PastIncidents(Protocol):
         """
         ...
 
-    def replay(self, key: str) -> Recording:
+    def replay(self, key: str) -> StreamRecording:
         """Return a recording of the displayed states during the incident ``key``.
 
         Raises:

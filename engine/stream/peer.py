@@ -18,18 +18,18 @@ from websockets.protocol import State
 from websockets.server import ServerProtocol
 from websockets.typing import Subprotocol
 
-from engine.core.net.access import Grant, Scope
-from engine.stream.frames import BINARY_OPCODE, TEXT_OPCODE, framed
+from engine.core.net.access import AccessScope, Grant
+from engine.stream.frames import BINARY_OPCODE, TEXT_OPCODE, websocket_frame
 from engine.stream.tls import Tls
 from engine.stream.wire import BINARY, JSON, MAX_UPSTREAM_BYTES
 
-OPEN_S = 5.0
+HANDSHAKE_TIMEOUT_S = 5.0
 """Time within which a client must finish the TLS and WebSocket handshakes."""
-CLOSE_S = 1.0
+CLOSE_TIMEOUT_S = 1.0
 """Time within which a client must complete the closing handshake."""
 READ_BYTES = 512
 """Bytes read at once: up to 85 minimal frames or 1 ms of work, so no client blocks the loop longer."""
-MAX_REASON = 120
+MAX_REASON_BYTES = 120
 """Maximum length in bytes of a close reason. A control frame holds 125 (RFC 6455, section 5.5)."""
 
 _DATA = frozenset({Opcode.TEXT, Opcode.BINARY, Opcode.CONT})
@@ -37,14 +37,14 @@ _buffer = memoryview(bytearray(READ_BYTES))
 """Read buffer shared by all connections. Its content is processed before the next read."""
 
 
-class Served(Protocol):
+class PeerClient(Protocol):
     """The part of a client's state that its connection needs. The handler owns the rest."""
 
     quiet: bool
     """Whether frames can be written directly to the socket, because nothing else was written."""
 
 
-class Host(Protocol):
+class PeerHandler(Protocol):
     """The callbacks through which the server handles its connections."""
 
     def opened(self, peer: "Peer") -> None:
@@ -100,7 +100,7 @@ class Peer(asyncio.BufferedProtocol):
 
     transport: asyncio.Transport
 
-    def __init__(self, host: Host, context: ssl.SSLContext | None) -> None:
+    def __init__(self, host: PeerHandler, context: ssl.SSLContext | None) -> None:
         self._host = host
         self._protocol: ServerProtocol = _Handshake(max_size=MAX_UPSTREAM_BYTES)
         self._pieces: list[bytes] | None = None
@@ -111,8 +111,8 @@ class Peer(asyncio.BufferedProtocol):
         self._said_last = False
         """Whether the server has shut down its sending side of the connection."""
         self.tls = Tls(context) if context is not None else None
-        self.grant = Grant(Scope.VIEWER)
-        self.client: Served | None = None
+        self.grant = Grant(AccessScope.VIEWER)
+        self.client: PeerClient | None = None
 
     # --- properties -------------------------------------------------------------------------------
 
@@ -133,7 +133,7 @@ class Peer(asyncio.BufferedProtocol):
         assert isinstance(transport, asyncio.Transport)
         self.transport = transport
         transport.set_write_buffer_limits(high=0)  # Makes asyncio report an empty buffer.
-        self.end_after(OPEN_S)
+        self.end_after(HANDSHAKE_TIMEOUT_S)
         self._host.opened(self)
 
     def get_buffer(self, sizehint: int) -> memoryview:
@@ -177,7 +177,7 @@ class Peer(asyncio.BufferedProtocol):
     def say(self, payload: bytes, *, text: bool) -> None:
         """Send one message after any buffered data, if the connection is open."""
         if self.writable:
-            self.write(framed(payload, TEXT_OPCODE if text else BINARY_OPCODE))
+            self.write(websocket_frame(payload, TEXT_OPCODE if text else BINARY_OPCODE))
 
     def write(self, frames: bytes) -> None:
         """Send already encoded frames after any buffered data."""
@@ -189,7 +189,7 @@ class Peer(asyncio.BufferedProtocol):
         """Start the closing handshake, or abort the connection if it is not open yet."""
         self._ended = True
         if self._protocol.state is State.OPEN:
-            short = reason.encode()[:MAX_REASON].decode(errors="ignore")
+            short = reason.encode()[:MAX_REASON_BYTES].decode(errors="ignore")
             self._protocol.send_close(code, short)
             self._flush()
         elif self._protocol.state is State.CONNECTING:
@@ -272,4 +272,4 @@ class Peer(asyncio.BufferedProtocol):
             with suppress(OSError):  # The client has already disconnected.
                 self.transport.write_eof()
         if self._protocol.close_expected():
-            self.end_after(CLOSE_S)
+            self.end_after(CLOSE_TIMEOUT_S)

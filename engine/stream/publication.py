@@ -1,6 +1,6 @@
 """Buffers of recently published states and events, and their encoding into frames. No I/O.
 
-A state gets a sequence number when it is first sent. The newest ``RING`` states are kept, sharing
+A state gets a sequence number when it is first sent. The newest ``STATE_RING_SIZE`` states are kept, sharing
 their rows, so that a client at any of them can catch up with one merged delta. Events are kept in
 one shared ring buffer, with a cursor per client. Frames that several clients need are encoded only
 once.
@@ -21,27 +21,34 @@ from engine.stream.frames import (
 )
 from engine.stream.state import ScreenState
 from engine.stream.state_delta import diff
-from engine.stream.wire import Event, Events, EventsLost, Lane, Resume, Snapshot
+from engine.stream.wire import (
+    EventsLost,
+    Lane,
+    LaneEvent,
+    LaneEventBatch,
+    ResumePosition,
+    StateSnapshot,
+)
 
-RING = 256
+STATE_RING_SIZE = 256
 """Number of states from which a client can resume: 12 s at 20 per second."""
-EVENTS_RING = 65_536
-EVENTS_A_FRAME = 512
+EVENT_RING_SIZE = 65_536
+MAX_EVENTS_PER_FRAME = 512
 """Maximum number of events per frame, which keeps a frame well below the send buffer's size."""
 HEARTBEAT_S = 1.0
 """Interval between updates while nothing but the timestamp changes."""
-NOWHERE = -1
+NO_STATE = -1
 """Sequence number that marks a client as having no state."""
 
 
 class EventRing:
     """Ring buffer of the newest events, numbered from 1."""
 
-    def __init__(self, size: int = EVENTS_RING) -> None:
-        self._events: deque[Event] = deque(maxlen=size)
+    def __init__(self, size: int = EVENT_RING_SIZE) -> None:
+        self._events: deque[LaneEvent] = deque(maxlen=size)
         self.last = 0
 
-    def extend(self, events: Iterable[Event]) -> None:
+    def extend(self, events: Iterable[LaneEvent]) -> None:
         """Append ``events``, dropping the oldest ones if the buffer is full."""
         for event in events:
             self._events.append(event)
@@ -52,7 +59,7 @@ class EventRing:
         """Number of the oldest event in the buffer."""
         return self.last - len(self._events) + 1
 
-    def after(self, number: int, limit: int) -> list[Event]:
+    def after(self, number: int, limit: int) -> list[LaneEvent]:
         """Return up to ``limit`` events after event ``number``. The next event must still be buffered."""
         skip = number + 1 - self.first
         return list(islice(self._events, skip, skip + limit))
@@ -61,7 +68,7 @@ class EventRing:
 class Cursor(msgspec.Struct, frozen=True):
     """A client's position: its last state and event. Clients that got the same frames share one."""
 
-    seq: int = NOWHERE
+    seq: int = NO_STATE
     eseq: int = 0
 
 
@@ -69,9 +76,9 @@ class Publication:
     """Store that numbers states and events and builds the frames that bring a cursor up to date."""
 
     def __init__(self, epoch: int) -> None:
-        self.current = Snapshot(epoch, 0, ScreenState())
+        self.current = StateSnapshot(epoch, 0, ScreenState())
         self.events = EventRing()
-        self._ring: dict[int, Snapshot] = {0: self.current}
+        self._ring: dict[int, StateSnapshot] = {0: self.current}
         self._t_ns = 0
         self._next: ScreenState | None = None
         self._committed_s = float("-inf")
@@ -84,7 +91,7 @@ class Publication:
         """Set the next state to publish, replacing any state that has not been committed yet."""
         self._next = state
 
-    def happened(self, events: Iterable[Event]) -> None:
+    def happened(self, events: Iterable[LaneEvent]) -> None:
         """Append ``events`` to the event buffer."""
         self.events.extend(events)
         self._ready.clear()
@@ -105,21 +112,21 @@ class Publication:
         if not late and diff(self.current.state, self._next).only_time:
             return False
         self._committed_s, self._t_ns = now_s, t_ns
-        self.current = Snapshot(self.current.epoch, self.current.seq + 1, self._next)
+        self.current = StateSnapshot(self.current.epoch, self.current.seq + 1, self._next)
         self._next = None
         self._ring[self.current.seq] = self.current
-        self._ring.pop(self.current.seq - RING, None)
+        self._ring.pop(self.current.seq - STATE_RING_SIZE, None)
         self._ready.clear()
         self._payloads.clear()
         return True
 
-    def cursor(self, resume: Resume | None) -> Cursor:
+    def cursor(self, resume: ResumePosition | None) -> Cursor:
         """Return the starting cursor for a client, from its resume position if it has one."""
         if resume is None:
-            return Cursor(NOWHERE, self.events.last)
+            return Cursor(NO_STATE, self.events.last)
         if resume.epoch != self.current.epoch:
-            return Cursor(NOWHERE, 0)
-        seq = resume.seq if 0 < resume.seq <= self.current.seq else NOWHERE
+            return Cursor(NO_STATE, 0)
+        seq = resume.seq if 0 < resume.seq <= self.current.seq else NO_STATE
         return Cursor(seq, max(0, min(resume.eseq, self.events.last)))
 
     def is_current(self, cursor: Cursor, lanes: Sequence[Lane]) -> bool:
@@ -164,7 +171,7 @@ class Publication:
         current = self.current
         if form not in self._payloads:
             self._payloads[form] = snapshot_payload(form, current.state)
-        marked = Snapshot(current.epoch, current.seq, current.state, bool(skipped), skipped)
+        marked = StateSnapshot(current.epoch, current.seq, current.state, bool(skipped), skipped)
         return snapshot_frame(form, marked, self._payloads[form], self._t_ns)
 
     def _event_frames(self, form: str, lanes: Sequence[Lane], eseq: int) -> tuple[bytes, int]:
@@ -175,8 +182,8 @@ class Publication:
         if eseq + 1 < ring.first:
             lost = text_frame(EventsLost(eseq + 1, ring.first - 1))
             eseq = ring.first - 1
-        found = ring.after(eseq, EVENTS_A_FRAME)
+        found = ring.after(eseq, MAX_EVENTS_PER_FRAME)
         upto = eseq + len(found)
         wanted = tuple(event for event in found if event.lane in lanes)
-        message = Events(self.current.epoch, eseq, upto, wanted)
+        message = LaneEventBatch(self.current.epoch, eseq, upto, wanted)
         return lost + events_frame(form, message, self._t_ns), upto

@@ -9,7 +9,7 @@ from engine.core.types import TraceEvent
 from engine.stream.state import ScreenState
 
 
-class Frame(msgspec.Struct, frozen=True, gc=False):
+class RecordedState(msgspec.Struct, frozen=True, gc=False):
     """A state and the time at which the engine produced it."""
 
     at_ns: int
@@ -17,12 +17,12 @@ class Frame(msgspec.Struct, frozen=True, gc=False):
     state: ScreenState
 
 
-class Recording(msgspec.Struct, frozen=True):
+class StreamRecording(msgspec.Struct, frozen=True):
     """An instance's full history, read from its ledger and the trace and state history next to it."""
 
     source: str
     """The path of the ledger file."""
-    frames: tuple[Frame, ...]
+    frames: tuple[RecordedState, ...]
     """The recorded states in time order. There is at least one."""
     messages: tuple[TraceEvent, ...] = ()
     """The consensus trace messages, in the order in which the engine received them."""
@@ -32,7 +32,7 @@ class Recording(msgspec.Struct, frozen=True):
 
 Progress = Callable[[str], None]
 """Callback that receives progress messages while files are read."""
-ReadRecording = Callable[[Path, Progress], Recording]
+ReadRecording = Callable[[Path, Progress], StreamRecording]
 """Callback that reads the recording of a ledger. ``main.py`` passes it to the UI clients.
 
 It raises ``engine.core.codec.Malformed`` with a one-line message that names the file, the location and the fix.

@@ -12,34 +12,48 @@ from engine.core.clock import Clock, SystemClock
 from engine.core.codec import Malformed
 from engine.core.signing import Domain, KeyFileError, Signer
 from engine.stream.commands import Operator
-from engine.stream.connection import LinkEvent, Received
+from engine.stream.connection import LinkEvent, StateReceived
 from engine.stream.key_auth import signed_token
-from engine.stream.link import Link, NotFound, Target, Wish, connected, said_plainly
-from engine.stream.local_instances import live_runs
-from engine.stream.saved_engines import Engines, Known
-from engine.stream.wire import JSON, Command, Hello, Reply, decode_from_server, encode_message
+from engine.stream.link import (
+    ConnectionTarget,
+    EngineUnavailable,
+    StreamLink,
+    StreamSubscription,
+    connected,
+    describe_connection_error,
+)
+from engine.stream.local_instances import live_instances
+from engine.stream.saved_engines import SavedEngine, SavedEngines
+from engine.stream.wire import (
+    JSON,
+    CommandReply,
+    Hello,
+    SignedCommand,
+    decode_from_server,
+    encode_message,
+)
 
-__all__ = ["Afar", "NotAdmitted", "afar_named"]
+__all__ = ["NotAdmitted", "RemoteEngine", "find_remote_engine"]
 
-_OBEYED = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]|\r(?!\n)")
+_CONTROL_CHARACTERS = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]|\r(?!\n)")
 """Terminal control characters. They are removed from replies, because a remote engine is untrusted."""
-ANSWER_S = 15.0
+REPLY_TIMEOUT_S = 15.0
 """Timeout for a reply. The engine may first query its actuator, which takes up to five seconds."""
 
 
-class NotAdmitted(NotFound):
+class NotAdmitted(EngineUnavailable):
     """The engine is reachable but does not accept this key."""
 
 
-class Afar:
-    """An engine on another machine. The local counterpart is ``engine.stream.local_instances.Place``."""
+class RemoteEngine:
+    """An engine on another machine. The local counterpart is ``engine.stream.local_instances.EngineLocator``."""
 
     def __init__(
         self,
-        known: Known,
+        known: SavedEngine,
         signer: Signer,
         clock: Clock | None = None,
-        look: Callable[[], tuple[Known, Signer]] | None = None,
+        look: Callable[[], tuple[SavedEngine, Signer]] | None = None,
     ) -> None:
         """Set up access to the engine ``known`` with the operator's key ``signer``.
 
@@ -53,43 +67,52 @@ class Afar:
         self.epoch: int | None = None
         """The cluster's epoch, as last reported by the engine. Commands signed for another have no effect."""
 
-    def target(self) -> Target:
+    def target(self) -> ConnectionTarget:
         """Return the engine's address and a newly signed token.
 
         Raises:
-            NotFound: The operator's key for this engine is missing or unusable.
+            EngineUnavailable: The operator's key for this engine is missing or unusable.
         """
         if self._look is not None:
             self.known, self.signer = self._look()
         known = self.known
         token = signed_token(known.person, known.cluster, self.signer, self._clock.unix_ms())
-        return Target(known.url, token, pinned=known.certificate)
+        return ConnectionTarget(known.url, token, pinned=known.certificate)
 
     def operator(self) -> Operator:
         """Return the operator identity that signs commands for this engine."""
-        return Operator(self.known.person, _Newest(self), self.known.cluster, self._epoch_now)
+        return Operator(
+            self.known.person, _CurrentKeySigner(self), self.known.cluster, self._epoch_now
+        )
 
     def _epoch_now(self) -> int:
         if self.epoch is None:
-            raise NotFound("the engine has not said yet how things stand; try again")
+            raise EngineUnavailable("the engine has not said yet how things stand; try again")
         return self.epoch
 
-    def link(self, on_event: Callable[[LinkEvent], None], wish: Wish | None = None) -> Link:
+    def link(
+        self, on_event: Callable[[LinkEvent], None], wish: StreamSubscription | None = None
+    ) -> StreamLink:
         """Create a reconnecting client that passes this engine's events to ``on_event``."""
 
         def take(event: LinkEvent) -> None:
-            if isinstance(event, Received) and (swarm := event.snapshot.state.swarm) is not None:
+            if (
+                isinstance(event, StateReceived)
+                and (swarm := event.snapshot.state.swarm) is not None
+            ):
                 self.epoch = swarm.epoch
             on_event(event)
 
-        return Link(self.target, take, self._clock, random.Random(), wish)
+        return StreamLink(self.target, take, self._clock, random.Random(), wish)
 
-    async def say(self, make: Callable[[], Command], within_s: float = ANSWER_S) -> Reply:
+    async def say(
+        self, make: Callable[[], SignedCommand], within_s: float = REPLY_TIMEOUT_S
+    ) -> CommandReply:
         """Connect, send the command that ``make`` returns, and return the engine's reply.
 
         Raises:
             NotAdmitted: The engine rejected the key. The message gives the reason.
-            NotFound: The engine is unreachable or did not reply.
+            EngineUnavailable: The engine is unreachable or did not reply.
         """
         try:
             async with asyncio.timeout(within_s), connected(self.target(), JSON) as connection:
@@ -99,25 +122,29 @@ class Afar:
                 await connection.send(encode_message(make()), text=True)
                 while True:
                     answer = decode_from_server(await connection.recv())
-                    if isinstance(answer, Reply):
+                    if isinstance(answer, CommandReply):
                         return msgspec.structs.replace(
-                            answer, reason=_OBEYED.sub(" ", answer.reason)
+                            answer, reason=_CONTROL_CHARACTERS.sub(" ", answer.reason)
                         )
         except InvalidStatus as error:
             if error.response.status_code != 401:
-                raise NotFound(f"{self.known.url}: {said_plainly(error)}") from None
+                raise EngineUnavailable(
+                    f"{self.known.url}: {describe_connection_error(error)}"
+                ) from None
             raise NotAdmitted(
                 f"{self.known.url}: your key does not count there, or no more; who may is told by "
                 "main.py operator list on that machine"
             ) from None
         except (OSError, InvalidHandshake, InvalidURI, ConnectionClosed, Malformed) as error:
-            raise NotFound(f"{self.known.url}: {said_plainly(error)}") from None
+            raise EngineUnavailable(
+                f"{self.known.url}: {describe_connection_error(error)}"
+            ) from None
 
 
-class _Newest:
+class _CurrentKeySigner:
     """Signer that always uses the operator's current key, even if it changed after the UI started."""
 
-    def __init__(self, afar: Afar) -> None:
+    def __init__(self, afar: RemoteEngine) -> None:
         self._afar = afar
 
     @property
@@ -128,9 +155,9 @@ class _Newest:
         return self._afar.signer.sign(domain, payload)
 
 
-def afar_named(
-    connect: str, *, is_here: bool = False, engines: Engines | None = None
-) -> Afar | None:
+def find_remote_engine(
+    connect: str, *, is_here: bool = False, engines: SavedEngines | None = None
+) -> RemoteEngine | None:
     """Return the saved remote engine that ``connect`` selects, or None for a local instance.
 
     Args:
@@ -141,11 +168,11 @@ def afar_named(
         engines: The saved engines.
 
     Raises:
-        NotFound: No saved engine has this name, or its key is unusable.
+        EngineUnavailable: No saved engine has this name, or its key is unusable.
     """
     if is_here:
         return None
-    engines = engines or Engines()
+    engines = engines or SavedEngines()
     try:
         name, _, url = connect.partition("@")
         if "://" in name:
@@ -154,17 +181,17 @@ def afar_named(
                 return None
             name, url = found[0], ""
         elif not name:
-            if live_runs() or not engines.names():
+            if live_instances() or not engines.names():
                 return None
             name = engines.names()[0]
     except Malformed as error:
-        raise NotFound(str(error)) from None
+        raise EngineUnavailable(str(error)) from None
 
-    def look() -> tuple[Known, Signer]:
+    def look() -> tuple[SavedEngine, Signer]:
         try:
             known = engines.read(name)
             return msgspec.structs.replace(known, url=url or known.url), engines.signer(name)
         except (Malformed, KeyFileError) as error:
-            raise NotFound(str(error)) from None
+            raise EngineUnavailable(str(error)) from None
 
-    return Afar(*look(), look=look)
+    return RemoteEngine(*look(), look=look)

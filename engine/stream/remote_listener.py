@@ -15,24 +15,29 @@ import msgspec
 import structlog
 
 from engine.core.codec import Malformed
-from engine.core.io.bounded_files import bytes_in
+from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.io.files import PRIVATE, replace_file
-from engine.core.net.access import Listen
+from engine.core.net.access import ListenConfig
 from engine.core.net.certificates import fingerprint_of, own_certificate, read_pem
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.stream.invitation import address_of
 
-__all__ = ["Outside", "let_others_in", "listen_at", "outside_of"]
+__all__ = [
+    "RemoteListenerStatus",
+    "manage_remote_listener",
+    "read_remote_listener_status",
+    "request_remote_listener",
+]
 
-LOOK_EVERY_S = 0.5
-TRY_EVERY_S = 5.0
+POLL_INTERVAL_S = 0.5
+RETRY_INTERVAL_S = 5.0
 """Interval between attempts to listen on an address that is unavailable."""
 MAX_BYTES = 4_096
 """Maximum size of either file. They hold only an address and a fingerprint."""
 log = structlog.get_logger()
 
 
-class Outside(msgspec.Struct, frozen=True, omit_defaults=True):
+class RemoteListenerStatus(msgspec.Struct, frozen=True, omit_defaults=True):
     """The status of an engine's listener for remote clients."""
 
     url: str = ""
@@ -45,43 +50,50 @@ class Outside(msgspec.Struct, frozen=True, omit_defaults=True):
     """The reason why the engine cannot listen at the requested address."""
 
 
-class Opening(Protocol):
+class RemoteListenerControl(Protocol):
     """The interface for opening and closing the listener for remote clients."""
 
     tls_address: str
 
-    async def let_in(self, listen: Listen) -> None:
+    async def let_in(self, listen: ListenConfig) -> None:
         """Start listening for remote clients at ``listen``."""
 
     def shut_out(self) -> None:
         """Stop listening for remote clients."""
 
 
-async def let_others_in(paths: RunPaths, listen: Listen, door: Opening) -> None:
+async def manage_remote_listener(
+    paths: DataPaths, listen: ListenConfig, door: RemoteListenerControl
+) -> None:
     """Keep the remote listener at the address in the data directory's file, until cancelled."""
     if listen.certificate is not None:
-        _tell(paths, Outside(door.tls_address, fingerprint_of(read_pem(listen.certificate))))
+        _write_status(
+            paths,
+            RemoteListenerStatus(door.tls_address, fingerprint_of(read_pem(listen.certificate))),
+        )
         return  # The address was fixed when the engine started.
     known: str | None = None
-    now, again_s = Outside(), 0.0
+    now, again_s = RemoteListenerStatus(), 0.0
     while True:
-        asked = _asked(paths.stream_listen)
+        asked = _requested_address(paths.stream_listen)
         # Retry, because after a reboot the network address may come up later than the engine.
         if asked != known or (now.why and time.monotonic() >= again_s):
-            before, now = now, await _opened(paths, asked, listen, door)
+            before, now = now, await _apply_address(paths, asked, listen, door)
             if now.why and (asked != known or now != before):
                 log.warning("lets_nobody_in", at=asked, why=now.why)
             if asked != known or now != before:
-                _tell(paths, now)
-            known, again_s = asked, time.monotonic() + TRY_EVERY_S
-        await asyncio.sleep(LOOK_EVERY_S)
+                _write_status(paths, now)
+            known, again_s = asked, time.monotonic() + RETRY_INTERVAL_S
+        await asyncio.sleep(POLL_INTERVAL_S)
 
 
-async def _opened(paths: RunPaths, asked: str, listen: Listen, door: Opening) -> Outside:
+async def _apply_address(
+    paths: DataPaths, asked: str, listen: ListenConfig, door: RemoteListenerControl
+) -> RemoteListenerStatus:
     """Make ``door`` listen at the address ``asked``, or close it if empty, and return the status."""
     if not asked:
         door.shut_out()
-        return Outside()
+        return RemoteListenerStatus()
     try:
         host, _, port = address_of(asked).rpartition(":")
         certificate, key = own_certificate(paths.secrets)
@@ -94,33 +106,35 @@ async def _opened(paths: RunPaths, asked: str, listen: Listen, door: Opening) ->
         # Use only the OS error text. asyncio's message repeats the address, which is shown anyway.
         number = error.errno if isinstance(error, OSError) else None
         why = str(error) if number is None else os.strerror(number)
-        return Outside(asked=asked, why=why)
+        return RemoteListenerStatus(asked=asked, why=why)
     log.info("lets_others_in", at=door.tls_address)
-    return Outside(door.tls_address, print_of, asked)
+    return RemoteListenerStatus(door.tls_address, print_of, asked)
 
 
-def listen_at(paths: RunPaths, address: str) -> None:
+def request_remote_listener(paths: DataPaths, address: str) -> None:
     """Ask the engine of the instance at ``paths`` to accept remote clients at ``address``."""
     replace_file(paths.stream_listen, address + "\n", mode=PRIVATE)
 
 
-def outside_of(paths: RunPaths) -> Outside:
+def read_remote_listener_status(paths: DataPaths) -> RemoteListenerStatus:
     """Return the current status of the remote listener of the instance at ``paths``."""
     try:
-        data = bytes_in(paths.stream_outside, MAX_BYTES, "start the engine anew")
-        return msgspec.json.decode(data, type=Outside)
+        data = read_bounded_bytes(paths.stream_outside, MAX_BYTES, "start the engine anew")
+        return msgspec.json.decode(data, type=RemoteListenerStatus)
     except (OSError, msgspec.DecodeError, Malformed):
-        return Outside()
+        return RemoteListenerStatus()
 
 
-def _asked(path: Path) -> str:
+def _requested_address(path: Path) -> str:
     try:
-        return bytes_in(path, MAX_BYTES, "name one address").decode(errors="replace").strip()
+        return (
+            read_bounded_bytes(path, MAX_BYTES, "name one address").decode(errors="replace").strip()
+        )
     except (OSError, Malformed):
         return ""
 
 
-def _tell(paths: RunPaths, outside: Outside) -> None:
+def _write_status(paths: DataPaths, outside: RemoteListenerStatus) -> None:
     try:
         replace_file(paths.stream_outside, msgspec.json.encode(outside), mode=PRIVATE)
     except OSError as error:

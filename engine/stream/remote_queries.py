@@ -8,19 +8,19 @@ an alternative, and again on the engine, where it is enforced.
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
 
-__all__ = ["ASKED_FROM", "objection_to", "readings_in", "zone_name"]
+__all__ = ["CLIENT_COLUMNS_ENV", "remote_arguments", "remote_query_error", "zone_name"]
 
-ASKED_FROM = "IC_COLUMNS"
+CLIENT_COLUMNS_ENV = "IC_COLUMNS"
 """Environment variable that passes the remote user's terminal width to the command."""
-MOST_WORDS = 64
-MOST_CHARACTERS = 4_000
+MAX_ARGUMENTS = 64
+MAX_CHARACTERS = 4_000
 """Maximum total length of all arguments, which is enough for a long question."""
 _ANY = "any"
 _FLAG = ""
 _STDOUT = "-"
 """The file argument that means standard output."""
 _FIND = {"--service": _ANY, "--kind": _ANY}
-READINGS: Mapping[tuple[str, ...], Mapping[str, str]] = {
+REMOTE_QUERIES: Mapping[tuple[str, ...], Mapping[str, str]] = {
     ("ask",): {
         "--json": _FLAG,
         "--line": _ANY,
@@ -43,7 +43,7 @@ READINGS: Mapping[tuple[str, ...], Mapping[str, str]] = {
 """The allowed options of each command, and the kind of value that each option takes."""
 
 
-def readings_in(arguments: Sequence[str]) -> tuple[str, ...]:
+def remote_arguments(arguments: Sequence[str]) -> tuple[str, ...]:
     """Return the ``arguments`` to send to the engine, without ``--connect`` and ``--traceback``."""
     words, rest = [], iter(arguments)
     for word in rest:
@@ -54,11 +54,11 @@ def readings_in(arguments: Sequence[str]) -> tuple[str, ...]:
     return tuple(words)
 
 
-def objection_to(words: Sequence[str]) -> str:
+def remote_query_error(words: Sequence[str]) -> str:
     """Return why the arguments ``words`` may not run remotely, or an empty string if they may."""
-    if len(words) > MOST_WORDS or sum(map(len, words)) > MOST_CHARACTERS:
-        return f"a question from another machine has up to {MOST_CHARACTERS} characters"
-    command = next((it for it in READINGS if tuple(words[: len(it)]) == it), None)
+    if len(words) > MAX_ARGUMENTS or sum(map(len, words)) > MAX_CHARACTERS:
+        return f"a question from another machine has up to {MAX_CHARACTERS} characters"
+    command = next((it for it in REMOTE_QUERIES if tuple(words[: len(it)]) == it), None)
     if command is None:
         return f"{' '.join(words[:1])}: works on the engine's own machine only"
     rest = iter(words[len(command) :])
@@ -66,9 +66,9 @@ def objection_to(words: Sequence[str]) -> str:
         if not word.startswith("-"):
             continue
         name, has_value, value = word.partition("=")
-        takes = READINGS[command].get(name)
+        takes = REMOTE_QUERIES[command].get(name)
         if takes is None or (takes == _FLAG and has_value):
-            return f"{name}: works on the engine's own machine only{_instead(name)}"
+            return f"{name}: works on the engine's own machine only{_alternative_hint(name)}"
         if takes and not has_value:
             value = next(rest, "")
         if takes == _STDOUT and value != _STDOUT:
@@ -76,7 +76,7 @@ def objection_to(words: Sequence[str]) -> str:
     return ""
 
 
-def _instead(option: str) -> str:
+def _alternative_hint(option: str) -> str:
     return "; from here: > FILE" if option == "--out" else ""
 
 

@@ -6,31 +6,31 @@ from collections.abc import Awaitable, Callable
 
 from msgspec.structs import replace
 
-from engine.stream.wire import READING, WISH, Command, Reply
+from engine.stream.wire import ABOUT_QUERY, ABOUT_REQUEST, CommandReply, SignedCommand
 
-KEPT = 1024
+MAX_KEYS = 1024
 """Number of idempotency keys remembered. Clients retry within seconds or not at all."""
 
 
 class Replies:
     """Cache that calls ``on_command`` once per idempotency key and remembers the reply."""
 
-    def __init__(self, on_command: Callable[[Command], Awaitable[Reply]]) -> None:
+    def __init__(self, on_command: Callable[[SignedCommand], Awaitable[CommandReply]]) -> None:
         self._on_command = on_command
-        self._known: OrderedDict[str, tuple[bytes, asyncio.Future[Reply]]] = OrderedDict()
+        self._known: OrderedDict[str, tuple[bytes, asyncio.Future[CommandReply]]] = OrderedDict()
 
-    async def to(self, command: Command) -> Reply:
+    async def to(self, command: SignedCommand) -> CommandReply:
         """Execute ``command`` and return the reply, or return the cached reply for its key."""
-        if command.about in {READING, WISH}:
+        if command.about in {ABOUT_QUERY, ABOUT_REQUEST}:
             return await self._on_command(command)  # Not cached: no effect of its own, large reply.
         key = command.key or command.id
         payload, answer = self._known.get(key, (command.payload, None))
         if payload != command.payload:
-            return Reply(command.id, False, "this key was used for another command")
+            return CommandReply(command.id, False, "this key was used for another command")
         if answer is None:
             answer = asyncio.get_running_loop().create_future()
             self._known[key] = command.payload, answer
-            if len(self._known) > KEPT:
+            if len(self._known) > MAX_KEYS:
                 self._known.popitem(last=False)
             try:
                 answer.set_result(await self._on_command(command))
@@ -39,7 +39,7 @@ class Replies:
                 # hang.
                 if not answer.done():
                     self._known.pop(key, None)
-                    answer.set_result(Reply(command.id, False, "interrupted; send it again"))
+                    answer.set_result(CommandReply(command.id, False, "interrupted; send it again"))
         reply = await asyncio.shield(answer)
         # A rejected command had no effect, so it may be retried.
         if not reply.accepted and key in self._known and self._known[key][1] is answer:

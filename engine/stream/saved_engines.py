@@ -13,17 +13,17 @@ import msgspec
 import platformdirs
 
 from engine.core.codec import Malformed
-from engine.core.io.bounded_files import bytes_in
+from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.io.files import PRIVATE, replace_file
 from engine.core.net.access import MAX_NAME
 from engine.core.signing import Ed25519Signer
 from engine.core.types import AuthorId, Digest
 
-__all__ = ["NO_NAME", "Engines", "Known", "is_name"]
+__all__ = ["NAME_RULE", "SavedEngine", "SavedEngines", "is_name"]
 
 MAX_BYTES = 64 << 10
 """Maximum size of one engine's file. A certificate takes about 2 kB."""
-NO_NAME = f"1 to {MAX_NAME} letters, digits, - and _, beginning with a letter or digit"
+NAME_RULE = f"1 to {MAX_NAME} letters, digits, - and _, beginning with a letter or digit"
 _NAME = re.compile(rf"[A-Za-z0-9][A-Za-z0-9_-]{{0,{MAX_NAME - 1}}}")
 
 
@@ -32,7 +32,7 @@ def is_name(text: str) -> bool:
     return _NAME.fullmatch(text) is not None
 
 
-class Known(msgspec.Struct, frozen=True):
+class SavedEngine(msgspec.Struct, frozen=True):
     """A remote engine's address and cluster, and the operator name used for it."""
 
     url: str
@@ -42,7 +42,7 @@ class Known(msgspec.Struct, frozen=True):
     """The engine's certificate as PEM. Empty for a loopback address, which needs no TLS."""
 
 
-class Engines:
+class SavedEngines:
     """The store of saved remote engines and their keys."""
 
     def __init__(self, folder: Path | None = None) -> None:
@@ -66,7 +66,7 @@ class Engines:
         """
         return Ed25519Signer.load(self.key_file(name))
 
-    def read(self, name: str) -> Known:
+    def read(self, name: str) -> SavedEngine:
         """Load the saved engine ``name``.
 
         Raises:
@@ -77,13 +77,15 @@ class Engines:
             known = ", ".join(self.names()) or "none yet"
             raise Malformed(f"no engine is called {name!r} here; remembered are: {known}")
         try:
-            return msgspec.json.decode(bytes_in(file, MAX_BYTES, "accept anew"), type=Known)
+            return msgspec.json.decode(
+                read_bounded_bytes(file, MAX_BYTES, "accept anew"), type=SavedEngine
+            )
         except (OSError, msgspec.DecodeError) as error:
             raise Malformed(
                 f"{file}: says of no engine where it is: {error}; remove it, and have yourself invited anew"
             ) from None
 
-    def begin(self, name: str, known: Known, invitation: str = "") -> Ed25519Signer:
+    def begin(self, name: str, known: SavedEngine, invitation: str = "") -> Ed25519Signer:
         """Create a pending key for the engine ``known``, which will be saved as ``name``.
 
         Repeating the call with the same ``invitation`` returns the same key, because the engine may
@@ -93,7 +95,7 @@ class Engines:
             Malformed: The name is invalid, or is in use for another engine or operator.
         """
         if not is_name(name):
-            raise Malformed(f"{name!r} is no name: {NO_NAME}")
+            raise Malformed(f"{name!r} is no name: {NAME_RULE}")
         if name in self.names():
             before = self.read(name)
             if before.cluster != known.cluster:
@@ -119,13 +121,13 @@ class Engines:
         for key in self._new_keys(name):
             key.unlink(missing_ok=True)
 
-    def remember(self, name: str, known: Known) -> None:
+    def remember(self, name: str, known: SavedEngine) -> None:
         """Save ``known`` with the pending key from ``begin``, replacing any older key."""
         (new,) = self._new_keys(name)
         new.replace(self.key_file(name))
         self.describe(name, known)
 
-    def describe(self, name: str, known: Known) -> None:
+    def describe(self, name: str, known: SavedEngine) -> None:
         """Write the connection details of the engine ``name``, whose key is already saved."""
         replace_file(self.folder / f"{name}.json", msgspec.json.encode(known), mode=PRIVATE)
 

@@ -5,7 +5,7 @@ from enum import IntEnum
 
 import msgspec
 
-from engine.stream.extension_columns import first_names
+from engine.stream.extension_columns import base_column_names
 from engine.stream.state import (
     AgentRow,
     DeployRow,
@@ -15,15 +15,15 @@ from engine.stream.state import (
     LinkRow,
     NodeRow,
     QuestionRow,
-    Row,
     ServiceRow,
     SloRow,
     SourceRow,
+    StreamRow,
     SwarmRow,
     TimelineEntry,
 )
 
-__all__ = ["COLUMNS", "LISTS", "LONG", "SINGLES", "TABLES", "Section"]
+__all__ = ["COLUMNS", "LISTS", "LIST_COLUMNS", "SINGLES", "TABLES", "Section"]
 
 
 class Section(IntEnum):
@@ -47,13 +47,13 @@ class Section(IntEnum):
     NODES = 16
 
 
-SINGLES: dict[Section, type[Row]] = {
+SINGLES: dict[Section, type[StreamRow]] = {
     Section.SWARM: SwarmRow,
     Section.SLO: SloRow,
     Section.DRILL: DrillRow,
     Section.INCIDENT: IncidentRow,
 }
-TABLES: dict[Section, type[Row]] = {
+TABLES: dict[Section, type[StreamRow]] = {
     Section.SERVICES: ServiceRow,
     Section.LINKS: LinkRow,
     Section.AGENTS: AgentRow,
@@ -63,16 +63,17 @@ TABLES: dict[Section, type[Row]] = {
     Section.BESIDE: IncidentRow,
     Section.NODES: NodeRow,
 }
-LISTS: dict[Section, type[Row]] = {
+LISTS: dict[Section, type[StreamRow]] = {
     Section.TIMELINE: TimelineEntry,
     Section.LEDGER: LedgerRow,
 }
 COLUMNS: dict[str, tuple[str, ...]] = {
-    section.name.lower(): first_names(kind) for section, kind in (SINGLES | TABLES | LISTS).items()
+    section.name.lower(): base_column_names(kind)
+    for section, kind in (SINGLES | TABLES | LISTS).items()
 }
 """Base column names by section, as sent in ``Hello``. ``engine.stream.extension_columns`` handles newer ones."""
 
-LONG: dict[type[Row], frozenset[str]] = {
+LIST_COLUMNS: dict[type[StreamRow], frozenset[str]] = {
     kind: frozenset(
         field.name
         for field in msgspec.structs.fields(kind)

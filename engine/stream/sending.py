@@ -5,11 +5,11 @@ import os
 from collections.abc import Callable, Generator, Sequence
 from contextlib import closing, contextmanager
 
-AT_ONCE = 128
+SEND_BATCH = 128
 """Number of sockets per batch. A batch takes about 1 ms, so the engine is never blocked for long."""
 
 
-class OneByOne:
+class SequentialSender:
     """Frame sender that makes one ``write`` call per socket."""
 
     def send(self, descriptors: Sequence[int], frame: bytes) -> list[int]:
@@ -31,16 +31,18 @@ class OneByOne:
         """Do nothing, because this sender holds no resources."""
 
 
-Sending = OneByOne
+FrameSender = SequentialSender
 """The frame sender's type, for callers that do not depend on a particular implementation."""
 
 
 @contextmanager
-def sending(ring_of: Callable[[], Sending] = OneByOne) -> Generator[Sending]:
+def open_frame_sender(
+    ring_of: Callable[[], FrameSender] = SequentialSender,
+) -> Generator[FrameSender]:
     """Provide a frame sender for the duration of the context, and close it afterwards."""
     with closing(ring_of()) as ring:
         yield ring
 
 
-Uring = OneByOne
+Uring = SequentialSender
 """Alias kept for compatibility. Earlier releases sent frames with ``io_uring`` where available."""

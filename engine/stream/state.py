@@ -12,7 +12,7 @@ from enum import StrEnum
 
 import msgspec
 
-PROMISE_SOURCE = "promise to users"
+PROBE_SOURCE = "promise to users"
 """Key of the synthetic probe in ``ScreenState.sources``. It is present only if a probe is configured."""
 
 
@@ -25,11 +25,11 @@ class Health(StrEnum):
     UNKNOWN = "unknown"
 
 
-class Row(msgspec.Struct, frozen=True):
+class StreamRow(msgspec.Struct, frozen=True):
     """Base class of all rows in the stream's state."""
 
 
-class ServiceRow(Row, frozen=True):
+class ServiceRow(StreamRow, frozen=True):
     """One service of the fleet."""
 
     name: str
@@ -59,7 +59,7 @@ class ServiceRow(Row, frozen=True):
     """The node on which the service runs. Empty for the engine's own node."""
 
 
-class LinkRow(Row, frozen=True):
+class LinkRow(StreamRow, frozen=True):
     """The traffic from one caller to one callee, as measured on that link."""
 
     caller: str
@@ -78,7 +78,7 @@ class LinkRow(Row, frozen=True):
     """Unix milliseconds since which the probe has had this result, or 0 if the link is not probed."""
 
 
-class AgentRow(Row, frozen=True):
+class AgentRow(StreamRow, frozen=True):
     """One agent and its replica."""
 
     id: str
@@ -103,7 +103,7 @@ class AgentRow(Row, frozen=True):
     """The node on which the agent runs. Empty for the engine's own node."""
 
 
-class TimelineEntry(Row, frozen=True):
+class TimelineEntry(StreamRow, frozen=True):
     """One event in an incident's timeline, with text generated from typed values."""
 
     at_ms: int
@@ -123,7 +123,7 @@ class TimelineEntry(Row, frozen=True):
     """The services and agents that the event concerns, most important first."""
 
 
-class IncidentRow(Row, frozen=True):
+class IncidentRow(StreamRow, frozen=True):
     """An incident's status, diagnosis and current plan."""
 
     key: str
@@ -168,7 +168,7 @@ class IncidentRow(Row, frozen=True):
     """When the engine read that line."""
 
 
-class LedgerRow(Row, frozen=True):
+class LedgerRow(StreamRow, frozen=True):
     """One batch of operations in the ledger."""
 
     sequence_number: int
@@ -180,7 +180,7 @@ class LedgerRow(Row, frozen=True):
     """First 12 hexadecimal digits of the chain digest."""
 
 
-class SwarmRow(Row, frozen=True):
+class SwarmRow(StreamRow, frozen=True):
     """The swarm's overall consensus and automation status."""
 
     cluster: str
@@ -201,7 +201,7 @@ class SwarmRow(Row, frozen=True):
     ready: bool
 
 
-class SloRow(Row, frozen=True):
+class SloRow(StreamRow, frozen=True):
     """The results of the independent SLO probe."""
 
     subject: str
@@ -213,7 +213,7 @@ class SloRow(Row, frozen=True):
     """Successes per thousand requests in each of the last 120 seconds, oldest first."""
 
 
-class DrillRow(Row, frozen=True):
+class DrillRow(StreamRow, frozen=True):
     """The drill status. It reveals that a drill is running, but not which fault it injects."""
 
     running: bool
@@ -226,7 +226,7 @@ class DrillRow(Row, frozen=True):
     """Whether the most recent drill passed. Null if not reported."""
 
 
-class DeployRow(Row, frozen=True):
+class DeployRow(StreamRow, frozen=True):
     """The status of one deployment environment and of its latest run.
 
     Each item in the list fields starts with a ``Health`` value, which clients show as a coloured symbol.
@@ -272,7 +272,7 @@ class DeployRow(Row, frozen=True):
     """Whether the environment has drifted from what was deployed. Null if not checked or not reported."""
 
 
-class SourceRow(Row, frozen=True):
+class SourceRow(StreamRow, frozen=True):
     """The status of one telemetry source."""
 
     name: str
@@ -292,7 +292,7 @@ class SourceRow(Row, frozen=True):
     """The setting with which the lines in ``unread`` could be parsed."""
 
 
-class QuestionRow(Row, frozen=True):
+class QuestionRow(StreamRow, frozen=True):
     """A prompt that asks the user which service an unknown name in the telemetry belongs to."""
 
     name: str
@@ -316,7 +316,7 @@ class NodeRole(StrEnum):
     """An external monitor, which has no services and no actuator."""
 
 
-class NodeRow(Row, frozen=True):
+class NodeRow(StreamRow, frozen=True):
     """One host: the engine's own, a node or an external monitor."""
 
     name: str

@@ -10,7 +10,7 @@ from typing import TypeVar
 import msgspec
 
 from engine.stream.state import ScreenState
-from engine.stream.wire import Changes, Delta, LedgerGrowth, Snapshot, TimelineGrowth
+from engine.stream.wire import Delta, LedgerGrowth, StateChanges, StateSnapshot, TimelineGrowth
 
 T = TypeVar("T")
 
@@ -19,7 +19,7 @@ class OutOfOrder(ValueError):
     """A delta does not apply to the current state, so a new snapshot is needed."""
 
 
-def diff(old: ScreenState, new: ScreenState) -> Changes:
+def diff(old: ScreenState, new: ScreenState) -> StateChanges:
     """Return the changes that turn ``old`` into ``new``."""
     services, gone_services = _changed_rows(old.services, new.services)
     links, gone_links = _changed_rows(old.links, new.links)
@@ -29,9 +29,9 @@ def diff(old: ScreenState, new: ScreenState) -> Changes:
     questions, gone_questions = _changed_rows(old.questions, new.questions)
     beside, gone_beside = _changed_rows(old.beside, new.beside)
     nodes, gone_nodes = _changed_rows(old.nodes, new.nodes)
-    dropped_entries, entries = growth(old.timeline, new.timeline)
-    dropped_batches, batches = growth(old.ledger, new.ledger)
-    return Changes(
+    dropped_entries, entries = list_delta(old.timeline, new.timeline)
+    dropped_batches, batches = list_delta(old.ledger, new.ledger)
+    return StateChanges(
         at_ms=new.at_ms,
         swarm=_changed(old.swarm, new.swarm),
         slo=_changed(old.slo, new.slo),
@@ -59,7 +59,7 @@ def diff(old: ScreenState, new: ScreenState) -> Changes:
     )
 
 
-def apply(state: ScreenState, changes: Changes) -> ScreenState:
+def apply(state: ScreenState, changes: StateChanges) -> ScreenState:
     """Return ``state`` with ``changes`` applied."""
     return ScreenState(
         at_ms=changes.at_ms,
@@ -81,7 +81,7 @@ def apply(state: ScreenState, changes: Changes) -> ScreenState:
     )
 
 
-def fold(snapshot: Snapshot, delta: Delta) -> Snapshot:
+def apply_delta(snapshot: StateSnapshot, delta: Delta) -> StateSnapshot:
     """Apply ``delta`` to ``snapshot`` and return the new snapshot.
 
     Raises:
@@ -91,10 +91,10 @@ def fold(snapshot: Snapshot, delta: Delta) -> Snapshot:
         raise OutOfOrder(f"a delta of epoch {delta.epoch} on a state of epoch {snapshot.epoch}")
     if delta.base != snapshot.seq:
         raise OutOfOrder(f"a delta on update {delta.base}, but the last one was {snapshot.seq}")
-    return Snapshot(delta.epoch, delta.seq, apply(snapshot.state, delta.changes))
+    return StateSnapshot(delta.epoch, delta.seq, apply(snapshot.state, delta.changes))
 
 
-def growth(old: tuple[T, ...], new: tuple[T, ...]) -> tuple[int, tuple[T, ...]]:
+def list_delta(old: tuple[T, ...], new: tuple[T, ...]) -> tuple[int, tuple[T, ...]]:
     """Return how many elements to drop from the front of ``old``, and what to append, to get ``new``.
 
     As few elements as possible are dropped. If the lists do not overlap, all of ``old`` is dropped.

@@ -9,13 +9,13 @@ import ssl
 from contextlib import suppress
 
 from engine.core.codec import Malformed
-from engine.core.net.access import Listen
+from engine.core.net.access import ListenConfig
 
 READ_BYTES = 16384
 """Maximum plaintext size of one TLS record (RFC 8446, section 5.1)."""
 
 
-def server_context(listen: Listen) -> ssl.SSLContext:
+def server_context(listen: ListenConfig) -> ssl.SSLContext:
     """Create the TLS 1.3 server context for the certificate and key in ``listen``.
 
     Raises:

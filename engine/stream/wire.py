@@ -4,9 +4,9 @@ The protocol ``controlroom.v1`` has two encodings. In ``controlroom.v1.bin``, th
 events, status and replies are binary frames (``engine.stream.binary``). In ``controlroom.v1.json``,
 every message is JSON text.
 
-The server sends ``Hello``, and the client answers with ``Start``. It then gets a ``Snapshot``
+The server sends ``Hello``, and the client answers with ``StartStream``. It then gets a ``StateSnapshot``
 followed by ``Delta`` messages. Each delta names its base sequence number, so a client detects a
-missed one and sends ``Resync``. A ``Command`` is the client's only way to change anything. It
+missed one and sends ``Resync``. A ``SignedCommand`` is the client's only way to change anything. It
 carries bytes signed by an operator, which the server relays and cannot forge.
 
 docs/stream.md is the specification for writing a client in another language.
@@ -17,7 +17,7 @@ from enum import StrEnum
 import msgspec
 
 from engine.core.codec import Malformed
-from engine.core.io.bounded_json import uncollected
+from engine.core.io.bounded_json import gc_paused
 from engine.core.types import TraceEvent
 from engine.stream.state import (
     AgentRow,
@@ -40,7 +40,7 @@ BINARY = "controlroom.v1.bin"
 """Name of the binary WebSocket subprotocol, which clients should prefer."""
 JSON = "controlroom.v1.json"
 """Name of the human-readable JSON subprotocol. An incompatible change needs a new version number."""
-CLASSES = (60, 20, 5, 1)
+RATE_CLASSES = (60, 20, 5, 1)
 """The available update rates per second. Each costs one encoding, however many clients use it."""
 DEFAULT_HZ = 20
 MAX_UPSTREAM_BYTES = 1 << 16
@@ -48,32 +48,32 @@ MAX_UPSTREAM_BYTES = 1 << 16
 MAX_DOWNSTREAM_BYTES = 1 << 22
 """Maximum size of a server message: many times a snapshot with 200 timeline rows and 50 batches."""
 MAX_COMMAND_BYTES = 1 << 14
-"""Maximum size of the signed submission in a ``Command``."""
-WISH = "wish"
-"""Value of ``Command.about`` for a signed request to the engine. The reply's ``reason`` is the answer."""
-READING = "reading"
-"""Value of ``Command.about`` for a read-only query, which may be slow. ``reason`` is its output."""
+"""Maximum size of the signed submission in a ``SignedCommand``."""
+ABOUT_REQUEST = "wish"
+"""Value of ``SignedCommand.about`` for a signed request to the engine. The reply's ``reason`` is the answer."""
+ABOUT_QUERY = "reading"
+"""Value of ``SignedCommand.about`` for a read-only query, which may be slow. ``reason`` is its output."""
 MAX_NAME = 128
 """Maximum length in characters of a command's ID, key and digest."""
 
 
-class Message(msgspec.Struct, frozen=True, tag_field="op", omit_defaults=True):
+class StreamMessage(msgspec.Struct, frozen=True, tag_field="op", omit_defaults=True):
     """Base class of stream messages. The field ``op`` gives the type. Readers ignore unknown fields."""
 
 
 # --- from the server ---------------------------------------------------------------------------
 
 
-class Hello(Message, frozen=True, tag="hello"):
+class Hello(StreamMessage, frozen=True, tag="hello"):
     """The server's first message, which describes the protocol's options and limits."""
 
     protocol: str
     epoch: int
     """Identifier of this engine start. If it changes, the client must discard its state."""
-    hz: tuple[int, ...] = CLASSES
-    """The available update rates, from which ``Start`` selects one."""
+    hz: tuple[int, ...] = RATE_CLASSES
+    """The available update rates, from which ``StartStream`` selects one."""
     lanes: tuple[str, ...] = ()
-    """The available event lanes, to which ``Start`` can subscribe."""
+    """The available event lanes, to which ``StartStream`` can subscribe."""
     scope: str = ""
     """The scope of the client's token: viewer, operator or admin."""
     limits: dict[str, int] = {}
@@ -84,7 +84,7 @@ class Hello(Message, frozen=True, tag="hello"):
     """The cluster epoch for which commands must currently be signed."""
 
 
-class Snapshot(Message, frozen=True, tag="snapshot"):
+class StateSnapshot(StreamMessage, frozen=True, tag="snapshot"):
     """The complete state with the sequence number ``seq``."""
 
     epoch: int
@@ -110,7 +110,7 @@ class LedgerGrowth(msgspec.Struct, frozen=True, omit_defaults=True):
     append: tuple[LedgerRow, ...] = ()
 
 
-class Changes(msgspec.Struct, frozen=True, omit_defaults=True):
+class StateChanges(msgspec.Struct, frozen=True, omit_defaults=True):
     """The differences between two states. An absent section is unchanged."""
 
     at_ms: int
@@ -141,20 +141,20 @@ class Changes(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def only_time(self) -> bool:
         """Whether only the timestamp has changed."""
-        return self == Changes(at_ms=self.at_ms)
+        return self == StateChanges(at_ms=self.at_ms)
 
 
-class Delta(Message, frozen=True, tag="delta"):
+class Delta(StreamMessage, frozen=True, tag="delta"):
     """The changes from the state numbered ``base`` to the state numbered ``seq``."""
 
     epoch: int
     base: int
     seq: int
-    changes: Changes
+    changes: StateChanges
 
 
-class Reply(Message, frozen=True, tag="reply"):
-    """The reply to a ``Command``: whether it was accepted for submission and, if not, the reason."""
+class CommandReply(StreamMessage, frozen=True, tag="reply"):
+    """The reply to a ``SignedCommand``: whether it was accepted for submission and, if not, the reason."""
 
     id: str
     accepted: bool
@@ -172,7 +172,7 @@ class Lane(StrEnum):
 LANES = tuple(Lane)
 
 
-class Event(msgspec.Struct, frozen=True, omit_defaults=True):
+class LaneEvent(msgspec.Struct, frozen=True, omit_defaults=True):
     """One event of one lane. The field with the lane's name holds its content."""
 
     lane: Lane
@@ -183,24 +183,24 @@ class Event(msgspec.Struct, frozen=True, omit_defaults=True):
     trace: TraceEvent | None = None
 
 
-class Events(Message, frozen=True, tag="events"):
+class LaneEventBatch(StreamMessage, frozen=True, tag="events"):
     """The subscribed lanes' events with numbers greater than ``after``, up to and including ``upto``."""
 
     epoch: int
     after: int
     upto: int
-    events: tuple[Event, ...]
+    events: tuple[LaneEvent, ...]
     """The events in order. Only the events of unsubscribed lanes are omitted."""
 
 
-class EventsLost(Message, frozen=True, tag="events_lost"):
+class EventsLost(StreamMessage, frozen=True, tag="events_lost"):
     """Notice that the server no longer has the events numbered ``first`` to ``last``."""
 
     first: int
     last: int
 
 
-class Status(Message, frozen=True, tag="status"):
+class RateStatus(StreamMessage, frozen=True, tag="status"):
     """Notice that the server has changed this client's update rate."""
 
     hz: int
@@ -208,13 +208,15 @@ class Status(Message, frozen=True, tag="status"):
     reason: str = ""
 
 
-ServerMessage = Hello | Snapshot | Delta | Events | EventsLost | Status | Reply
+ServerMessage = (
+    Hello | StateSnapshot | Delta | LaneEventBatch | EventsLost | RateStatus | CommandReply
+)
 
 
 # --- from the client ------------------------------------------------------------------------------
 
 
-class Resume(msgspec.Struct, frozen=True):
+class ResumePosition(msgspec.Struct, frozen=True):
     """The position from which a reconnecting client wants to continue."""
 
     epoch: int
@@ -224,17 +226,17 @@ class Resume(msgspec.Struct, frozen=True):
     """Sequence number of the last event that the client received."""
 
 
-class Start(Message, frozen=True, tag="start"):
+class StartStream(StreamMessage, frozen=True, tag="start"):
     """The client's subscription request, which asks for a snapshot or resumes an earlier position."""
 
     hz: int = DEFAULT_HZ
     """The requested maximum number of updates per second."""
     lanes: tuple[Lane, ...] = ()
-    resume: Resume | None = None
+    resume: ResumePosition | None = None
     """The position to resume from. If None, the client gets only future events."""
 
 
-class Ack(Message, frozen=True, tag="ack"):
+class Ack(StreamMessage, frozen=True, tag="ack"):
     """The client's report, sent once a second, of the state and event that it has actually processed."""
 
     seq: int
@@ -242,11 +244,11 @@ class Ack(Message, frozen=True, tag="ack"):
     lag_ms: int = 0
 
 
-class Resync(Message, frozen=True, tag="resync"):
+class Resync(StreamMessage, frozen=True, tag="resync"):
     """The client's request for a new snapshot after it has missed an update."""
 
 
-class Command(Message, frozen=True, tag="command"):
+class SignedCommand(StreamMessage, frozen=True, tag="command"):
     """An operator's signed submission, which the server relays unchanged."""
 
     id: str
@@ -260,12 +262,12 @@ class Command(Message, frozen=True, tag="command"):
     about: str = ""
     """The kind of payload. Empty for a submission to the consensus log.
 
-    It is ``deploy`` for a signed ``DeployOrder``, ``drill`` for a ``DrillOrder``, and ``wish`` or
+    It is ``deploy`` for a signed ``DeployCommand``, ``drill`` for a ``DrillCommand``, and ``wish`` or
     ``reading`` for a CLI request to the engine.
     """
 
 
-ClientMessage = Start | Resync | Ack | Command
+ClientMessage = StartStream | Resync | Ack | SignedCommand
 
 _encoder = msgspec.json.Encoder()
 _from_server = msgspec.json.Decoder(ServerMessage)
@@ -286,7 +288,7 @@ def decode_from_server(data: bytes | str) -> ServerMessage:
     if len(data) > MAX_DOWNSTREAM_BYTES:
         raise Malformed(f"{len(data)} bytes are over the limit of {MAX_DOWNSTREAM_BYTES}")
     try:
-        with uncollected():
+        with gc_paused():
             message: ServerMessage = _from_server.decode(data)
     except (msgspec.DecodeError, RecursionError, UnicodeError) as error:
         raise Malformed(f"no message of controlroom.v1: {error}") from None
@@ -305,10 +307,10 @@ def decode_from_client(data: bytes | str) -> ClientMessage:
         message: ClientMessage = _from_client.decode(data)
     except (msgspec.DecodeError, RecursionError, UnicodeError) as error:
         raise Malformed(f"no message of controlroom.v1: {error}") from None
-    if isinstance(message, Command) and len(message.payload) > MAX_COMMAND_BYTES:
+    if isinstance(message, SignedCommand) and len(message.payload) > MAX_COMMAND_BYTES:
         raise Malformed(f"a command of {len(message.payload)} bytes is over {MAX_COMMAND_BYTES}")
     if (
-        isinstance(message, Command)
+        isinstance(message, SignedCommand)
         and max(map(len, (message.id, message.key, message.seen, message.about))) > MAX_NAME
     ):
         raise Malformed(

@@ -4,10 +4,10 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple, Protocol
 
 from engine.core.types import SignalKind
-from engine.telemetry.records import LogRecord, Point, Span
+from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
 
 
-class StandingSign(NamedTuple):
+class ActiveAnomaly(NamedTuple):
     """An ongoing deviation of a service from its baseline."""
 
     service: str
@@ -20,10 +20,10 @@ class StandingSign(NamedTuple):
     """Estimated start time of the anomaly."""
 
 
-class SignDetector(Protocol):
+class AnomalySource(Protocol):
     """An anomaly detector for a window. It gets records unless it subscribes to the window's history."""
 
-    def take(self, record: Point | LogRecord | Span, times: int = 1) -> None:
+    def take(self, record: MetricPoint | LogRecord | TraceSpan, times: int = 1) -> None:
         """Ingest one record. ``times`` is a log line's repeat count."""
         ...
 
@@ -31,10 +31,10 @@ class SignDetector(Protocol):
         """Switch to monitoring these services and calls."""
         ...
 
-    def standing(self, now_s: float) -> Sequence[StandingSign]:
+    def standing(self, now_s: float) -> Sequence[ActiveAnomaly]:
         """Return the active anomalies, most likely first."""
         ...
 
 
-Watch = SignDetector
+Watch = AnomalySource
 """Its former name."""

@@ -11,22 +11,22 @@ from pathlib import Path
 import msgspec
 
 from engine.core.paths import socket_name
-from engine.telemetry.log_commands import Opened
+from engine.telemetry.log_commands import LogOpener
 
-__all__ = ["LogWanted", "log_of_actuator", "read_wish"]
+__all__ = ["LogStreamRequest", "log_of_actuator", "parse_log_request"]
 
 
-class LogWanted(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class LogStreamRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Request to stream one log from the Unix time ``since_s``. 0 means from now on."""
 
     log: str
     since_s: int = 0
 
 
-_decoder = msgspec.json.Decoder(LogWanted)
+_decoder = msgspec.json.Decoder(LogStreamRequest)
 
 
-def read_wish(line: bytes) -> LogWanted:
+def parse_log_request(line: bytes) -> LogStreamRequest:
     """Parse one line as a log request.
 
     Raises:
@@ -35,7 +35,7 @@ def read_wish(line: bytes) -> LogWanted:
     return _decoder.decode(line)
 
 
-def log_of_actuator(socket: Path, log: str) -> Opened:
+def log_of_actuator(socket: Path, log: str) -> LogOpener:
     """Return an opener that streams ``log`` from the actuator's socket."""
 
     @asynccontextmanager
@@ -46,7 +46,7 @@ def log_of_actuator(socket: Path, log: str) -> Opened:
         except OSError as error:
             raise OSError(f"the actuator does not answer: {error.strerror}") from None
         try:
-            writer.write(msgspec.json.encode(LogWanted(log, since_s)) + b"\n")
+            writer.write(msgspec.json.encode(LogStreamRequest(log, since_s)) + b"\n")
             yield reader
         finally:
             writer.transport.abort()

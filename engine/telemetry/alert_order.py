@@ -6,7 +6,7 @@ that started before its known end is therefore ignored.
 
 import msgspec
 
-from engine.telemetry.records import Alert
+from engine.telemetry.records import AlertRecord
 
 REMEMBERED_MS = 15 * 60_000
 """How long an alert's state is remembered. Late notifications arrive within minutes.
@@ -18,7 +18,7 @@ MAX_REMEMBERED = 4_096
 """Maximum number of alerts tracked. The least recently updated are dropped."""
 
 
-class _Heard(msgspec.Struct, frozen=True, gc=False):
+class _AlertTimes(msgspec.Struct, frozen=True, gc=False):
     begun_s: float
     """The latest start time."""
     ended_s: float
@@ -27,7 +27,7 @@ class _Heard(msgspec.Struct, frozen=True, gc=False):
     """When the latest notification was received."""
 
 
-_NEVER = _Heard(float("-inf"), float("-inf"), 0)
+_NEVER = _AlertTimes(float("-inf"), float("-inf"), 0)
 
 
 class AlertOrder:
@@ -36,10 +36,10 @@ class AlertOrder:
     def __init__(self) -> None:
         self.late = 0
         """Number of stale notifications."""
-        self._heard: dict[tuple[str, str], _Heard] = {}
+        self._heard: dict[tuple[str, str], _AlertTimes] = {}
         """State by service and fingerprint, least recently updated first."""
 
-    def is_news(self, alert: Alert, now_ms: int) -> bool:
+    def is_news(self, alert: AlertRecord, now_ms: int) -> bool:
         """Record ``alert`` and return whether it is current. Stale notifications are counted."""
         key = (alert.service, alert.fingerprint)
         heard = self._heard.get(key, _NEVER)
@@ -52,7 +52,7 @@ class AlertOrder:
         begun_s = max(heard.begun_s, alert.t) if alert.firing else heard.begun_s
         ended_s = heard.ended_s if alert.firing else max(heard.ended_s, alert.t)
         self._heard.pop(key, None)
-        self._heard[key] = _Heard(begun_s, ended_s, now_ms)
+        self._heard[key] = _AlertTimes(begun_s, ended_s, now_ms)
         if len(self._heard) > MAX_REMEMBERED:
             del self._heard[next(iter(self._heard))]
         return True

@@ -13,14 +13,14 @@ import msgspec
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus
 from engine.core.codec import Malformed
-from engine.core.io.files import begin_anew, open_or_begin
-from engine.core.io.sqlite_files import reading
+from engine.core.io.files import open_or_recreate_database, recreate_database
+from engine.core.io.sqlite_files import open_sqlite_readonly
 from engine.telemetry.observations_to_records import records_of
-from engine.telemetry.recording import Told
-from engine.telemetry.records import LogRecord, Point, Span
-from engine.telemetry.samples import Observation, StatusSeen
+from engine.telemetry.recording import RecordedItem
+from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
+from engine.telemetry.samples import Observation, StatusObservation
 
-MAX_KEPT = 7_200
+RETENTION_S = 7_200
 """Number of seconds kept: two hours, or about 15 MB for the demo fleet."""
 MAX_PIECE_BYTES = 16 << 20
 """Maximum uncompressed size of one second of telemetry."""
@@ -28,7 +28,7 @@ ROW_BYTES = MAX_PIECE_BYTES + (1 << 16)
 """Maximum row size. Incompressible data grows slightly when it is compressed."""
 MAX_PER_SECOND = 20_000
 """Maximum number of records per second. Further records are dropped and counted."""
-_OF_OWN_FLEET = 1
+_USER_FLEET_VERSION = 1
 """Value of SQLite's ``user_version`` that marks a user's fleet, as opposed to the demo fleet."""
 _SCHEMA = """
 CREATE TABLE IF NOT EXISTS tape (
@@ -37,21 +37,21 @@ CREATE TABLE IF NOT EXISTS tape (
 """
 
 
-class Piece(msgspec.Struct, frozen=True, array_like=True):
+class BufferedSecond(msgspec.Struct, frozen=True, array_like=True):
     """One second of telemetry."""
 
-    points: tuple[Point, ...] = ()
+    points: tuple[MetricPoint, ...] = ()
     logs: tuple[LogRecord, ...] = ()
-    spans: tuple[Span, ...] = ()
+    spans: tuple[TraceSpan, ...] = ()
     status: FleetStatus | None = None
     """The orchestrator's latest status, including the releases and when they went live."""
 
 
 _encoder = msgspec.msgpack.Encoder()
-_decoder = msgspec.msgpack.Decoder(Piece)
+_decoder = msgspec.msgpack.Decoder(BufferedSecond)
 
 
-class Tape:
+class TelemetryBuffer:
     """Writes telemetry to the buffer file once per second, and deletes the oldest rows."""
 
     def __init__(self, path: Path, *, is_rehearsal: bool = True) -> None:
@@ -60,9 +60,11 @@ class Tape:
         ``is_rehearsal`` marks the demo fleet, whose agents receive only part of the recorded telemetry.
         """
         self._path = path
-        self._schema = f"{_SCHEMA}PRAGMA user_version = {0 if is_rehearsal else _OF_OWN_FLEET};"
-        self._db = open_or_begin(path, self._schema)
-        self._waiting: list[Told] = []
+        self._schema = (
+            f"{_SCHEMA}PRAGMA user_version = {0 if is_rehearsal else _USER_FLEET_VERSION};"
+        )
+        self._db = open_or_recreate_database(path, self._schema)
+        self._waiting: list[RecordedItem] = []
         self._status: FleetStatus | None = None
         self._second = 0
         self.dropped = 0
@@ -70,11 +72,11 @@ class Tape:
 
     def see(self, seen: Observation) -> None:
         """Add one observation."""
-        if isinstance(seen, StatusSeen):
+        if isinstance(seen, StatusObservation):
             self._status = seen.status
         self.take(records_of(seen), seen.at_ms)
 
-    def take(self, records: Sequence[Told], now_ms: int) -> None:
+    def take(self, records: Sequence[RecordedItem], now_ms: int) -> None:
         """Add records, first writing the previous second if it has ended."""
         if now_ms // 1_000 != self._second:
             self.flush()
@@ -88,10 +90,10 @@ class Tape:
         waiting, self._waiting = self._waiting, []
         if not waiting and self._status is None:
             return
-        piece = Piece(
-            tuple(r for r in waiting if isinstance(r, Point)),
+        piece = BufferedSecond(
+            tuple(r for r in waiting if isinstance(r, MetricPoint)),
             tuple(r for r in waiting if isinstance(r, LogRecord)),
-            tuple(r for r in waiting if isinstance(r, Span)),
+            tuple(r for r in waiting if isinstance(r, TraceSpan)),
             self._status,
         )
         packed = zlib.compress(_encoder.encode(piece), 1)
@@ -100,13 +102,13 @@ class Tape:
                 "INSERT INTO tape (at_s, piece) VALUES (?, ?)", (float(self._second), packed)
             )
             self._db.execute(
-                "DELETE FROM tape WHERE id <= (SELECT MAX(id) FROM tape) - ?", (MAX_KEPT,)
+                "DELETE FROM tape WHERE id <= (SELECT MAX(id) FROM tape) - ?", (RETENTION_S,)
             )
         except sqlite3.OperationalError:
             self.dropped += len(waiting)
         except sqlite3.DatabaseError:
             self.dropped += len(waiting)
-            self._db = begin_anew(self._db, self._path, self._schema)
+            self._db = recreate_database(self._db, self._path, self._schema)
 
     def close(self) -> None:
         """Write the pending records and close the file."""
@@ -114,14 +116,14 @@ class Tape:
         self._db.close()
 
 
-def pieces(path: Path, from_s: float, to_s: float) -> Iterator[Piece]:
+def read_buffer(path: Path, from_s: float, to_s: float) -> Iterator[BufferedSecond]:
     """Yield the buffered seconds in ``from_s..to_s`` (Unix seconds), in order.
 
     Raises:
         Malformed: The file is missing or corrupt.
     """
     try:
-        with reading(path, ROW_BYTES) as database:
+        with open_sqlite_readonly(path, ROW_BYTES) as database:
             rows = database.execute(
                 "SELECT piece FROM tape WHERE at_s BETWEEN ? AND ? ORDER BY at_s, id",
                 (from_s, to_s),
@@ -136,28 +138,28 @@ def pieces(path: Path, from_s: float, to_s: float) -> Iterator[Piece]:
         raise Malformed(f"{path}: no tape of an engine: {error}") from None
 
 
-def is_of_rehearsal(path: Path) -> bool:
+def is_demo_buffer(path: Path) -> bool:
     """Check whether a buffer file was recorded from the demo fleet.
 
     Raises:
         Malformed: The file is missing or corrupt.
     """
     try:
-        with reading(path, ROW_BYTES) as database:
+        with open_sqlite_readonly(path, ROW_BYTES) as database:
             (version,) = database.execute("PRAGMA user_version").fetchone()
     except sqlite3.DatabaseError as error:
         raise Malformed(f"{path}: no tape of an engine: {error}") from None
-    return bool(version != _OF_OWN_FLEET)
+    return bool(version != _USER_FLEET_VERSION)
 
 
-def reach(path: Path) -> tuple[float, float]:
+def buffer_time_range(path: Path) -> tuple[float, float]:
     """Return the first and last second in a buffer file, as Unix times.
 
     Raises:
         Malformed: The file is missing, corrupt or empty.
     """
     try:
-        with reading(path, ROW_BYTES) as database:
+        with open_sqlite_readonly(path, ROW_BYTES) as database:
             first, last = database.execute("SELECT min(at_s), max(at_s) FROM tape").fetchone()
     except sqlite3.DatabaseError as error:
         raise Malformed(f"{path}: no tape of an engine: {error}") from None

@@ -7,21 +7,21 @@ matching. The regular expressions use only bounded repetition.
 
 from collections.abc import Mapping
 
-__all__ = ["RATHER", "SIGNS"]
+__all__ = ["CAUSE_OVERRIDES", "CAUSE_PATTERNS"]
 
-_NOT_ANSWERED_HERE = r"^(?!.*\b(?:get|post|put|patch|delete|head|options) \\?[\"']?/)"
+_NOT_ACCESS_LOG = r"^(?!.*\b(?:get|post|put|patch|delete|head|options) \\?[\"']?/)"
 """Excludes lines about requests that the service served itself, which have a path but no host."""
 _5XX = r"\b5[0-3]\d\b(?=$|[^\w\s]| (?:internal|bad|service|gateway|server|error|from|on|after|when|while)\b)"
 _ANSWERED = r"(?:answer|return|respond|repli|reply|fail)(?:s|ed|ing)?"
 _KEY = r"[ -](?:access )?(?:token|key|secret)"
 _OWN_KEY = rf"(?:service(?: account)?|machine|deploy|bot|integration){_KEY}"
 _ANY_KEY = rf"(?:api|oauth2?){_KEY}"
-_OF_CALLERS = (
+_CLIENT_CONTEXT = (
     r"\b(?:incoming|inbound|rejecting|reject(?:s|ed)?(?! by))\b|\b(?:request|call|login|token|key)s? (?:of|from|by) "
     r"|\b(?:customer|client|user|tenant|caller|partner|visitor|consumer)s?\b|\bauthenticat\w{1,4} (?:the )?request\b"
     r"|\b(?:client|remote|source|peer)?_?(?:ip_?)?addr(?:ess)?="
 )
-_NOT_OF_CALLERS = rf"^(?!.*(?:{_OF_CALLERS}))"
+_NO_CLIENT_CONTEXT = rf"^(?!.*(?:{_CLIENT_CONTEXT}))"
 """Excludes lines that mention a client.
 
 A service that rejects a client's key logs the same words as a service whose own key is rejected.
@@ -31,12 +31,12 @@ _CALLED = (
     r"|\b(?:answered|responded|returned|replied|said)\b))"
 )
 """Requires the line to mention an outgoing call."""
-_IN_VAIN = (
+_POOL_TIMEOUT = (
     r"\b(?:time[d-]? ?out|could not|couldn't|cannot|unable to)\b.{0,40}?"
     r"\b(?:acquir|obtain|fetch|get|wait|check|borrow)\w{0,4}(?: out| for)?(?: an?)?(?: open| new)? connection\b"
 )
 
-SIGNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
+CAUSE_PATTERNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
     "disk-full": (
         # ENOSPC and EDQUOT messages of C libraries, also used by Python, Go, Rust, Java, Node and
         # nginx.
@@ -124,9 +124,9 @@ SIGNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         ("invalid_client", r"^(?!.*addr(?:ess)?=).*\binvalid_client\b"),
         *("invalid_grant: invalid jwt", "aadsts7000215", "aadsts7000222"),
         ("api key provided", r"\b(?:invalid|incorrect) api key provided:"),
-        ("expired", rf"{_NOT_OF_CALLERS}.*(?:\b{_OWN_KEY}\b.{{0,40}}\bexpired\b|\bexpired {_OWN_KEY}\b)"),
-        ("expired", rf"{_NOT_OF_CALLERS}{_CALLED}.*(?:\b{_ANY_KEY}\b.{{0,40}}\bexpired\b|\bexpired {_ANY_KEY}\b)"),
-        ("expired", rf"{_NOT_OF_CALLERS}.*https?://[^\s\"']{{1,300}}+.{{0,80}}\btoken (?:has |is )?expired\b"),
+        ("expired", rf"{_NO_CLIENT_CONTEXT}.*(?:\b{_OWN_KEY}\b.{{0,40}}\bexpired\b|\bexpired {_OWN_KEY}\b)"),
+        ("expired", rf"{_NO_CLIENT_CONTEXT}{_CALLED}.*(?:\b{_ANY_KEY}\b.{{0,40}}\bexpired\b|\bexpired {_ANY_KEY}\b)"),
+        ("expired", rf"{_NO_CLIENT_CONTEXT}.*https?://[^\s\"']{{1,300}}+.{{0,80}}\btoken (?:has |is )?expired\b"),
         ("authentication", r"\bsmtp\w{0,30}\b.{0,20}\b535\b"),
         *("permission denied (publickey", "token expired and refresh token is not set"),
     ),
@@ -235,7 +235,7 @@ SIGNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         ("active connections", r"\balready (?:has )?more than \W{0,2} active connections\b"),
         *("ora-00018", "ora-00020", "no more connections allowed"),
         # Pool timeouts: Rails, Prisma, Knex, Tomcat, DBCP, .NET, psycopg, r2d2, sqlx, MongoDB.
-        ("connection", rf"^(?!.*\brefused\b).*{_IN_VAIN}"),
+        ("connection", rf"^(?!.*\brefused\b).*{_POOL_TIMEOUT}"),
         # HikariCP, SQLAlchemy, Npgsql, Ecto, Sequelize.
         "to checkout a connection has timed out",  # c3p0
         *("connection is not available, request timed out", "queuepool limit of size"),
@@ -253,26 +253,26 @@ SIGNS: Mapping[str, tuple[str | tuple[str, str], ...]] = {
         ("does not indicate success", r"success: 5\d\d\b"),
         ("httpservererrorexception", ""),
         ("from", r"\b5\d\d [a-z ]{3,40} from (?:get|post|put|patch|delete|head) \S{0,8}://"),
-        ("unexpected", rf"{_NOT_ANSWERED_HERE}.*\bunexpected (?:http )?(?:response )?status(?: code)?:? 5\d\d\b"),
+        ("unexpected", rf"{_NOT_ACCESS_LOG}.*\bunexpected (?:http )?(?:response )?status(?: code)?:? 5\d\d\b"),
         # Custom messages: "billing API returned HTTP 503", "503 from https://…".
         *(
-            (verb, rf"{_NOT_ANSWERED_HERE}.*\b{_ANSWERED}(?: with)?(?: an?)?(?: (?:http|status|code|error)){{0,3}}:? {_5XX}")
+            (verb, rf"{_NOT_ACCESS_LOG}.*\b{_ANSWERED}(?: with)?(?: an?)?(?: (?:http|status|code|error)){{0,3}}:? {_5XX}")
             for verb in ("answer", "return", "respond", "repl")
         ),
         ("://", rf"https?://[^\s\"']{{1,300}}+\W{{0,3}} .{{0,40}}\b(?:{_ANSWERED}|got|gave|status|http|error)\b.{{0,20}}{_5XX}"),
-        ("://", rf"{_NOT_ANSWERED_HERE}(?=.*https?://).*\b5\d\d (?:internal server error|bad gateway|service unavailable|gateway time-?out)\b"),
+        ("://", rf"{_NOT_ACCESS_LOG}(?=.*https?://).*\b5\d\d (?:internal server error|bad gateway|service unavailable|gateway time-?out)\b"),
         ("from", r"\b(?:status|http|error)(?: code)?:? 5[0-3]\d (?:returned |received )?from \S"),
         ("://", r"\b5[0-3]\d\b[^:]{0,40}\b(?:from|for|by|calling)\b.{0,20}://"),
     ),
 }  # fmt: skip
 
-_OF_KERNEL = (
+_KERNEL_RESOURCES = (
     r"\bkey ?rings?\b|\bsession key\b|\badd_key\b|\bkeyctl\b|\bcgroups?\b|\bsem(?:get|_open|lock)\b"
     r"|\bsemaphores?\b|\bmutex\b|\bunshare\b|(?<!git )\bclone3?(?:\(\))?: |\bfork/exec\b"
     r"|\b(?:new|creat\w{1,3}) (?:new |user |pid ){0,2}namespace|\bmounting\b.{1,400}\bto rootfs\b"
     r"|/dev/ptmx|\bopenpty\b"
 )
-_TO_CUSTOMERS = (
+_CUSTOMER_ENDPOINTS = (
     # Kubernetes' own webhooks, called by their service names, are not customer endpoints.
     (
         r"^(?!.*(?:\bcall(?:ing)? webhook|\bconversion webhook|\.svc\b)).*"
@@ -282,7 +282,7 @@ _TO_CUSTOMERS = (
     "",
 )
 """Matches calls to customer-supplied addresses, whose failures the customer has to fix."""
-RATHER: Mapping[str, tuple[tuple[str, str], ...]] = {
+CAUSE_OVERRIDES: Mapping[str, tuple[tuple[str, str], ...]] = {
     "disk-full": (
         # The kernel returns ENOSPC and EDQUOT for many limited resources (shm_open, semget,
         # add_key, unshare, mount, inotify_add_watch; see man section 2). System V segments have a
@@ -293,7 +293,7 @@ RATHER: Mapping[str, tuple[tuple[str, str], ...]] = {
             "shared-memory-full",
         ),
         (r"\binodes?\b", "inodes-used-up"),
-        (_OF_KERNEL, "kernel-limit"),
+        (_KERNEL_RESOURCES, "kernel-limit"),
         # Most programs keep working without file watches, and a full mailbox is the customer's
         # problem.
         (
@@ -302,7 +302,7 @@ RATHER: Mapping[str, tuple[tuple[str, str], ...]] = {
         ),
     ),
     "certificate-expired": (
-        _TO_CUSTOMERS,
+        _CUSTOMER_ENDPOINTS,
         # A client's expired certificate is the client's problem.
         (r"\bhandshake error from\b(?!.*\bremote error\b)", ""),
         # Go uses one message for both cases and appends which one applies.
@@ -310,16 +310,16 @@ RATHER: Mapping[str, tuple[tuple[str, str], ...]] = {
         (r"\bis before\b", "clock-wrong"),
         (r"\bor (?:is )?not yet valid", "certificate-out-of-time"),
     ),
-    "certificate-out-of-time": (_TO_CUSTOMERS,),
-    "clock-wrong": (_TO_CUSTOMERS,),
-    "dependency-fails": (_TO_CUSTOMERS,),
+    "certificate-out-of-time": (_CUSTOMER_ENDPOINTS,),
+    "clock-wrong": (_CUSTOMER_ENDPOINTS,),
+    "dependency-fails": (_CUSTOMER_ENDPOINTS,),
     "credential-refused": (
-        _TO_CUSTOMERS,
+        _CUSTOMER_ENDPOINTS,
         (r"\bsignature (?:expired|not yet current): |\bin a reasonable timeframe\b", "clock-wrong"),
     ),
     "quota-used-up": ((r"\bper ?minute|\bretry in \d", ""),),
     "name-not-resolved": (
-        _TO_CUSTOMERS,
+        _CUSTOMER_ENDPOINTS,
         # The name server is not responding, so the name itself may be correct.
         (r"\btemporary failure in name resolution|\beai_again\b|\bserver misbehaving\b", ""),
     ),

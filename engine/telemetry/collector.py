@@ -16,15 +16,15 @@ from engine.consensus.cluster.fleet_manifest import Endpoints, Manifest
 from engine.core.clock import Clock
 from engine.core.types import ServiceName
 from engine.telemetry.logs import LineSink, Tail, TemplateCounter
-from engine.telemetry.prometheus import MAX_PAGE_BYTES, Page, TextReader
+from engine.telemetry.prometheus import MAX_PAGE_BYTES, ScrapedPage, TextReader
 from engine.telemetry.samples import (
     LINK_METRICS,
     SERVICE_METRICS,
-    HealthAnswer,
-    HealthSeen,
-    Missed,
+    HealthCheckResult,
+    HealthObservation,
+    MissedScrape,
     Observation,
-    StatusSeen,
+    StatusObservation,
 )
 from engine.telemetry.scrapes import links_in, service_in, status_in
 from engine.telemetry.service_names import ServiceNames
@@ -32,19 +32,19 @@ from engine.telemetry.sliding_window import SlidingWindow
 
 TIMEOUT_SHARE = 0.8
 """Request timeout as a share of the period, so that a round ends before the next one starts."""
-UNHEARD_SHARE = 0.5
+CPU_STARVED_SHARE = 0.5
 """If this process waited for CPU for this share of the timeout, the timeout is not trusted."""
 METRICS_EVERY = 5
 """Number of rounds between two scrapes of a service's own metrics."""
 
-SCHEDULED = Path("/proc/self/schedstat")
+SCHEDSTAT_PATH = Path("/proc/self/schedstat")
 """Scheduler statistics of the main thread: nanoseconds running and waiting for a CPU."""
 
 
 def waited_ms() -> float:
     """Return the total time that this process has waited for a CPU, or 0 if it is unavailable."""
     try:
-        return int(SCHEDULED.read_text().split()[1]) / 1_000_000
+        return int(SCHEDSTAT_PATH.read_text().split()[1]) / 1_000_000
     except (OSError, IndexError, ValueError):
         return 0.0
 
@@ -140,13 +140,15 @@ class Collector:
         body = await _get(session, self._endpoints.status)
         status = None if body is None else status_in(body)
         at_ms = self._clock.unix_ms()
-        self._see(Missed(at_ms, "status") if status is None else StatusSeen(at_ms, status))
+        self._see(
+            MissedScrape(at_ms, "status") if status is None else StatusObservation(at_ms, status)
+        )
 
     async def _ask_links(self, session: aiohttp.ClientSession, url: str) -> None:
         page = self._page(await _get(session, url), self._links)
         at_ms = self._clock.unix_ms()
         if page is None:
-            self._see(Missed(at_ms, "links"))
+            self._see(MissedScrape(at_ms, "links"))
             return
         for seen in links_in(page, at_ms, self._latency_ms):
             self._see(seen)
@@ -157,9 +159,9 @@ class Collector:
         page = self._page(await _get(session, url), self._pages[name])
         at_ms = self._clock.unix_ms()
         seen = None if page is None else service_in(page, at_ms, name)
-        self._see(Missed(at_ms, "metrics") if seen is None else seen)
+        self._see(MissedScrape(at_ms, "metrics") if seen is None else seen)
 
-    def _page(self, body: bytes | None, reader: TextReader) -> Page | None:
+    def _page(self, body: bytes | None, reader: TextReader) -> ScrapedPage | None:
         if body is None:
             return None
         page = reader.read(body)
@@ -173,11 +175,11 @@ class Collector:
         answer = await _health(session, url)
         took_ms = (self._clock.monotonic_ns() - asked_ns) // 1_000_000
         at_ms = self._clock.unix_ms()
-        unheard_ms = UNHEARD_SHARE * TIMEOUT_SHARE * self._period_ms
-        if answer is HealthAnswer.SILENT and self._waited_ms() - before_ms >= unheard_ms:
-            self._see(Missed(at_ms, "health"))
+        unheard_ms = CPU_STARVED_SHARE * TIMEOUT_SHARE * self._period_ms
+        if answer is HealthCheckResult.SILENT and self._waited_ms() - before_ms >= unheard_ms:
+            self._see(MissedScrape(at_ms, "health"))
         else:
-            self._see(HealthSeen(at_ms, name, answer, took_ms))
+            self._see(HealthObservation(at_ms, name, answer, took_ms))
 
     def _read_logs(self) -> None:
         """Read new log lines. The files are local and cached, so no thread is needed."""
@@ -206,11 +208,11 @@ async def _get(session: aiohttp.ClientSession, url: str) -> bytes | None:
         return None
 
 
-async def _health(session: aiohttp.ClientSession, url: str) -> HealthAnswer:
+async def _health(session: aiohttp.ClientSession, url: str) -> HealthCheckResult:
     try:
         async with session.get(url, allow_redirects=False) as response:
-            return HealthAnswer.WELL if response.status == 200 else HealthAnswer.UNWELL
+            return HealthCheckResult.WELL if response.status == 200 else HealthCheckResult.UNWELL
     except TimeoutError:
-        return HealthAnswer.SILENT
+        return HealthCheckResult.SILENT
     except (aiohttp.ClientError, OSError):
-        return HealthAnswer.REFUSED
+        return HealthCheckResult.REFUSED

@@ -3,7 +3,7 @@
 import msgspec
 
 
-class Change(msgspec.Struct, frozen=True):
+class ChangeEvent(msgspec.Struct, frozen=True):
     """A change to the system: a deployment, a setting, a flag or a commit."""
 
     at_s: float
@@ -18,7 +18,7 @@ class Change(msgspec.Struct, frozen=True):
     diff: str = ""
 
 
-class Page(msgspec.Struct, frozen=True):
+class ExternalPage(msgspec.Struct, frozen=True):
     """An alert from an external system that is to be diagnosed."""
 
     at_s: float
@@ -27,7 +27,7 @@ class Page(msgspec.Struct, frozen=True):
     summary: str = ""
 
 
-class Limit(msgspec.Struct, frozen=True):
+class MetricLimit(msgspec.Struct, frozen=True):
     """A threshold that a metric must not cross."""
 
     service: str

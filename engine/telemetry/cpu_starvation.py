@@ -6,20 +6,20 @@ service, and a restart would not help.
 
 from collections import deque
 
-SHORT_MS = 60
+STARVED_WAIT_MS = 60
 """Average CPU wait per scrape round at which the machine counts as starved.
 
 A request passes through a dozen processes, so this wait delays it by nearly a second. Typical
 values are 5 to 45 ms on two busy CPUs, and 75 to 240 ms when the shop and fifteen agents start on
 one CPU.
 """
-LEAST_ROUNDS = 3
+MIN_ROUNDS = 3
 MAX_ROUNDS = 32
 LOOK_BACK_MS = 12_500
 """Averaging window, equal to the window of request counts that detection uses."""
 
 
-class OwnTime:
+class CpuStarvation:
     """Tracks how long this process waited for a CPU in recent scrape rounds."""
 
     def __init__(self) -> None:
@@ -33,4 +33,4 @@ class OwnTime:
     def is_short(self, now_ms: int) -> bool:
         """Check whether the recent average CPU wait indicates starvation."""
         waits = [waited_ms for at_ms, waited_ms in self._waits if at_ms >= now_ms - LOOK_BACK_MS]
-        return len(waits) >= LEAST_ROUNDS and sum(waits) >= SHORT_MS * len(waits)
+        return len(waits) >= MIN_ROUNDS and sum(waits) >= STARVED_WAIT_MS * len(waits)

@@ -33,7 +33,7 @@ def encoding_of(head: bytes) -> str | None:
     return "utf-16-be" if empty == [True, False, True, False] else UTF_8
 
 
-class Letters:
+class Utf8Transcoder:
     """Converts a file's contents to UTF-8, chunk by chunk."""
 
     def __init__(self, encoding: str) -> None:
@@ -52,4 +52,4 @@ class Letters:
         return chunk if self._encoding == UTF_8 else self._decoder.decode(chunk).encode()
 
 
-__all__ = ["HEAD_BYTES", "UTF_8", "Letters", "encoding_of"]
+__all__ = ["HEAD_BYTES", "UTF_8", "Utf8Transcoder", "encoding_of"]

@@ -9,15 +9,15 @@ from collections.abc import Iterable
 
 import msgspec
 
-from engine.telemetry.samples import AlertSeen
+from engine.telemetry.samples import AlertObservation
 
-__all__ = ["ALERTS_LAST_MS", "LATE_MS", "FiringAlerts"]
+__all__ = ["DEFAULT_REPEAT_INTERVAL_MS", "LATE_MS", "FiringAlerts"]
 
-ALERTS_LAST_MS = 4 * 3_600_000
+DEFAULT_REPEAT_INTERVAL_MS = 4 * 3_600_000
 """Alertmanager's default repeat interval for firing alerts."""
 LATE_MS = 600_000
 """Grace period for a repeat, because Alertmanager only repeats at a group's next interval."""
-MOST_LAST_MS = 120 * 3_600_000
+MAX_REPEAT_INTERVAL_MS = 120 * 3_600_000
 """Maximum repeat interval. After this Alertmanager forgets a notification and resends it anyway."""
 MAX_ENDED = 256
 MAX_ALERTS = 32
@@ -31,9 +31,9 @@ class FiringAlerts:
     """Tracks the external alerts of a fleet's services."""
 
     def __init__(self, services: Iterable[str]) -> None:
-        self.last_ms = ALERTS_LAST_MS
+        self.last_ms = DEFAULT_REPEAT_INTERVAL_MS
         """The repeat interval. An alert that is not repeated within it expires."""
-        self._firing: dict[str, dict[str, AlertSeen]] = {name: {} for name in services}
+        self._firing: dict[str, dict[str, AlertObservation]] = {name: {} for name in services}
         """The firing alerts, by service and fingerprint."""
         self._heard: dict[Key, int] = {}
         """When each alert was last reported as firing."""
@@ -44,12 +44,12 @@ class FiringAlerts:
         """Track ``services`` from now on, and drop the alerts of other services."""
         self._firing = {name: self._firing.get(name) or {} for name in services}
 
-    def has_place_for(self, seen: AlertSeen) -> bool:
+    def has_place_for(self, seen: AlertObservation) -> bool:
         """Check whether the alert's service is known and is below ``MAX_ALERTS``."""
         firing = self._firing.get(seen.service)
         return firing is not None and not (seen.firing and len(firing) >= MAX_ALERTS)
 
-    def add(self, seen: AlertSeen) -> bool:
+    def add(self, seen: AlertObservation) -> bool:
         """Record an alert notification. Return False if it is older than the known state."""
         firing, key = self._firing[seen.service], (seen.service, seen.fingerprint)
         known = firing.get(seen.fingerprint)
@@ -64,7 +64,9 @@ class FiringAlerts:
         self._heard[key] = seen.heard_ms or seen.at_ms
         if since_ms == seen.at_ms:
             # The same alert is still firing, so this gap is the sender's repeat interval.
-            self.last_ms = max(self.last_ms, min(self._heard[key] - heard_ms, MOST_LAST_MS))
+            self.last_ms = max(
+                self.last_ms, min(self._heard[key] - heard_ms, MAX_REPEAT_INTERVAL_MS)
+            )
         firing[seen.fingerprint] = _as_known(known, seen)
         return True
 
@@ -82,7 +84,7 @@ class FiringAlerts:
             if now_ms - at_ms > self.last_ms + LATE_MS:
                 self._end(key)
 
-    def about(self, service: str) -> list[AlertSeen]:
+    def about(self, service: str) -> list[AlertObservation]:
         """Return the firing alerts of ``service``, each as first reported, oldest first."""
         return sorted(self._firing.get(service, {}).values(), key=lambda seen: seen.at_ms)
 
@@ -91,7 +93,7 @@ class FiringAlerts:
         return [fingerprint for name, fingerprint in self._ended if name == service]
 
 
-def _as_known(known: AlertSeen | None, seen: AlertSeen) -> AlertSeen:
+def _as_known(known: AlertObservation | None, seen: AlertObservation) -> AlertObservation:
     """Return the alert as first reported, marked as relayed only if it never arrived directly."""
     if known is None:
         return seen

@@ -6,16 +6,16 @@ from typing import Protocol
 import msgspec
 
 from engine.telemetry.adapters.container_lines import ContainerLines
-from engine.telemetry.adapters.log_lines import Format, LogReader
+from engine.telemetry.adapters.log_lines import LogFormat, LogReader
 from engine.telemetry.records import Batch, LogRecord
-from engine.telemetry.source_register import Source, SourceRegister
-from engine.telemetry.unparsed_lines import OF_LEVEL, OF_WRONG_LEVEL, UnreadForms
-from engine.telemetry.writers import Writers
+from engine.telemetry.source_register import SourceRegister, SourceTracker
+from engine.telemetry.unparsed_lines import LEVEL_HINT, WRONG_LEVEL_HINT, UnparsedLineTracker
+from engine.telemetry.writers import LogWriterResolver
 
-__all__ = ["FollowedLog", "FollowedLogs", "Lines"]
+__all__ = ["FollowedLog", "FollowedLogs", "LineSource"]
 
 
-class Lines(Protocol):
+class LineSource(Protocol):
     """A source of log lines: a file, or a command that follows a log."""
 
     @property
@@ -39,24 +39,26 @@ class FollowedLog(msgspec.Struct, frozen=True):
     name: str
     """The log's name as the user knows it: a path, a unit or a container."""
     service: str
-    format: Format
-    lines: Lines
+    format: LogFormat
+    lines: LineSource
     level: str = ""
     """The user's regular expression for the level, if any."""
     writers: tuple[str, ...] = ()
     """The services that write to a shared log. Empty if only ``service`` writes to it."""
 
 
-class _Followed:
+class _LogFollower:
     """The parser state of one followed log."""
 
-    def __init__(self, log: FollowedLog, source: Source) -> None:
+    def __init__(self, log: FollowedLog, source: SourceTracker) -> None:
         self.log = log
         self.source = source
         self.lost = 0
         self._parts = ContainerLines()
-        self._forms = UnreadForms(OF_WRONG_LEVEL.format(log.level) if log.level else OF_LEVEL)
-        writers = Writers(log.writers) if log.writers else None
+        self._forms = UnparsedLineTracker(
+            WRONG_LEVEL_HINT.format(log.level) if log.level else LEVEL_HINT
+        )
+        writers = LogWriterResolver(log.writers) if log.writers else None
         self._reader = LogReader(log.format, log.service, log.level, writers)
 
     def read(self, now_s: float) -> tuple[list[LogRecord], int]:
@@ -86,7 +88,7 @@ class FollowedLogs:
     def __init__(self, logs: Sequence[FollowedLog], register: SourceRegister) -> None:
         """Follow ``logs``, recording line counts and read errors in ``register``."""
         hint = "no line since we look"
-        self._logs = [_Followed(it, register.new(f"log {it.name}", hint=hint)) for it in logs]
+        self._logs = [_LogFollower(it, register.new(f"log {it.name}", hint=hint)) for it in logs]
 
     def poll(self, now_ms: int) -> Iterator[Batch]:
         """Yield a batch of new records for each log that has any."""

@@ -9,24 +9,26 @@ from contextlib import suppress
 from pathlib import Path
 
 from engine.core.codec import Malformed, digest_of
-from engine.core.io.bounded_files import text_in
+from engine.core.io.bounded_files import read_bounded_text
 from engine.core.io.files import replace_file
 
-__all__ = ["AnsweredBefore"]
+__all__ = ["HealthyOnceUrls"]
 
 MAX_ADDRESSES = 2_000
 MAX_BYTES = 256 << 10
 _LENGTH = 32
 
 
-class AnsweredBefore:
+class HealthyOnceUrls:
     """The URLs from which this process has had a healthy response. In memory only if there is no file."""
 
     def __init__(self, file: Path | None = None) -> None:
         """Load the URLs from ``file``. Start empty if the file cannot be read."""
         self._file = file
         try:
-            known = text_in(file, MAX_BYTES, "remove it").split() if file is not None else []
+            known = (
+                read_bounded_text(file, MAX_BYTES, "remove it").split() if file is not None else []
+            )
         except (OSError, Malformed):
             known = []
         self._known = dict.fromkeys(known)
@@ -34,12 +36,12 @@ class AnsweredBefore:
         """Whether the file is up to date."""
 
     def __contains__(self, url: str) -> bool:
-        return _short(url) in self._known
+        return _url_digest(url) in self._known
 
     def add(self, url: str) -> None:
         """Record a healthy response from ``url``. A failed write is retried on the next call."""
         if url not in self:
-            self._known[_short(url)] = None
+            self._known[_url_digest(url)] = None
             self._is_kept = False
             if len(self._known) > MAX_ADDRESSES:
                 del self._known[next(iter(self._known))]
@@ -50,5 +52,5 @@ class AnsweredBefore:
             self._is_kept = True
 
 
-def _short(url: str) -> str:
+def _url_digest(url: str) -> str:
     return digest_of("answered", url.encode()).hex()[:_LENGTH]

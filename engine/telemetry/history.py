@@ -2,7 +2,7 @@
 
 Metrics are stored as samples, and spans and log lines as counts per time bin
 (``engine.telemetry.bins``). No raw text is stored, only template IDs and span durations. Template
-mining and span joining happen once, here; a detector subscribes to the results (``Reader``).
+mining and span joining happen once, here; a detector subscribes to the results (``HistorySubscriber``).
 """
 
 from array import array
@@ -11,25 +11,25 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from engine.telemetry.bins import BIN_S, Binned
-from engine.telemetry.context import Change
+from engine.telemetry.context import ChangeEvent
 from engine.telemetry.queues import is_queue
-from engine.telemetry.records import Kind, LogRecord, Point, Span
-from engine.telemetry.samples import LogSeen
-from engine.telemetry.severity import LOUD, of_level
-from engine.telemetry.span_join import Heard
+from engine.telemetry.records import LogRecord, MetricKind, MetricPoint, TraceSpan
+from engine.telemetry.samples import LogObservation
+from engine.telemetry.severity import HIGH_SEVERITY, severity_rank
+from engine.telemetry.span_join import SpanListener
 from engine.telemetry.templates import TemplateMiner
-from engine.telemetry.traces import TraceBook
+from engine.telemetry.traces import TraceStatistics
 
 MAX_SAMPLES = 2_048
 """Maximum number of samples kept per series. Trimming happens when there are twice as many."""
-LEAST_SAMPLES = 128
+MIN_SAMPLES = 128
 """Minimum number of samples kept per series: half an hour at 15 s intervals."""
 MAX_SERIES = 50_000
 MAX_LOG_KEYS = 20_000
 """Maximum number of (service, template) pairs that are counted."""
 
 
-class Series:
+class MetricSeries:
     """The samples of one metric of one service."""
 
     __slots__ = ("is_counter", "times_s", "values")
@@ -58,23 +58,23 @@ class LogKey(NamedTuple):
     """2 for an error, 1 for a warning, 0 for anything else."""
 
 
-def key_of(miner: TemplateMiner, line: LogSeen | LogRecord) -> tuple[float, LogKey]:
+def key_of(miner: TemplateMiner, line: LogObservation | LogRecord) -> tuple[float, LogKey]:
     """Return a log line's time and key. A ``LogRecord`` is not yet masked, so it is masked here."""
-    if isinstance(line, LogSeen):
+    if isinstance(line, LogObservation):
         at_s, level, template = line.at_ms / 1_000, line.level, miner.number_of_typed(line.template)
     else:
         at_s, level, template = line.t, line.severity, miner.number(line.body)
-    loudness = LOUD if miner.is_failure(template) else of_level(level)
+    loudness = HIGH_SEVERITY if miner.is_failure(template) else severity_rank(level)
     return at_s, LogKey(line.service, template, loudness)
 
 
-class Reader(NamedTuple):
+class HistorySubscriber(NamedTuple):
     """Callbacks that receive everything that a ``History`` ingests, after parsing."""
 
-    sample: Callable[[Point], None]
+    sample: Callable[[MetricPoint], None]
     lines: Callable[[float, LogKey, int], None]
     """Called with the time, the key and the count of log lines."""
-    spans: Heard
+    spans: SpanListener
 
 
 class History:
@@ -84,7 +84,7 @@ class History:
         self,
         services: Sequence[str],
         calls: Sequence[tuple[str, str]] = (),
-        changes: Sequence[Change] = (),
+        changes: Sequence[ChangeEvent] = (),
         most_in_all: int | None = None,
     ) -> None:
         """Create an empty history. ``most_in_all`` optionally limits the samples of all series together."""
@@ -93,20 +93,20 @@ class History:
         self.known_calls = tuple(calls)
         """The (caller, callee) pairs from the manifest, if any."""
         self.changes = tuple(changes)
-        self.series: dict[tuple[str, str], Series] = {}
+        self.series: dict[tuple[str, str], MetricSeries] = {}
         """All metric series, by service and metric."""
-        self.queues: dict[str, dict[str, Series]] = {}
+        self.queues: dict[str, dict[str, MetricSeries]] = {}
         """The series that measure queue lengths, by service and metric."""
         self.logs: dict[LogKey, Binned] = {}
-        self.traces = TraceBook()
+        self.traces = TraceStatistics()
         self.templates = TemplateMiner()
         self.dropped = 0
         """Number of points and log lines dropped because of the series and template limits."""
         self.logs_from_s: float | None = None
         self.spans_from_s: float | None = None
-        self.reader: Reader | None = None
+        self.reader: HistorySubscriber | None = None
 
-    def tell(self, reader: Reader | None) -> None:
+    def tell(self, reader: HistorySubscriber | None) -> None:
         """Set the subscriber, replacing any previous one."""
         self.reader = reader
         self.traces.join.heard[1:] = [reader.spans] if reader is not None else []
@@ -126,27 +126,29 @@ class History:
         gaps = sorted(later - earlier for earlier, later in pairwise(times))
         return max(gaps[len(gaps) // 2], 1e-3)
 
-    def add(self, record: Point | LogSeen | LogRecord | Span, times: int = 1) -> None:
+    def add(
+        self, record: MetricPoint | LogObservation | LogRecord | TraceSpan, times: int = 1
+    ) -> None:
         """Add one record, or count it as dropped at a limit. ``times`` is a log line's repeat count."""
-        if isinstance(record, Point):
+        if isinstance(record, MetricPoint):
             self._add_point(record)
             if self.reader is not None:
                 self.reader.sample(record)
-        elif isinstance(record, Span):
+        elif isinstance(record, TraceSpan):
             if self.spans_from_s is None:
                 self.spans_from_s = record.end_s
             self.traces.add(record)
         else:
             self._add_line(record, times)
 
-    def _add_point(self, point: Point) -> None:
+    def _add_point(self, point: MetricPoint) -> None:
         series = self.series.get((point.service, point.metric))
         if series is None:
             if len(self.series) >= MAX_SERIES:
                 self.dropped += 1
                 return
-            counts = point.kind is Kind.COUNTER
-            series = self.series[point.service, point.metric] = Series(is_counter=counts)
+            counts = point.kind is MetricKind.COUNTER
+            series = self.series[point.service, point.metric] = MetricSeries(is_counter=counts)
             if not counts and is_queue(point.metric):
                 self.queues.setdefault(point.service, {})[point.metric] = series
         series.add(point.t, point.value, self._most_of_series)
@@ -155,9 +157,9 @@ class History:
     def _most_of_series(self) -> int:
         if self._most_in_all is None:
             return MAX_SAMPLES
-        return max(LEAST_SAMPLES, min(MAX_SAMPLES, self._most_in_all // len(self.series)))
+        return max(MIN_SAMPLES, min(MAX_SAMPLES, self._most_in_all // len(self.series)))
 
-    def _add_line(self, line: LogSeen | LogRecord, times: int) -> None:
+    def _add_line(self, line: LogObservation | LogRecord, times: int) -> None:
         at_s, key = key_of(self.templates, line)
         if self.logs_from_s is None:
             self.logs_from_s = at_s

@@ -13,23 +13,23 @@ import structlog
 from engine.consensus.cluster.fleet_manifest import MAX_SERVICES, Manifest
 from engine.telemetry.alert_order import AlertOrder
 from engine.telemetry.calls.meter import CallMeter
-from engine.telemetry.limit_usage import Levels, Limited
+from engine.telemetry.limit_usage import LimitUsage, ResourceLimitSpec
 from engine.telemetry.logs import LineSink, TemplateCounter
 from engine.telemetry.provenance import RelayedCalls
-from engine.telemetry.records import Alert, LogRecord, Point, Record, Span
+from engine.telemetry.records import AlertRecord, LogRecord, MetricPoint, Record, TraceSpan
 from engine.telemetry.replicas import ReplicaSums
-from engine.telemetry.samples import AlertSeen, LevelSeen, Observation, Relayed
+from engine.telemetry.samples import AlertObservation, Observation, RelayMarker, UsageObservation
 from engine.telemetry.service_names import ServiceNames
-from engine.telemetry.upstream_lines import HandedOn
+from engine.telemetry.upstream_lines import UpstreamLineTracker
 
 if TYPE_CHECKING:
     from engine.core.types import ServiceName, SignalKind
 
-__all__ = ["Ears", "Ingest", "Limited", "Sinks"]
+__all__ = ["Ears", "Ingest", "ResourceLimitSpec", "Sinks"]
 
-MAX_STRANGERS = 256
+MAX_UNKNOWN_SERVICES = 256
 """Maximum number of unknown service names to log, so that a large cluster does not flood the log."""
-AHEAD_S = 5.0
+MAX_CLOCK_SKEW_S = 5.0
 """How far in the future a record's timestamp may be."""
 
 log = structlog.get_logger()
@@ -39,24 +39,24 @@ class Sinks(msgspec.Struct, frozen=True):
     """The callbacks that receive ingested telemetry."""
 
     see: Callable[[Observation], None]
-    keep: Callable[[Sequence[Point | LogRecord | Span], int], None] | None = None
+    keep: Callable[[Sequence[MetricPoint | LogRecord | TraceSpan], int], None] | None = None
     """Receives all metrics and spans for storage, with the current time in Unix milliseconds."""
-    remember: Callable[[Point | Span], None] | None = None
+    remember: Callable[[MetricPoint | TraceSpan], None] | None = None
     """Receives the metrics and spans of the fleet's services, for diagnosis."""
     on_line: LineSink | None = None
     """Gets the text of each log line. Only the engine sets this."""
 
 
-def _by(now_s: float, record: Record) -> Record:
+def _clamp_to_now(now_s: float, record: Record) -> Record:
     """Move a record from the future to ``now_s``. It would make all other senders' data look stale."""
-    if isinstance(record, Point) and not record.t <= now_s + AHEAD_S:
+    if isinstance(record, MetricPoint) and not record.t <= now_s + MAX_CLOCK_SKEW_S:
         return msgspec.structs.replace(record, t=now_s)
-    if isinstance(record, Span) and not record.end_s <= now_s + AHEAD_S:
+    if isinstance(record, TraceSpan) and not record.end_s <= now_s + MAX_CLOCK_SKEW_S:
         return msgspec.structs.replace(record, t=now_s - record.duration_ms / 1_000)
     return record
 
 
-def _only_behind(manifest: Manifest) -> "dict[str, ServiceName]":
+def _sole_http_callees(manifest: Manifest) -> "dict[str, ServiceName]":
     """Map each service with exactly one HTTP dependency to it, to attribute that one's errors in its log."""
     asked: dict[str, set[ServiceName]] = {}
     for call in manifest.call:
@@ -70,7 +70,7 @@ class Ingest:
 
     def __init__(
         self,
-        bounds: Mapping[tuple[str, str], Limited],
+        bounds: Mapping[tuple[str, str], ResourceLimitSpec],
         manifest: Manifest | None,
         ears: Sinks,
     ) -> None:
@@ -89,8 +89,11 @@ class Ingest:
         self._calls_relayed = RelayedCalls()
         self._replicas = ReplicaSums()
         self._alerts = AlertOrder()
-        behind = _only_behind(manifest) if manifest is not None else {}
-        self._handed_on, self._handed_on_relayed = HandedOn(behind), HandedOn(behind)
+        behind = _sole_http_callees(manifest) if manifest is not None else {}
+        self._handed_on, self._handed_on_relayed = (
+            UpstreamLineTracker(behind),
+            UpstreamLineTracker(behind),
+        )
         callers = [call.caller for call in manifest.call] if manifest is not None else []
         self._speakers = ServiceNames(dict.fromkeys([*self._services, *callers]), known)
         """Matcher for the services and their external callers."""
@@ -100,7 +103,7 @@ class Ingest:
             (self.names.match(service) or service, metric): bound
             for (service, metric), bound in bounds.items()
         }
-        self._levels, self._levels_relayed = Levels(limits), Levels(limits)
+        self._levels, self._levels_relayed = LimitUsage(limits), LimitUsage(limits)
         self._templates: dict[tuple[str, bool], TemplateCounter] = {}
         """Log template counters, keyed by service and by whether the lines were relayed."""
 
@@ -123,43 +126,43 @@ class Ingest:
         own = [self._named(record, self._handed_on, unknown) for record in records]
         copied = [self._named(record, self._handed_on_relayed, unknown) for record in relayed]
         self._tell_strangers(unknown)
-        timely = [_by(now_ms / 1_000, record) for record in (*own, *copied)]
+        timely = [_clamp_to_now(now_ms / 1_000, record) for record in (*own, *copied)]
         for seen in [
             *self.observations(timely[: len(own)], now_ms),
             *self.observations(timely[len(own) :], now_ms, relayed=True),
         ]:
             self._see(seen)
         self._count_calls(own, copied, now_ms)
-        summed = self._replicas.summed([it for it in timely if isinstance(it, Point)])
-        spans = [it for it in timely if isinstance(it, Span)]
+        summed = self._replicas.summed([it for it in timely if isinstance(it, MetricPoint)])
+        spans = [it for it in timely if isinstance(it, TraceSpan)]
         if self._keep is not None:
             # Log lines are stored only as templates, which go through ``see``.
             self._keep([*summed, *spans], now_ms)
         if self._remember is not None:
             # Diagnosis joins spans in the order of their end times.
             spans.sort(key=lambda span: span.end_s)
-            told: list[Point | Span] = [*summed, *spans]
+            told: list[MetricPoint | TraceSpan] = [*summed, *spans]
             for each in told:
                 if each.service not in unknown:
                     self._remember(each)
 
     def _count_calls(self, own: Sequence[Record], copied: Sequence[Record], now_ms: int) -> None:
         """Emit call statistics for each link. The meter gets the senders' timestamps and learns their lag."""
-        copies = [it for it in copied if isinstance(it, Point | Span)]
+        copies = [it for it in copied if isinstance(it, MetricPoint | TraceSpan)]
         self._calls_relayed.note(copies, now_ms)
         if copies:
-            self._see(Relayed(now_ms, "", ""))
+            self._see(RelayMarker(now_ms, "", ""))
         if self._calls is None:
             return
         for record in (*own, *copies):
-            if isinstance(record, Point | Span):
+            if isinstance(record, MetricPoint | TraceSpan):
                 self._calls.take(record)
         for reading in self._calls.readings(now_ms):
             self._see(reading)
             if self._calls_relayed.tell_of(reading.caller, reading.callee, now_ms):
-                self._see(Relayed(now_ms, reading.caller, reading.callee))
+                self._see(RelayMarker(now_ms, reading.caller, reading.callee))
 
-    def _named(self, record: Record, handed_on: HandedOn, unknown: set[str]) -> Record:
+    def _named(self, record: Record, handed_on: UpstreamLineTracker, unknown: set[str]) -> Record:
         """Return ``record`` with the manifest's spelling of its service, or add the name to ``unknown``."""
         name = self.names.match(record.service)
         if name is None:
@@ -174,7 +177,7 @@ class Ingest:
         if not self._services:
             return
         named = {name for name in unknown - self._strangers if self._speakers.match(name) is None}
-        new = sorted(named)[: MAX_STRANGERS - len(self._strangers)]
+        new = sorted(named)[: MAX_UNKNOWN_SERVICES - len(self._strangers)]
         if new:
             self._strangers.update(new)
             log.warning("telemetry_of_no_service", named=new, manifest=str(self.names))
@@ -188,16 +191,16 @@ class Ingest:
         """One level per timestamp, emitted after all series of that timestamp were processed."""
         limited = self._levels_relayed if relayed else self._levels
         for record in records:
-            if isinstance(record, Alert):
+            if isinstance(record, AlertRecord):
                 at_ms = round(record.t * 1_000)
                 firing, fingerprint = record.firing, record.fingerprint
-                seen = AlertSeen(
+                seen = AlertObservation(
                     *(at_ms, record.service, fingerprint, firing, relayed),
                     heard_ms=now_ms,
                     name=record.name,
                 )
                 found += [seen] if self._alerts.is_news(record, now_ms) else []
-            elif isinstance(record, Point):
+            elif isinstance(record, MetricPoint):
                 used = limited.take(record)
                 if used is not None:
                     levels[round(record.t * 1_000), record.service, used[0]] = used[1]
@@ -208,7 +211,7 @@ class Ingest:
                     self._templates[record.service, relayed] = counter
                 if counter is not None:
                     counter.add(record.severity, record.body, record.stack)
-        found += [LevelSeen(*key, share, relayed) for key, share in levels.items()]
+        found += [UsageObservation(*key, share, relayed) for key, share in levels.items()]
         for (service, is_copy), counter in self._templates.items():
             if is_copy is relayed:
                 found += counter.seen(now_ms, service, relayed=relayed)

@@ -1,7 +1,7 @@
 """Recognition of known failure causes from log messages. No I/O.
 
 Most causes need a person: a restart does not free a disk, renew a certificate or fix a third
-party's service. A few are fixed by a restart (``Cause.restart_mends``) but are visible only in the
+party's service. A few are fixed by a restart (``KnownCause.restart_mends``) but are visible only in the
 log. Callers pass only warnings and errors, because at lower levels the same words appear in
 settings, plans and reports.
 
@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from engine.telemetry.cause_patterns import RATHER, SIGNS
+from engine.telemetry.cause_patterns import CAUSE_OVERRIDES, CAUSE_PATTERNS
 
 MAX_CHARACTERS = 4_096
 """Maximum number of characters examined per line."""
@@ -24,7 +24,7 @@ MAX_HOST = 253
 """Maximum length of a host name (RFC 1035)."""
 
 
-class Cause(msgspec.Struct, frozen=True):
+class KnownCause(msgspec.Struct, frozen=True):
     """A known failure cause and its remedy."""
 
     name: str
@@ -39,7 +39,7 @@ class Cause(msgspec.Struct, frozen=True):
     """Whether a restart fixes it, at least temporarily, so that it need not be escalated."""
 
 
-class Sign(NamedTuple):
+class CauseMatch(NamedTuple):
     """A known cause and the log text that matched it."""
 
     cause: str
@@ -47,134 +47,136 @@ class Sign(NamedTuple):
     """The lower-case substring that matched, used to locate the match in the line."""
 
 
-CAUSES: Mapping[str, Cause] = {
-    "disk-full": Cause("a disk is full", "free space on the disk, or enlarge it"),
-    "shared-memory-full": Cause(
+CAUSES: Mapping[str, KnownCause] = {
+    "disk-full": KnownCause("a disk is full", "free space on the disk, or enlarge it"),
+    "shared-memory-full": KnownCause(
         "its shared memory is used up",
         "give its container more of it (shm_size), or have it use less",
     ),
-    "database-full": Cause(
+    "database-full": KnownCause(
         "a database has no room left",
         "enlarge what the line names (a tablespace, a file group, a log), or free room in it",
     ),
-    "inodes-used-up": Cause(
+    "inodes-used-up": KnownCause(
         "a disk takes no more files",
         "delete files there: its inodes are used up, whatever its space",
     ),
-    "kernel-limit": Cause(
+    "kernel-limit": KnownCause(
         "a limit of the machine's kernel is reached",
         "raise the limit on what the line could not create, or end what holds so many",
     ),
-    "data-not-saved": Cause(
+    "data-not-saved": KnownCause(
         "it cannot save its data",
         "read above in its log why: a full disk, a missing permission or too little memory",
     ),
-    "disk-broken": Cause("a disk fails", "replace the disk, or move the data to another"),
-    "read-only": Cause(
+    "disk-broken": KnownCause("a disk fails", "replace the disk, or move the data to another"),
+    "read-only": KnownCause(
         "a disk takes no writes",
         "see whether it was made read-only, or its file system broke (dmesg)",
         may_come_with_release=True,
     ),
-    "data-damaged": Cause("stored data is damaged", "restore the data from a backup"),
-    "certificate-expired": Cause(
+    "data-damaged": KnownCause("stored data is damaged", "restore the data from a backup"),
+    "certificate-expired": KnownCause(
         "a certificate has expired", "renew the certificate, and load it where it is served"
     ),
-    "certificate-out-of-time": Cause(
+    "certificate-out-of-time": KnownCause(
         "a certificate is not valid at this time", "compare its dates with the machine's clock"
     ),
-    "tls-rejected": Cause(
+    "tls-rejected": KnownCause(
         "clients cannot establish TLS with it",
         "check its certificate's host names and chain, and its TLS settings",
         may_come_with_release=True,
     ),
-    "license-expired": Cause("a license has expired", "renew the license"),
-    "quota-used-up": Cause("a quota is used up", "raise the quota, or pay the account's bill"),
-    "credential-refused": Cause(
+    "license-expired": KnownCause("a license has expired", "renew the license"),
+    "quota-used-up": KnownCause("a quota is used up", "raise the quota, or pay the account's bill"),
+    "credential-refused": KnownCause(
         "a password or key is refused",
         "renew the password or key, and give it to the service",
         may_come_with_release=True,
     ),
-    "permission-denied": Cause(
+    "permission-denied": KnownCause(
         "a permission is missing",
         "grant the service's account what the line says it may not do",
         may_come_with_release=True,
     ),
-    "rights-refused": Cause(
+    "rights-refused": KnownCause(
         "a permission is missing",
         "grant the account that the service uses what the line says it may not do",
         may_come_with_release=True,
     ),
-    "clock-wrong": Cause("a machine's clock is wrong", "set the clock, and keep it set by NTP"),
-    "name-not-resolved": Cause(
+    "clock-wrong": KnownCause(
+        "a machine's clock is wrong", "set the clock, and keep it set by NTP"
+    ),
+    "name-not-resolved": KnownCause(
         "a host's name is unknown",
         "correct the name in the settings or in DNS",
         may_come_with_release=True,
     ),
-    "settings-refused": Cause(
+    "settings-refused": KnownCause(
         "its configuration is refused",
         "correct what the line names, and start it again",
         may_come_with_release=True,
     ),
-    "workers-used-up": Cause(
+    "workers-used-up": KnownCause(
         "all its workers are busy",
         "find what its workers wait for, or allow it more of them",
         may_pass=True,
     ),
-    "locked": Cause(
+    "locked": KnownCause(
         "somebody holds a lock that it waits for",
         "find who holds the lock, and end that session or process",
         may_pass=True,
     ),
-    "memory-used-up": Cause(
+    "memory-used-up": KnownCause(
         "it has no memory left",
         "find what in it keeps memory, or allow it more",
         may_pass=True,
         restart_mends=True,
     ),
-    "memory-limit": Cause(
+    "memory-limit": KnownCause(
         "a limit on memory in its settings is reached",
         "raise the limit that the line names, or find what needs so much",
         may_come_with_release=True,
         may_pass=True,
     ),
-    "threads-used-up": Cause(
+    "threads-used-up": KnownCause(
         "it can start no more threads",
         "find what in it starts so many, or allow it more (pids limit)",
         may_pass=True,
         restart_mends=True,
     ),
-    "files-used-up": Cause(
+    "files-used-up": KnownCause(
         "it has too many files or connections open",
         "find what in it leaves them open, or allow it more",
         may_pass=True,
         restart_mends=True,
     ),
-    "connections-used-up": Cause(
+    "connections-used-up": KnownCause(
         "all connections that it may have are in use",
         "find what holds them, or allow more",
         may_pass=True,
         restart_mends=True,
     ),
-    "dependency-fails": Cause(
+    "dependency-fails": KnownCause(
         "a service that it calls answers with errors", "tell whoever runs the called service"
     ),
 }
 """The known causes by ID. If a line matches several, the first in this table wins."""
 
 
-def _compiled() -> tuple[tuple[Sign, re.Pattern[str] | None], ...]:
-    rows: list[tuple[Sign, re.Pattern[str] | None]] = []
+def _compiled() -> tuple[tuple[CauseMatch, re.Pattern[str] | None], ...]:
+    rows: list[tuple[CauseMatch, re.Pattern[str] | None]] = []
     for cause in CAUSES:
-        for sign in SIGNS.get(cause, ()):
+        for sign in CAUSE_PATTERNS.get(cause, ()):
             words, pattern = (sign, "") if isinstance(sign, str) else sign
-            rows.append((Sign(cause, words), re.compile(pattern) if pattern else None))
+            rows.append((CauseMatch(cause, words), re.compile(pattern) if pattern else None))
     return tuple(rows)
 
 
 _ROWS = _compiled()
-_RATHER = {
+_OVERRIDES = {
     cause: tuple((re.compile(pattern), other) for pattern, other in rows)
-    for cause, rows in RATHER.items()
+    for cause, rows in CAUSE_OVERRIDES.items()
 }
 _PLAIN_ROWS = tuple(row for row in _ROWS if row[0].words.isascii())
 _QUOTED = re.compile(r"""(?<!\\)"(?:[^"\\]++|\\.)*+"|(?<![\w\\])'(?:[^'\\]++|\\.)*+'""", re.DOTALL)
@@ -188,7 +190,7 @@ _STATES_ERROR = re.compile(
 )
 _BEFORE = 64
 """Number of characters before a quotation that are searched for an error field name."""
-_OVER = re.compile(
+_RESOLVED = re.compile(
     # A retry that succeeded.
     r"\b(?:retry|retried|retries|attempts?)\b.{0,60}\b(?:succeeded|successful|worked)\b"
     r"|\bsucceeded (?:after|on|at)\b|\brecovered\b"
@@ -198,7 +200,7 @@ _OVER = re.compile(
     r"|\[(?:resolved|cleared)\]|^(?:resolved|cleared|ok)\b[: ]|\bback to normal\b"
     r"|\b(?:clear|resolv|releas|remov)(?:ed|ing|es) .{0,40}\b(?:alarm|alert|block)s?\b"
 )
-_SUPPOSED = re.compile(
+_HYPOTHETICAL = re.compile(
     r"\b(?:if|when|whenever|whether|unless|until|in case|avoid|prevent|simulat\w{1,4}|retry on|no errors?|enabled|configured"
     r"|deleted|removed|renewed|replaced)\b"
 )
@@ -206,17 +208,17 @@ _SUPPOSED = re.compile(
 
 
 @lru_cache(maxsize=4_096)
-def is_told_in(typed_line: str) -> bool:
+def reports_known_cause(typed_line: str) -> bool:
     """Check whether a line without a level, as from Go's logger or SQL Server, names a known cause.
 
     The line's variable parts must be masked, so that the cache works per template. An HTTP error
     status does not count, because any request log line can contain one.
     """
-    sign = sign_in(typed_line)
+    sign = match_cause(typed_line)
     if sign is None or sign.cause == "dependency-fails":
         return False
     before = typed_line.lower().partition(sign.words)[0]
-    return _SUPPOSED.search(before) is None
+    return _HYPOTHETICAL.search(before) is None
 
 
 def cause_in(text: str) -> str:
@@ -224,40 +226,40 @@ def cause_in(text: str) -> str:
 
     ``text`` is an unmasked log message of level warning or higher.
     """
-    sign = sign_in(text)
+    sign = match_cause(text)
     return sign.cause if sign is not None else ""
 
 
-def sign_in(text: str) -> Sign | None:
+def match_cause(text: str) -> CauseMatch | None:
     """Return the first known cause in ``text`` with the substring that matched, or None."""
     lowered = text[:MAX_CHARACTERS].lower()
     rows = _PLAIN_ROWS if lowered.isascii() else _ROWS
     candidates = [row for row in rows if row[0].words in lowered]
     if not candidates:
         return None
-    said = _QUOTED.sub(_stated, " ".join(lowered.split()))
-    if _OVER.search(said) is not None:
+    said = _QUOTED.sub(_keep_error_quote, " ".join(lowered.split()))
+    if _RESOLVED.search(said) is not None:
         return None
     for sign, pattern in candidates:
         if sign.words in said and (pattern is None or pattern.search(said) is not None):
-            cause = _rather(sign.cause, lowered)
-            return Sign(cause, sign.words) if cause else None
+            cause = _refine_cause(sign.cause, lowered)
+            return CauseMatch(cause, sign.words) if cause else None
     return None
 
 
-def _rather(cause: str, line: str) -> str:
+def _refine_cause(cause: str, line: str) -> str:
     """Reclassify ``cause`` using the whole line, including quoted paths and names."""
-    return next((it for pattern, it in _RATHER.get(cause, ()) if pattern.search(line)), cause)
+    return next((it for pattern, it in _OVERRIDES.get(cause, ()) if pattern.search(line)), cause)
 
 
-def _stated(quotation: re.Match[str]) -> str:
+def _keep_error_quote(quotation: re.Match[str]) -> str:
     """Return a quotation's text if it follows an error field name, or else only its quotes."""
     start, quote = quotation.start(), quotation[0][0]
     if _STATES_ERROR.search(quotation.string, max(0, start - _BEFORE), start) is None:
         return quote * 2
     # Nested quotes are escaped, and each level doubles the escapes, so recursion is shallow.
     inner = _ESCAPED.sub(r"\1", quotation[0][1:-1])
-    return quote + _QUOTED.sub(_stated, inner) + quote
+    return quote + _QUOTED.sub(_keep_error_quote, inner) + quote
 
 
 # --- The dependency that a line blames ------------------------------------------------------------

@@ -18,19 +18,19 @@ from typing import NamedTuple
 
 __all__ = [
     "LEVEL_WORDS",
-    "WITHIN",
-    "Stated",
+    "MAX_LEVEL_OFFSET",
+    "StatedLevel",
+    "find_level",
+    "is_error_level",
     "is_level",
-    "is_loud",
     "severity_of",
     "severity_of_number",
-    "stated_in",
     "without_harmless",
 ]
 
 MAX_LEVEL = 32
 """Maximum length of a level word."""
-WITHIN = 64
+MAX_LEVEL_OFFSET = 64
 """A level must be within this many characters after the line's timestamp."""
 MAX_CONTEXT = 400
 """Maximum length of the context fields before a level."""
@@ -65,7 +65,7 @@ LEVEL_WORDS = _by_word(
     }
 )
 """Words that are a level when they appear alone in upper case, or in a script without case."""
-_MARKS = _by_word(
+_AMBIGUOUS_WORDS = _by_word(
     {
         "critical": "важно",
         "warning": "attention",
@@ -82,7 +82,7 @@ _MARKS = _by_word(
 
 They include PostgreSQL's detail lines, which quote what failed.
 """
-_IN_FIELDS = _by_word(
+_FIELD_ONLY_WORDS = _by_word(
     {
         "critical": "f c",
         "error": "e fail failure failed exception",
@@ -92,9 +92,9 @@ _IN_FIELDS = _by_word(
     }
 )
 """Words that are a level only in a field or column that is reserved for the level."""
-_WORDS = LEVEL_WORDS | _MARKS | _IN_FIELDS
+_WORDS = LEVEL_WORDS | _AMBIGUOUS_WORDS | _FIELD_ONLY_WORDS
 _CAPITALS = {word.upper(): severity for word, severity in LEVEL_WORDS.items()}
-_BEFORE_COLON = {word.upper(): severity for word, severity in _MARKS.items()}
+_BEFORE_COLON = {word.upper(): severity for word, severity in _AMBIGUOUS_WORDS.items()}
 _BEGIN_SENTENCES = frozenset(["error", "err", "fatal", "warning", "warn"])
 """Words that give a line its severity when they start the message."""
 
@@ -152,8 +152,8 @@ _CODED = re.compile(
 IBM codes end in a severity letter, and Oracle codes are always errors.
 """
 _CODES_END = ("E: ", "W: ", "I: ", "S: ", "A: ", "ORA-", "Warning: ")
-_OF_IBM = {"A": "info", "I": "info", "W": "warning", "E": "error", "S": "critical"}
-_OF_PHP = {"R": "error", "F": "error", "P": "error", "W": "warning"}
+_IBM_LEVELS = {"A": "info", "I": "info", "W": "warning", "E": "error", "S": "critical"}
+_PHP_LEVELS = {"R": "error", "F": "error", "P": "error", "W": "warning"}
 _HARMLESS = re.compile(
     # A count of zero, or a line that only sets the log level.
     r"\b[A-Za-z]{3,12} ?[:=] ?(?:0(?![\w.:]| (?i:error|fail|fatal|crit|warn|exce))|(?:false|none|null)\b)"
@@ -164,7 +164,7 @@ _HARMLESS = re.compile(
 )
 
 
-class Stated(NamedTuple):
+class StatedLevel(NamedTuple):
     """The level that a logger wrote in a line, and the rest of the line."""
 
     severity: str
@@ -203,7 +203,7 @@ _SCALES = (
 )
 
 
-def is_loud(severity: str) -> bool:
+def is_error_level(severity: str) -> bool:
     """Check whether a severity is error or critical."""
     return severity in {"error", "critical"}
 
@@ -218,47 +218,47 @@ def is_level(word: str) -> bool:
     return word.lower() in LEVEL_WORDS
 
 
-def stated_in(text: str) -> Stated | None:
+def find_level(text: str) -> StatedLevel | None:
     """Find the level near the start of ``text``, a line without its timestamp. None if it has none."""
     if "PHP " in text or text.startswith(("Fatal error: ", "Parse error: ")):
         # PHP's own level takes precedence over that of the server that forwards the line.
-        php = _PHP.search(text, 0, 4 * WITHIN)
+        php = _PHP.search(text, 0, 4 * MAX_LEVEL_OFFSET)
         if php is not None:
-            return Stated(_OF_PHP.get(php["kind"][0], "info"), text)
+            return StatedLevel(_PHP_LEVELS.get(php["kind"][0], "info"), text)
     for found in _TOKEN.finditer(text, 0, _level_limit(text)):
         word = found[0]
         if word in _CAPITALS:
-            return Stated(_CAPITALS[word], _without(text, *found.span()))
+            return StatedLevel(_CAPITALS[word], _without_level(text, *found.span()))
         if word.lower() in _WORDS:
-            stated = _as_meant(text, word, *found.span())
+            stated = _level_from_context(text, word, *found.span())
             if stated is not None:
                 return stated
-    for marked in _MARKED.finditer(text, 0, 4 * WITHIN):
+    for marked in _MARKED.finditer(text, 0, 4 * MAX_LEVEL_OFFSET):
         severity = severity_of(marked[marked.lastgroup or 0])
         is_level = marked["pri"] is None or _FACILITY.search(text, 0, marked.start()) is not None
         if severity and is_level:
-            return Stated(severity, _without(text, *marked.span()))
+            return StatedLevel(severity, _without_level(text, *marked.span()))
     if not any(it in text for it in _CODES_END):
         return None
-    coded = _CODED.search(text, 0, 4 * WITHIN)
+    coded = _CODED.search(text, 0, 4 * MAX_LEVEL_OFFSET)
     return (
         None
         if coded is None
-        else Stated(_OF_IBM.get(coded["ibm"] or coded["named"] or "", "error"), text)
+        else StatedLevel(_IBM_LEVELS.get(coded["ibm"] or coded["named"] or "", "error"), text)
     )
 
 
 def _level_limit(text: str) -> int:
     """Return how far into ``text`` a level may be: further if only context fields precede it."""
-    if len(text) <= WITHIN:
-        return WITHIN
+    if len(text) <= MAX_LEVEL_OFFSET:
+        return MAX_LEVEL_OFFSET
     groups = _GROUPS.match(text) if text.startswith(("[", "(")) else None
-    limit = WITHIN if groups is None else max(WITHIN, groups.end() + MAX_LEVEL)
+    limit = MAX_LEVEL_OFFSET if groups is None else max(MAX_LEVEL_OFFSET, groups.end() + MAX_LEVEL)
     context = _CONTEXT.match(text, 0, MAX_CONTEXT)
     return limit if context is None else max(limit, context.end())
 
 
-def _as_meant(text: str, word: str, start: int, end: int) -> Stated | None:
+def _level_from_context(text: str, word: str, start: int, end: int) -> StatedLevel | None:
     """Return the level for an ambiguous word if its context marks it as one, or else None."""
     lowered = word.lower()
     severity = _WORDS[lowered]
@@ -268,20 +268,20 @@ def _as_meant(text: str, word: str, start: int, end: int) -> Stated | None:
             or _BEGINNING.match(text[:start].lower()) is not None
             or (lowered in LEVEL_WORDS and _NAMED.search(text, 0, start) is not None)
         ):
-            return Stated(severity, _without(text, start, end))
+            return StatedLevel(severity, _without_level(text, start, end))
         if text[max(0, start - 2) : start] == "  ":
-            return Stated(
+            return StatedLevel(
                 severity, text
             )  # The last column: ``spid51      Error: 9002, Severity: 17``.
-    if lowered in _IN_FIELDS:
+    if lowered in _FIELD_ONLY_WORDS:
         return None
     if _CLOSED.match(text, end) is not None and _OPENED.search(text, 0, start) is not None:
-        return Stated(severity, _without(text, start, end))
+        return StatedLevel(severity, _without_level(text, start, end))
     begins = start == 0 and text[end : end + 1] == " " and lowered in _BEGIN_SENTENCES
-    return Stated(severity, text) if begins else None
+    return StatedLevel(severity, text) if begins else None
 
 
-def _without(text: str, start: int, end: int) -> str:
+def _without_level(text: str, start: int, end: int) -> str:
     """Remove the level at ``start..end`` from ``text``, with its brackets or separator."""
     closed = _CLOSED.match(text, end)
     if closed is not None:

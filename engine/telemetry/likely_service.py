@@ -12,18 +12,18 @@ from urllib.parse import urlsplit
 
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.telemetry.service_names import ServiceNames
-from engine.telemetry.unknown_services import Stranger, Strangers
+from engine.telemetry.unknown_services import UnknownService, UnknownServices
 
-__all__ = ["Guess", "likely_service"]
+__all__ = ["ServiceGuess", "likely_service"]
 
-CALLS_THE_SAME = 0.5
+SAME_CALLEES_BONUS = 0.5
 """Bonus for calling the same services. It equals one shared word out of two."""
-IS_HEARD = 0.6
+ALREADY_REPORTING_PENALTY = 0.6
 """Penalty for a service that already sends this type of telemetry under a known name."""
-LEAST = 0.3
+MIN_SCORE = 0.3
 """Minimum score for a suggestion: about one shared word out of three."""
-AHEAD = 0.1
-LEAST_PART = 4
+MIN_LEAD = 0.1
+MIN_SUBSTRING_LENGTH = 4
 """Minimum length for a service name to match inside a longer word, as in ``checkoutservice``."""
 SHARED_PORTS = frozenset({0, 80, 443})
 """Ports that do not identify a service, because a proxy forwards its own public address."""
@@ -32,7 +32,7 @@ _STORES = {"postgresql": "postgres", "postgres": "postgres", "redis": "redis", "
 _PARTS = re.compile(r"[A-Z]?[a-z]+|[A-Z]+|\d+")
 
 
-class Guess(NamedTuple):
+class ServiceGuess(NamedTuple):
     """A suggested service, with any evidence other than the name."""
 
     service: str
@@ -40,33 +40,36 @@ class Guess(NamedTuple):
 
 
 def likely_service(
-    stranger: Stranger, strangers: Strangers, manifest: Manifest, pages: Mapping[str, str]
-) -> Guess | None:
+    stranger: UnknownService,
+    strangers: UnknownServices,
+    manifest: Manifest,
+    pages: Mapping[str, str],
+) -> ServiceGuess | None:
     """Suggest the service that sent an unknown name's telemetry. ``pages`` maps services to URLs."""
     names = ServiceNames.of(manifest.service)
-    found = {_at(place, names, pages): place for place in sorted(stranger.reached)}
+    found = {_service_at(place, names, pages): place for place in sorted(stranger.reached)}
     found.pop("", None)
     if len(found) == 1:
         ((service, place),) = found.items()
-        return Guess(service, f"it answers at {place}, as {service} does")
+        return ServiceGuess(service, f"it answers at {place}, as {service} does")
     called = {it for text in stranger.calls for it in _called(text, names, manifest, pages)}
     scores: list[tuple[float, str, bool]] = []
     for spec in manifest.service:
         callees = {call.callee for call in manifest.call if call.caller == spec.name}
         calls_the_same = bool(called) and called <= callees
-        score = max(_likeness(stranger.name, it) for it in (spec.name, *spec.aliases))
-        score += CALLS_THE_SAME * calls_the_same
-        score -= IS_HEARD * strangers.is_heard(spec.name, stranger)
+        score = max(_name_similarity(stranger.name, it) for it in (spec.name, *spec.aliases))
+        score += SAME_CALLEES_BONUS * calls_the_same
+        score -= ALREADY_REPORTING_PENALTY * strangers.is_heard(spec.name, stranger)
         scores.append((score, spec.name, calls_the_same))
     scores.sort(reverse=True)
     (score, service, calls_the_same), *others = scores
-    if score < LEAST or (others and score - others[0][0] < AHEAD):
+    if score < MIN_SCORE or (others and score - others[0][0] < MIN_LEAD):
         return None
     why = f"it calls {', '.join(sorted(called))}, as {service} does" if calls_the_same else ""
-    return Guess(service, why)
+    return ServiceGuess(service, why)
 
 
-def _at(place: str, names: ServiceNames, pages: Mapping[str, str]) -> str:
+def _service_at(place: str, names: ServiceNames, pages: Mapping[str, str]) -> str:
     """Return the service at ``host:port``, or an empty string unless there is exactly one."""
     named = names.match_place(place)
     if named is not None:
@@ -87,7 +90,7 @@ def _called(
     text: str, names: ServiceNames, manifest: Manifest, pages: Mapping[str, str]
 ) -> Iterator[str]:
     """Yield the service that an address, a name or a unique database type refers to, if any."""
-    service = _at(text, names, pages)
+    service = _service_at(text, names, pages)
     stores = [it.name for it in manifest.service if it.kind == _STORES.get(text.lower())]
     if service:
         yield service
@@ -96,12 +99,12 @@ def _called(
 
 
 @lru_cache(maxsize=8_192)
-def _likeness(name: str, service: str) -> float:
+def _name_similarity(name: str, service: str) -> float:
     """Return the share of words common to both names; at least 0.5 if ``name`` contains ``service``."""
     ours, theirs = _words(service), _words(name)
     share = len(ours & theirs) / (len(ours | theirs) or 1)
     plain, within = "".join(_parts(service)), "".join(_parts(name))
-    is_part = len(plain) >= LEAST_PART and plain in within
+    is_part = len(plain) >= MIN_SUBSTRING_LENGTH and plain in within
     return max(share, 0.5 * is_part)
 
 
@@ -112,4 +115,6 @@ def _parts(name: str) -> list[str]:
 
 def _words(name: str) -> frozenset[str]:
     """Return the words of a name without plural endings, so that ``bookings`` equals ``booking``."""
-    return frozenset(it.removesuffix("s") if len(it) >= LEAST_PART else it for it in _parts(name))
+    return frozenset(
+        it.removesuffix("s") if len(it) >= MIN_SUBSTRING_LENGTH else it for it in _parts(name)
+    )

@@ -8,18 +8,18 @@ from collections.abc import Mapping
 from typing import Protocol
 
 from engine.core.types import SignalKind
-from engine.telemetry.records import Kind, Point
+from engine.telemetry.records import MetricKind, MetricPoint
 
-__all__ = ["Levels", "Limited"]
+__all__ = ["LimitUsage", "ResourceLimitSpec"]
 
-LASTS_S = 120.0
+STALE_AFTER_S = 120.0
 """A series without samples for this long is dropped, because its process has probably exited."""
 MAX_SERIES = 1_000
 """Maximum number of series per limit. Further series are ignored."""
 
 
-class Limited(Protocol):
-    """A configured limit for a metric (``engine.config.loader.Bound``)."""
+class ResourceLimitSpec(Protocol):
+    """A configured limit for a metric (``engine.config.loader.MetricLimitConfig``)."""
 
     @property
     def kind(self) -> SignalKind:
@@ -32,10 +32,10 @@ class Limited(Protocol):
         ...
 
 
-class Levels:
+class LimitUsage:
     """Tracks the latest usage of each series, as a share of its limit."""
 
-    def __init__(self, bounds: Mapping[tuple[str, str], Limited]) -> None:
+    def __init__(self, bounds: Mapping[tuple[str, str], ResourceLimitSpec]) -> None:
         """Create a tracker for ``bounds``, the limits by service and metric."""
         self._bounds = bounds
         self._shares: dict[tuple[str, str], dict[tuple[str, str], tuple[float, float]]] = {}
@@ -46,9 +46,9 @@ class Levels:
         """The (service, metric) keys of the limits that have received samples."""
         return frozenset(self._shares)
 
-    def take(self, point: Point) -> tuple[SignalKind, float] | None:
+    def take(self, point: MetricPoint) -> tuple[SignalKind, float] | None:
         """Record ``point`` and return its resource type and highest usage, or None if it has no limit."""
-        if not self._bounds or point.kind is not Kind.GAUGE:
+        if not self._bounds or point.kind is not MetricKind.GAUGE:
             return None
         names = (point.metric, point.metric.partition("{")[0])
         limit = next(
@@ -57,7 +57,7 @@ class Levels:
         if limit is None:
             return None
         bound, known = self._bounds[limit], self._shares.get(limit, {})
-        known = {key: it for key, it in known.items() if it[0] > point.t - LASTS_S}
+        known = {key: it for key, it in known.items() if it[0] > point.t - STALE_AFTER_S}
         series = (point.metric, point.source)
         if series in known or len(known) < MAX_SERIES:
             known[series] = (point.t, point.value / bound.limit)

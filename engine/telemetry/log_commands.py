@@ -14,7 +14,7 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import Protocol
 
 from engine.core.clock import Clock
-from engine.core.process.parent_watch import dying_with
+from engine.core.process.parent_watch import die_with_parent_hook
 from engine.remediation.orchestrators.docker.logs import docker_logs
 from engine.remediation.orchestrators.kubernetes.logs import kubectl_logs
 from engine.remediation.orchestrators.systemd.logs import journalctl
@@ -23,38 +23,38 @@ from engine.telemetry.logs import LineAssembler
 __all__ = [
     "Argv",
     "CommandLog",
-    "Journal",
+    "CommandOutput",
+    "JournalFollower",
     "JournalUnit",
-    "Opened",
-    "Printed",
+    "LogOpener",
+    "command_output",
     "docker_logs",
+    "fixed_command",
     "journalctl",
     "kubectl_logs",
-    "printed_by",
-    "printing",
 ]
 
 MAX_WAITING = 10_000
 """Maximum number of lines buffered between polls. The oldest are dropped and counted."""
 READ_BYTES = 65_536
-AGAIN_S = (1.0, 2.0, 5.0, 15.0)
+RESTART_DELAYS_S = (1.0, 2.0, 5.0, 15.0)
 """Delays before restarting a command that exited. The last one repeats indefinitely."""
 STEADY_S = 60.0
 """A command that ran for this long resets the restart delay."""
 
-OWN = b"\0"
+TOOL_MESSAGE_PREFIX = b"\0"
 """Prefix that marks a line as the tool's own error message, not a log line."""
-SPEAKS_APART = frozenset({"kubectl"})
+SEPARATE_STDERR_TOOLS = frozenset({"kubectl"})
 """Tools whose stderr contains only their own messages. Others forward the container's stderr."""
-MAX_OWN = 65_536
-NO_TROUBLE = (b"Found ", b"Default")
+MAX_STDERR_BYTES = 65_536
+HARMLESS_PREFIXES = (b"Found ", b"Default")
 """Prefixes of kubectl's messages about which pod and container it selected."""
 
 _UNIT = re.compile(rb'"_?(?:SYSTEMD_)?(?:USER_)?UNIT":"([^"]+)"')
 """Matches journald's unit fields only, because quotes inside a message are escaped."""
 
 
-class Printed(Protocol):
+class CommandOutput(Protocol):
     """The output stream of a command."""
 
     async def read(self, most: int, /) -> bytes:
@@ -64,17 +64,17 @@ class Printed(Protocol):
 
 Argv = Callable[[int], Sequence[str]]
 """Returns the command that follows a log from a given Unix time. 0 means from now on."""
-Opened = Callable[[int], AbstractAsyncContextManager[Printed]]
+LogOpener = Callable[[int], AbstractAsyncContextManager[CommandOutput]]
 """Opens a log command's output, wherever the command runs. Raises ``OSError`` on failure."""
 
 
-def printed_by(command: Sequence[str]) -> Argv:
+def fixed_command(command: Sequence[str]) -> Argv:
     """Wrap a user-supplied ``command`` as an ``Argv`` that ignores the start time."""
     return lambda _since_s: command
 
 
 @asynccontextmanager
-async def printing(argv: Sequence[str]) -> AsyncGenerator[Printed]:
+async def command_output(argv: Sequence[str]) -> AsyncGenerator[CommandOutput]:
     """Run ``argv`` and yield its output, including errors.
 
     The command is killed when the context exits or this process dies.
@@ -82,30 +82,34 @@ async def printing(argv: Sequence[str]) -> AsyncGenerator[Printed]:
     Raises:
         OSError: The command cannot be started.
     """
-    is_apart = argv[0] in SPEAKS_APART
+    is_apart = argv[0] in SEPARATE_STDERR_TOOLS
     try:
         process = await asyncio.create_subprocess_exec(
             *argv,
             stdin=asyncio.subprocess.DEVNULL,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE if is_apart else asyncio.subprocess.STDOUT,
-            preexec_fn=dying_with(os.getpid()),
+            preexec_fn=die_with_parent_hook(os.getpid()),
         )
     except OSError as error:
         raise OSError(f"cannot be started: {error.strerror}; is it installed?") from None
     assert process.stdout is not None
-    printed = process.stdout if process.stderr is None else _Apart(process.stdout, process.stderr)
+    printed = (
+        process.stdout
+        if process.stderr is None
+        else _SeparateStderr(process.stdout, process.stderr)
+    )
     try:
         yield printed
     finally:
         if process.returncode is None:
             process.kill()
         await process.wait()
-        if isinstance(printed, _Apart):
+        if isinstance(printed, _SeparateStderr):
             await printed.close()
 
 
-class _Apart:
+class _SeparateStderr:
     """Stream of a tool's stdout, followed at the end by its last stderr message."""
 
     def __init__(self, said: asyncio.StreamReader, own: asyncio.StreamReader) -> None:
@@ -121,7 +125,7 @@ class _Apart:
             return chunk
         self._is_over = True
         words = await self._listening
-        return b"\n" + OWN + words + b"\n" if words else b""
+        return b"\n" + TOOL_MESSAGE_PREFIX + words + b"\n" if words else b""
 
     async def close(self) -> None:
         """Stop reading stderr."""
@@ -131,21 +135,23 @@ class _Apart:
     async def _last_words(self) -> bytes:
         kept = b""
         while chunk := await self._own.read(READ_BYTES):
-            kept = (kept + chunk)[-MAX_OWN:]
-        said = (it for it in reversed(kept.splitlines()) if it and not it.startswith(NO_TROUBLE))
+            kept = (kept + chunk)[-MAX_STDERR_BYTES:]
+        said = (
+            it for it in reversed(kept.splitlines()) if it and not it.startswith(HARMLESS_PREFIXES)
+        )
         return next(said, b"")
 
 
 class CommandLog:
     """Buffers the output lines of one log command, and restarts the command when it exits."""
 
-    def __init__(self, argv: Argv, clock: Clock, opened: Opened | None = None) -> None:
+    def __init__(self, argv: Argv, clock: Clock, opened: LogOpener | None = None) -> None:
         """Follow ``argv`` locally, or through ``opened`` if another process must run it."""
         self.trouble = ""
         """Why the command is not running, or empty while it runs."""
         self.lost = 0
         self._argv = argv
-        self._opened = opened or (lambda since_s: printing(argv(since_s)))
+        self._opened = opened or (lambda since_s: command_output(argv(since_s)))
         self._clock = clock
         self._waiting: deque[bytes] = deque()
 
@@ -166,7 +172,7 @@ class CommandLog:
             self.trouble = f"{self._argv(0)[0]} ended: {last or 'without a word'}"
             # Resume from the exit time, so that lines logged in the meantime are not lost.
             since_s = ended_s
-            await asyncio.sleep(AGAIN_S[min(failures, len(AGAIN_S) - 1)])
+            await asyncio.sleep(RESTART_DELAYS_S[min(failures, len(RESTART_DELAYS_S) - 1)])
 
     async def _follow(self, since_s: int) -> str:
         """Buffer the command's output until it exits, then return its last line or the error."""
@@ -177,12 +183,12 @@ class CommandLog:
                 while chunk := await printed.read(READ_BYTES):
                     found = lines.feed(chunk)
                     last = found[-1] if found else last
-                    self._take([it for it in found if not it.startswith(OWN)])
+                    self._take([it for it in found if not it.startswith(TOOL_MESSAGE_PREFIX)])
         except OSError as error:
             return str(error)
         finally:
             self.lost += lines.dropped
-        return last.removeprefix(OWN)[:200].decode(errors="replace")
+        return last.removeprefix(TOOL_MESSAGE_PREFIX)[:200].decode(errors="replace")
 
     def _take(self, lines: list[bytes]) -> None:
         self._waiting.extend(lines)
@@ -191,7 +197,7 @@ class CommandLog:
             self.lost += 1
 
 
-class Journal:
+class JournalFollower:
     """One ``journalctl`` process for many units, whose lines are split by journald's unit fields."""
 
     def __init__(self, units: Sequence[str], clock: Clock, *, user: bool = False) -> None:
@@ -213,7 +219,7 @@ class Journal:
 class JournalUnit:
     """The line source for one unit of a shared journal."""
 
-    def __init__(self, journal: Journal, unit: str) -> None:
+    def __init__(self, journal: JournalFollower, unit: str) -> None:
         self._journal = journal
         self._unit = unit
 

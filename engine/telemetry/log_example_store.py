@@ -10,8 +10,8 @@ from pathlib import Path
 import msgspec
 import structlog
 
-from engine.core.io.files import begin_anew, open_or_begin
-from engine.core.io.sqlite_files import reading
+from engine.core.io.files import open_or_recreate_database, recreate_database
+from engine.core.io.sqlite_files import open_sqlite_readonly
 from engine.telemetry.log_examples import LogExample
 
 __all__ = ["FILE_NAME", "LogExampleStore", "read_examples"]
@@ -52,13 +52,13 @@ class LogExampleStore:
             if self._db is None or not self._path.exists():
                 self.close()
                 self._path.touch(mode=0o600)
-                self._db = open_or_begin(self._path, _SCHEMA)
+                self._db = open_or_recreate_database(self._path, _SCHEMA)
             try:
                 _insert(self._db, incident, example)
             except sqlite3.OperationalError:
                 raise
             except sqlite3.DatabaseError:
-                self._db = begin_anew(self._db, self._path, _SCHEMA)
+                self._db = recreate_database(self._db, self._path, _SCHEMA)
                 _insert(self._db, incident, example)
         except (sqlite3.Error, OSError) as error:
             log.warning("log_example_not_stored", path=str(self._path), error=str(error))
@@ -87,7 +87,7 @@ def read_examples(path: Path, incident: str) -> list[LogExample]:
     """Return the examples of ``incident``, oldest first; none if the file is missing or damaged."""
     query = "SELECT example FROM examples WHERE incident = ? ORDER BY id LIMIT ?"
     try:
-        with reading(path, MAX_ROW_BYTES) as db:
+        with open_sqlite_readonly(path, MAX_ROW_BYTES) as db:
             rows = db.execute(query, (incident, MAX_PER_INCIDENT))
             return [msgspec.json.decode(blob, type=LogExample) for (blob,) in rows]
     except (sqlite3.Error, msgspec.DecodeError, TypeError):

@@ -11,10 +11,10 @@ from typing import NamedTuple
 
 import msgspec
 
-from engine.core.truncate import in_the_middle
+from engine.core.truncate import truncate_middle
 from engine.telemetry.log_redaction import redact_example
 from engine.telemetry.records import MAX_BODY
-from engine.telemetry.severity import is_frame, names_thrown
+from engine.telemetry.severity import is_frame, names_exception
 
 __all__ = ["LogExample", "RecentExamples", "shortened_trace"]
 
@@ -121,7 +121,7 @@ class _Event:
         if self.is_chained:
             return True
         is_first_exception = is_failure and self._count == self.gap == 0
-        return is_first_exception and names_thrown(line) and not names_thrown(self.first)
+        return is_first_exception and names_exception(line) and not names_exception(self.first)
 
 
 class _Occurrence(NamedTuple):
@@ -209,7 +209,7 @@ class RecentExamples:
         Errors that began after ``new_since_ms`` come first, then exceptions, then the newest line.
         """
         ranked = [
-            (it.first_ms >= new_since_ms, names_thrown(template), position, template)
+            (it.first_ms >= new_since_ms, names_exception(template), position, template)
             for position, (template, (it, *_)) in enumerate(self._newest.get(service, {}).items())
             if it.is_error
             and it.at_ms >= since_ms
@@ -238,8 +238,8 @@ class RecentExamples:
             service=service,
             template=template,
             at_ms=at_ms,
-            line=in_the_middle(line, MAX_LINE),
-            trace=tuple(in_the_middle(it, MAX_FRAME) for it in trace),
+            line=truncate_middle(line, MAX_LINE),
+            trace=tuple(truncate_middle(it, MAX_FRAME) for it in trace),
         )
 
 

@@ -15,13 +15,13 @@ from pathlib import Path
 
 import msgspec
 
-from engine.core.truncate import line_within, plainly
-from engine.telemetry.encodings import HEAD_BYTES, Letters, encoding_of
-from engine.telemetry.known_causes import Sign, dependency_in, sign_in
-from engine.telemetry.samples import LogSeen
+from engine.core.truncate import truncate_log_line, unwrap_upstream_error
+from engine.telemetry.encodings import HEAD_BYTES, Utf8Transcoder, encoding_of
+from engine.telemetry.known_causes import CauseMatch, dependency_in, match_cause
+from engine.telemetry.samples import LogObservation
 from engine.telemetry.service_names import ServiceNames
-from engine.telemetry.structured import opened
-from engine.telemetry.templates import steady, typed
+from engine.telemetry.structured import structured_message
+from engine.telemetry.templates import mask_variables, normalize_numbers
 
 MAX_LINE_BYTES = 65_536
 """Maximum line length. It is large because a JSON line can contain a whole stack trace."""
@@ -34,17 +34,17 @@ names the fault, and its last is the newest.
 MAX_TEMPLATES = 64
 """Maximum number of distinct templates per service and poll."""
 MAX_TEMPLATE_CHARACTERS = 120
-MAX_LOOKED_AT = 2_048
+MAX_FAILURE_CHARACTERS = 2_048
 """Maximum number of characters examined in an error line, whose end is often most informative."""
 MAX_MASKED = 512
 BEFORE_CAUSE = 40
 """Number of characters kept before a matched cause when a line is shortened around it."""
 LEVELS = frozenset({"debug", "info", "warning", "error", "critical"})
-UNEASY_LEVELS = frozenset({"warning", "error", "critical"})
+PROBLEM_LEVELS = frozenset({"warning", "error", "critical"})
 """The levels of the lines that are searched for known causes."""
 
 
-ELSEWHERE = frozenset({"dependency-fails", "name-not-resolved"})
+DEPENDENCY_CAUSES = frozenset({"dependency-fails", "name-not-resolved"})
 """Causes that lie in the host that the line names. The swarm can fix them if that is a fleet service."""
 
 
@@ -72,14 +72,14 @@ _decoder = msgspec.json.Decoder(_Raw)
 
 def mask(text: str) -> str:
     """Return ``text`` as a one-line, length-limited template with typed placeholders."""
-    masked = typed(text[: 4 * MAX_TEMPLATE_CHARACTERS])
+    masked = mask_variables(text[: 4 * MAX_TEMPLATE_CHARACTERS])
     return " ".join(masked.split())[:MAX_TEMPLATE_CHARACTERS]
 
 
 def mask_failure(text: str) -> str:
     """Return the template of an error line, shortened so that the error and its location remain."""
-    masked = typed(plainly(text[:MAX_LOOKED_AT]))
-    return line_within(" ".join(masked.split()), MAX_TEMPLATE_CHARACTERS)
+    masked = mask_variables(unwrap_upstream_error(text[:MAX_FAILURE_CHARACTERS]))
+    return truncate_log_line(" ".join(masked.split()), MAX_TEMPLATE_CHARACTERS)
 
 
 def mask_around(text: str, words: str) -> str:
@@ -87,7 +87,7 @@ def mask_around(text: str, words: str) -> str:
     masked = mask_failure(text)
     if words in masked.lower():
         return masked
-    whole = " ".join(typed(text).split())
+    whole = " ".join(mask_variables(text).split())
     place = whole.lower().find(words)
     if place < 0:
         return masked
@@ -95,18 +95,18 @@ def mask_around(text: str, words: str) -> str:
     return f"… {whole[start:]}"[:MAX_TEMPLATE_CHARACTERS]
 
 
-def sign_of(text: str, fleet: ServiceNames) -> Sign | None:
+def match_line_cause(text: str, fleet: ServiceNames) -> CauseMatch | None:
     """Return the known cause in a line's message or fields, unless it blames a ``fleet`` service."""
-    sign = sign_in(opened(text)) or sign_in(text)
-    if sign is None or sign.cause not in ELSEWHERE:
+    sign = match_cause(structured_message(text)) or match_cause(text)
+    if sign is None or sign.cause not in DEPENDENCY_CAUSES:
         return sign
     return sign if fleet.match_host(dependency_in(text)) is None else None
 
 
-def _told(text: str, sign: Sign) -> str:
+def _cause_template(text: str, sign: CauseMatch) -> str:
     """Return the template of a line with a known cause, keeping the blamed host unmasked."""
     template = mask_around(text, sign.words)
-    host = dependency_in(text) if sign.cause in ELSEWHERE else ""
+    host = dependency_in(text) if sign.cause in DEPENDENCY_CAUSES else ""
     if host and host not in template.lower():
         template = _ADDRESS.sub(lambda _: host, template, count=1)
     return template[:MAX_TEMPLATE_CHARACTERS]
@@ -182,7 +182,7 @@ class TemplateCounter:
         """Count one parsed line. Beyond ``MAX_TEMPLATES``, new templates only increment ``overflowed``."""
         if not self._counts:
             self._causes.clear()
-        template, cause = self._read(text, is_uneasy=level in UNEASY_LEVELS)
+        template, cause = self._read(text, is_uneasy=level in PROBLEM_LEVELS)
         if self._on_line is not None:
             self._on_line(self._service, level, template, text, stack)
         key = (level, template)
@@ -198,12 +198,12 @@ class TemplateCounter:
         counts, self._counts = self._counts, {}
         return counts
 
-    def seen(self, at_ms: int, service: str, *, relayed: bool = False) -> list[LogSeen]:
-        """Return the counts as ``LogSeen`` observations, and reset them."""
-        found: list[LogSeen] = []
+    def seen(self, at_ms: int, service: str, *, relayed: bool = False) -> list[LogObservation]:
+        """Return the counts as ``LogObservation`` observations, and reset them."""
+        found: list[LogObservation] = []
         for (level, template), count in self.take().items():
-            cause = self.cause_of(template) if level in UNEASY_LEVELS else ""
-            found.append(LogSeen(at_ms, service, level, template, count, cause, relayed))
+            cause = self.cause_of(template) if level in PROBLEM_LEVELS else ""
+            found.append(LogObservation(at_ms, service, level, template, count, cause, relayed))
         return found
 
     def cause_of(self, template: str) -> str:
@@ -216,14 +216,14 @@ class TemplateCounter:
     def _read(self, text: str, *, is_uneasy: bool) -> tuple[str, str]:
         """Return a line's template and the ID of its known cause, if any."""
         if not is_uneasy:
-            text = steady(
+            text = normalize_numbers(
                 text
             )  # In warnings and errors, numbers such as 503 or 137 may identify the cause.
         known = self._masked.get((is_uneasy, text))
         if known is None:
-            sign = sign_of(text, self._fleet) if is_uneasy else None
+            sign = match_line_cause(text, self._fleet) if is_uneasy else None
             if sign is not None:
-                known = _told(text, sign), sign.cause
+                known = _cause_template(text, sign), sign.cause
             else:
                 known = (mask_failure if is_uneasy else mask)(text), ""
             if len(self._masked) >= MAX_MASKED:
@@ -244,7 +244,7 @@ class OpenLog:
         status = os.fstat(self._descriptor)
         self._identity = (status.st_dev, status.st_ino)
         self._offset = status.st_size if from_end else offset
-        self._letters: Letters | None = None
+        self._letters: Utf8Transcoder | None = None
         """Converter for the file's encoding, or None until the encoding is detected."""
 
     def is_at(self, path: Path) -> bool:
@@ -277,20 +277,20 @@ class OpenLog:
         letters.restart()
         return first + self._take(MAX_POLL_BYTES // 2, letters)
 
-    def _known_letters(self) -> Letters | None:
+    def _known_letters(self) -> Utf8Transcoder | None:
         encoding = encoding_of(os.pread(self._descriptor, HEAD_BYTES, 0))
         if encoding is not None:
-            self._letters = Letters(encoding)
+            self._letters = Utf8Transcoder(encoding)
             self._offset -= self._offset % self._letters.width
         return self._letters
 
-    def _take(self, size: int, letters: Letters) -> list[bytes]:
+    def _take(self, size: int, letters: Utf8Transcoder) -> list[bytes]:
         chunk = os.pread(self._descriptor, size, self._offset) if size else b""
         self._offset += len(chunk)
         return self.lines.feed(letters.in_utf8(chunk)) if chunk else []
 
 
-_TROUBLES: dict[type[OSError], str] = {
+_READ_ERROR_HINTS: dict[type[OSError], str] = {
     FileNotFoundError: "there is no such file; is the path right?",
     PermissionError: "we may not read it; run: chmod a+r FILE",
 }
@@ -298,7 +298,7 @@ _TROUBLES: dict[type[OSError], str] = {
 
 def read_problem(error: OSError) -> str:
     """Return why a log cannot be read, with the fix where it is known."""
-    return _TROUBLES.get(type(error), error.strerror or str(error))
+    return _READ_ERROR_HINTS.get(type(error), error.strerror or str(error))
 
 
 class Tail:

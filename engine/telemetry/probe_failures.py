@@ -8,7 +8,13 @@ from collections import deque
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from engine.telemetry.samples import USERS, HealthAnswer, HealthSeen, LinkSeen, Observation
+from engine.telemetry.samples import (
+    USERS,
+    HealthCheckResult,
+    HealthObservation,
+    LinkObservation,
+    Observation,
+)
 
 TIMEOUT = "timeout"
 REFUSED = "connection refused"
@@ -106,10 +112,10 @@ class CheckFailures:
 
     def note(self, seen: Observation) -> None:
         """Record the result in ``seen``, if it is that of a probe or a health check."""
-        if isinstance(seen, HealthSeen):
+        if isinstance(seen, HealthObservation):
             key = HEALTH_CHECK, seen.service
-            reason = "" if seen.answer is HealthAnswer.WELL else seen.reason
-        elif isinstance(seen, LinkSeen) and seen.caller == USERS:
+            reason = "" if seen.answer is HealthCheckResult.WELL else seen.reason
+        elif isinstance(seen, LinkObservation) and seen.caller == USERS:
             key, reason = (PROBE, seen.callee), seen.reason
         else:
             return

@@ -28,28 +28,37 @@ from zlib import crc32
 import msgspec
 
 from engine.telemetry.probe_failures import TIMEOUT
-from engine.telemetry.samples import HealthAnswer
+from engine.telemetry.samples import HealthCheckResult
 
-__all__ = ["Ask", "Drop", "Heard", "Place", "Told", "Visits", "address_of", "all_asked_ms"]
+__all__ = [
+    "CancelCheckRequest",
+    "CheckCompletion",
+    "CheckScheduler",
+    "RequestOutcome",
+    "RotationSlot",
+    "SendCheckRequest",
+    "address_of",
+    "all_checked_ms",
+]
 
 TURN_MS = 2_000
-CALM_EVERY = 3
+HEALTHY_EVERY = 3
 """While all checks are healthy, one turn in this many is used."""
-AGAIN_MS = 3_000
+RETRY_AFTER_MS = 3_000
 """Time without a good response before a retry. A restarting service is usually back by then."""
-PATIENCE_MS = 5_000
+REQUEST_TIMEOUT_MS = 5_000
 """Request timeout, after which a user would give up. An earlier response only counts as slow."""
-MOST_URGENT = 20
+MAX_URGENT_FAILURES = 20
 """Consecutive failures after which a URL returns to the normal rate; it may be stopped for good."""
-ONLOOKER_EVERY = 4
+OBSERVER_EVERY = 4
 """The observer gets one turn in this many rounds."""
-ONLOOKER_OF_USERS_EVERY = 2
+OBSERVER_PROBE_EVERY = 2
 """At the user-facing address, which the UI shows first, the observer gets one in this many rounds."""
-ONLOOKER_CALM_EVERY = 12
+OBSERVER_HEALTHY_EVERY = 12
 """While all checks are healthy, the observer uses one turn in this many rounds."""
 MISSED_MS = 1_000
 """A process that is later than this for its turn skips it, to avoid overlapping the next one."""
-STOOD_STILL_MS = 1_000
+STALL_MS = 1_000
 """A longer gap between two steps means that the process was stalled, and does not count as waiting."""
 FIRST_ROUND_APART_MS = 750
 """Offset between the first requests of processes that start together."""
@@ -62,22 +71,22 @@ FOLLOW_UP_EVERY_MS = 750
 ENOUGH_FAILURES = 2
 """Follow-up requests stop after this many failures."""
 MAX_OPEN_FOLLOW_UPS = 3
-SHORT_RUN = 3
+MAX_FAILURES_FOR_FOLLOW_UP = 3
 """A good response after more consecutive failures ends an outage, and needs no follow-up requests."""
 _PORTS = {"http": 80, "https": 443}
 
 
-class Place(msgspec.Struct, frozen=True):
+class RotationSlot(msgspec.Struct, frozen=True):
     """A process's position in the rotation. A ``number`` of ``agents`` or more is the observer."""
 
     number: int = 0
     agents: int = 1
 
 
-class Heard(msgspec.Struct, frozen=True):
+class RequestOutcome(msgspec.Struct, frozen=True):
     """The result and duration of one request."""
 
-    answer: HealthAnswer
+    answer: HealthCheckResult
     took_ms: int
     ago_ms: int = 0
     """Age of the result when it was reported."""
@@ -85,27 +94,27 @@ class Heard(msgspec.Struct, frozen=True):
     """Why the request failed, as defined in ``engine.telemetry.probe_failures``."""
 
 
-class Ask(msgspec.Struct, frozen=True):
+class SendCheckRequest(msgspec.Struct, frozen=True):
     """Effect: send a request, and report its result under ``number``."""
 
     number: int
     question: str
 
 
-class Drop(msgspec.Struct, frozen=True):
+class CancelCheckRequest(msgspec.Struct, frozen=True):
     """Effect: cancel the request with this number."""
 
     number: int
 
 
-class Told(msgspec.Struct, frozen=True):
+class CheckCompletion(msgspec.Struct, frozen=True):
     """Effect: report a finished check, with the result of each of its requests, oldest first."""
 
     question: str
-    heard: tuple[Heard, ...]
+    heard: tuple[RequestOutcome, ...]
 
 
-Effect = Ask | Drop | Told
+Effect = SendCheckRequest | CancelCheckRequest | CheckCompletion
 
 
 class _Request(msgspec.Struct):
@@ -120,7 +129,7 @@ class _Visit(msgspec.Struct):
     began_ms: int
     may_ask_again: bool
     open: list[_Request]
-    heard: list[tuple[int, Heard]]
+    heard: list[tuple[int, RequestOutcome]]
     """The results so far, each with its arrival time."""
 
 
@@ -134,11 +143,11 @@ class _FollowUp(msgspec.Struct):
     failures: int = 0
 
 
-class Visits:
+class CheckScheduler:
     """Schedules one process's checks of one host and port."""
 
     def __init__(
-        self, address: str, questions: Sequence[str], place: Place, *, of_users: bool = False
+        self, address: str, questions: Sequence[str], place: RotationSlot, *, of_users: bool = False
     ) -> None:
         """Create a schedule for the URLs in ``questions``. The first is checked as often as all others.
 
@@ -148,9 +157,9 @@ class Visits:
         self._order = [it for other in others for it in (first, other)] or [first]
         self._place = place
         self._only_looks = place.number >= place.agents
-        self._onlooker_every = ONLOOKER_OF_USERS_EVERY if of_users else ONLOOKER_EVERY
+        self._onlooker_every = OBSERVER_PROBE_EVERY if of_users else OBSERVER_EVERY
         # Stagger the addresses.
-        self._offset_ms = crc32(address.encode()) % (CALM_EVERY * TURN_MS)
+        self._offset_ms = crc32(address.encode()) % (HEALTHY_EVERY * TURN_MS)
         self._new = list(questions)
         """URLs without any result yet. They are checked first."""
         self._is_new = True
@@ -193,7 +202,7 @@ class Visits:
         return effects
 
     def answered(
-        self, number: int, answer: HealthAnswer, now_ms: int, reason: str = ""
+        self, number: int, answer: HealthCheckResult, now_ms: int, reason: str = ""
     ) -> list[Effect]:
         """Process a request's result and return the effects; none if the request was cancelled."""
         visit = self._visit
@@ -201,20 +210,20 @@ class Visits:
         if visit is None or request is None:
             return []
         visit.open.remove(request)
-        heard = Heard(answer, now_ms - request.began_ms, reason=reason)
+        heard = RequestOutcome(answer, now_ms - request.began_ms, reason=reason)
         if self._follow_up is not None:
             return self._follow_up_result(self._follow_up, visit, number, heard, now_ms)
-        if answer is not HealthAnswer.WELL:
+        if answer is not HealthCheckResult.WELL:
             visit.heard.append((now_ms, heard))
             return self._end(visit, now_ms) if len(visit.heard) > 1 and not visit.open else []
         # If an unanswered request was retried, measure the wait from the first request.
         began_ms = min([request.began_ms, *(it.began_ms for it in visit.open)])
-        visit.heard.append((now_ms, Heard(answer, now_ms - began_ms)))
+        visit.heard.append((now_ms, RequestOutcome(answer, now_ms - began_ms)))
         overtaken = [it for it in visit.open if it.number < number]
         follows_up = self._needs_follow_up(visit, is_overtaken=bool(overtaken))
         kept = overtaken if follows_up else []
         effects = [
-            *(Drop(it.number) for it in visit.open if it not in kept),
+            *(CancelCheckRequest(it.number) for it in visit.open if it not in kept),
             *self._end(visit, now_ms),
         ]
         if follows_up:
@@ -231,20 +240,20 @@ class Visits:
             return False
         failed_visits = self._bad.get(question, 0)
         has_failed = is_overtaken or len(visit.heard) > 1 or failed_visits > 0
-        return has_failed and failed_visits <= SHORT_RUN
+        return has_failed and failed_visits <= MAX_FAILURES_FOR_FOLLOW_UP
 
     def _follow_up_result(
-        self, follow_up: _FollowUp, visit: _Visit, number: int, heard: Heard, now_ms: int
+        self, follow_up: _FollowUp, visit: _Visit, number: int, heard: RequestOutcome, now_ms: int
     ) -> list[Effect]:
         """Record one result, and end the visit if it was the last one needed."""
-        is_good, is_overdue = heard.answer is HealthAnswer.WELL, number == follow_up.overdue
+        is_good, is_overdue = heard.answer is HealthCheckResult.WELL, number == follow_up.overdue
         if not (is_good and is_overdue):  # The retry has already reported that wait.
             visit.heard.append((now_ms, heard))
         follow_up.failures += not is_good and not is_overdue
         if follow_up.failures < ENOUGH_FAILURES and (follow_up.left or visit.open):
             return []
         self._follow_up = None
-        effects = [*(Drop(it.number) for it in visit.open), *self._end(visit, now_ms)]
+        effects = [*(CancelCheckRequest(it.number) for it in visit.open), *self._end(visit, now_ms)]
         if follow_up.failures:
             self._ill.add(visit.question)
             self._bad[visit.question] = 1
@@ -255,10 +264,10 @@ class Visits:
     ) -> Iterator[Effect]:
         for request in list(visit.open):
             waited_ms = now_ms - request.began_ms
-            if waited_ms >= PATIENCE_MS and self._follow_up is not None:
+            if waited_ms >= REQUEST_TIMEOUT_MS and self._follow_up is not None:
                 visit.open.remove(request)
-                yield Drop(request.number)
-                heard = Heard(HealthAnswer.SILENT, waited_ms, reason=TIMEOUT)
+                yield CancelCheckRequest(request.number)
+                heard = RequestOutcome(HealthCheckResult.SILENT, waited_ms, reason=TIMEOUT)
                 yield from self._follow_up_result(follow_up, visit, request.number, heard, now_ms)
         is_due = follow_up.left and now_ms >= follow_up.next_ms
         if self._follow_up is not None and is_due and len(visit.open) < MAX_OPEN_FOLLOW_UPS:
@@ -293,7 +302,7 @@ class Visits:
             return others[rounds % len(others)] if is_odd else self._order[0]
         if is_odd:  # Start each agent on a different URL.
             return urgent[(rounds + self._place.number) % len(urgent)]
-        return self._order[turn // CALM_EVERY % len(self._order)]
+        return self._order[turn // HEALTHY_EVERY % len(self._order)]
 
     def _first_round(self, now_ms: int) -> str | None:
         """Return a URL that this process has never checked, without waiting for a turn.
@@ -306,30 +315,30 @@ class Visits:
 
     def _is_mine(self, turn: int, *, is_calm: bool) -> bool:
         """Check whether ``turn`` belongs to this process."""
-        number, between = divmod(turn, CALM_EVERY)
+        number, between = divmod(turn, HEALTHY_EVERY)
         if between == 1 and number % self._onlooker_every == self._onlooker_every - 1:
-            every = ONLOOKER_CALM_EVERY if is_calm else self._onlooker_every
+            every = OBSERVER_HEALTHY_EVERY if is_calm else self._onlooker_every
             return self._only_looks and number % every == every - 1
         if is_calm and between:
             return False
         agents, questions = self._place.agents, len(self._order)
         # If the two counts share a divisor, some agents would otherwise never check some URLs.
         shift = number // lcm(agents, questions) % gcd(agents, questions)
-        first = number + shift + between * ((agents + 1) // CALM_EVERY)
+        first = number + shift + between * ((agents + 1) // HEALTHY_EVERY)
         return first % agents == self._place.number
 
     # --- A single check ---------------------------------------------------------------------------
 
-    def _ask(self, visit: _Visit, now_ms: int) -> Ask:
+    def _ask(self, visit: _Visit, now_ms: int) -> SendCheckRequest:
         self._numbers += 1
         visit.open.append(_Request(self._numbers, now_ms))
-        return Ask(self._numbers, visit.question)
+        return SendCheckRequest(self._numbers, visit.question)
 
     def _sleep_through(self, now_ms: int) -> None:
         """Exclude time during which this process or its machine was stalled from the timeouts."""
         slept_ms = now_ms - self._looked_ms if self._looked_ms is not None else 0
         self._looked_ms = now_ms
-        if slept_ms > STOOD_STILL_MS and self._visit is not None:
+        if slept_ms > STALL_MS and self._visit is not None:
             self._visit.began_ms += slept_ms
             for request in self._visit.open:
                 request.began_ms += slept_ms
@@ -349,11 +358,13 @@ class Visits:
         for request in list(visit.open):
             waited_ms = now_ms - request.began_ms
             is_second = request.began_ms > visit.began_ms
-            if waited_ms >= (AGAIN_MS if is_second else PATIENCE_MS):
+            if waited_ms >= (RETRY_AFTER_MS if is_second else REQUEST_TIMEOUT_MS):
                 visit.open.remove(request)
-                visit.heard.append((now_ms, Heard(HealthAnswer.SILENT, waited_ms, reason=TIMEOUT)))
-                yield Drop(request.number)
-        if visit.may_ask_again and now_ms - visit.began_ms >= AGAIN_MS:
+                visit.heard.append(
+                    (now_ms, RequestOutcome(HealthCheckResult.SILENT, waited_ms, reason=TIMEOUT))
+                )
+                yield CancelCheckRequest(request.number)
+        if visit.may_ask_again and now_ms - visit.began_ms >= RETRY_AFTER_MS:
             visit.may_ask_again = False
             yield self._ask(visit, now_ms)
         elif not visit.open and not visit.may_ask_again:
@@ -366,27 +377,27 @@ class Visits:
         heard = tuple(
             msgspec.structs.replace(it, ago_ms=now_ms - at_ms) for at_ms, it in visit.heard
         )
-        if heard[-1].answer is HealthAnswer.WELL:
+        if heard[-1].answer is HealthCheckResult.WELL:
             self._well.add(visit.question)
             self._ill.discard(visit.question)
             self._bad.pop(visit.question, None)
         elif visit.question in self._well:
             self._bad[visit.question] = bad = self._bad.get(visit.question, 0) + 1
-            if bad < MOST_URGENT:
+            if bad < MAX_URGENT_FAILURES:
                 self._ill.add(visit.question)
             else:
                 self._ill.discard(
                     visit.question
                 )  # Return to the normal rate. An open incident still gets it checked often.
-        return [Told(visit.question, heard)]
+        return [CheckCompletion(visit.question, heard)]
 
 
-def all_asked_ms(agents: int) -> int:
+def all_checked_ms(agents: int) -> int:
     """Return the maximum time from an incident's start until every agent has a check result.
 
     Two rounds are allowed, because an agent may lose one turn to the observer but never two.
     """
-    return 2 * agents * TURN_MS + PATIENCE_MS
+    return 2 * agents * TURN_MS + REQUEST_TIMEOUT_MS
 
 
 def address_of(url: str) -> str:

@@ -13,17 +13,17 @@ from pathlib import Path
 import msgspec
 
 from engine.core.types import SignalKind
-from engine.telemetry.records import Kind, Point
-from engine.telemetry.samples import LevelSeen
+from engine.telemetry.records import MetricKind, MetricPoint
+from engine.telemetry.samples import UsageObservation
 
-__all__ = ["ProcessNumbers"]
+__all__ = ["ProcessSampler"]
 
 EVERY_MS = 5_000
 PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 
 
-class Usage(msgspec.Struct, frozen=True):
+class ProcessUsage(msgspec.Struct, frozen=True):
     """The current resource usage of one process."""
 
     cpu_s: float
@@ -37,7 +37,7 @@ class Usage(msgspec.Struct, frozen=True):
     files_limit: int
 
 
-class ProcessNumbers:
+class ProcessSampler:
     """Samples the resource usage of services' processes every ``EVERY_MS``."""
 
     def __init__(self, proc: Path = Path("/proc"), groups: Path = Path("/sys/fs/cgroup")) -> None:
@@ -47,15 +47,15 @@ class ProcessNumbers:
 
     def look(
         self, processes: Mapping[str, int], now_ms: int
-    ) -> tuple[list[Point], list[LevelSeen]]:
+    ) -> tuple[list[MetricPoint], list[UsageObservation]]:
         """Return the metrics and limit usage of the services' PIDs, or nothing if no sample is due."""
         if now_ms - self._looked_ms < EVERY_MS:
             return [], []
         self._looked_ms = now_ms
         groups = {service: self._group(pid) for service, pid in processes.items()}
         shared = Counter(groups.values())
-        points: list[Point] = []
-        levels: list[LevelSeen] = []
+        points: list[MetricPoint] = []
+        levels: list[UsageObservation] = []
         for service, pid in processes.items():
             # A cgroup shared by several services does not describe any one of them.
             group = groups[service] if shared[groups[service]] == 1 else None
@@ -72,7 +72,7 @@ class ProcessNumbers:
             return None
         return self._groups / found.lstrip("/")
 
-    def _usage(self, pid: int, group: Path | None) -> Usage | None:
+    def _usage(self, pid: int, group: Path | None) -> ProcessUsage | None:
         folder = self._proc / str(pid)
         # The program name is in parentheses and may contain any character.
         fields = _text(folder / "stat").rpartition(")")[2].split()
@@ -82,21 +82,21 @@ class ProcessNumbers:
         cpu_s = (int(fields[11]) + int(fields[12])) / TICKS_PER_S
         limit = _text(group / "memory.max").strip() if group is not None else ""
         limit_bytes = int(limit) if limit.isdigit() else 0
-        if group is not None and (limit_bytes or _is_first(fields[1], group)):
+        if group is not None and (limit_bytes or _is_cgroup_root_process(fields[1], group)):
             # Use the cgroup's totals: a container's first process often only starts the others.
             memory_bytes = _working_set(group) or memory_bytes
-            cpu_s = _processor_time(group) or cpu_s
+            cpu_s = _cpu_time(group) or cpu_s
         try:
             files = len(os.listdir(folder / "fd"))  # noqa: PTH208 -- names alone, and many
         except OSError:
             files = 0  # The process belongs to another user.
-        return Usage(
+        return ProcessUsage(
             cpu_s=cpu_s,
             threads=int(fields[17]),
             memory_bytes=memory_bytes,
             memory_limit_bytes=limit_bytes,
             files=files,
-            files_limit=_most_files(_text(folder / "limits")),
+            files_limit=_open_files_limit(_text(folder / "limits")),
         )
 
 
@@ -111,13 +111,13 @@ def _working_set(group: Path) -> int:
     return max(0, int(current) - sum(idle)) if current.isdigit() else 0
 
 
-def _is_first(parent: str, group: Path) -> bool:
+def _is_cgroup_root_process(parent: str, group: Path) -> bool:
     """Check whether a process is the first of its cgroup, meaning that ``parent`` is not a member."""
     members = _text(group / "cgroup.procs").split()
     return bool(members) and parent not in members
 
 
-def _processor_time(group: Path) -> float:
+def _cpu_time(group: Path) -> float:
     """Return the CPU seconds used by a cgroup, or 0 if they are not tracked."""
     for line in _text(group / "cpu.stat").splitlines():
         if line.startswith("usage_usec "):
@@ -125,7 +125,7 @@ def _processor_time(group: Path) -> float:
     return 0.0
 
 
-def _most_files(limits: str) -> int:
+def _open_files_limit(limits: str) -> int:
     """Return the soft limit on open files from ``/proc/PID/limits``, or 0 if there is none."""
     for line in limits.splitlines():
         if line.startswith("Max open files"):
@@ -134,21 +134,21 @@ def _most_files(limits: str) -> int:
     return 0
 
 
-def _points(service: str, usage: Usage, at_s: float) -> Iterable[Point]:
+def _points(service: str, usage: ProcessUsage, at_s: float) -> Iterable[MetricPoint]:
     return (
-        Point(at_s, service, "process_cpu_seconds_total", usage.cpu_s, Kind.COUNTER),
-        Point(at_s, service, "process_resident_memory_bytes", float(usage.memory_bytes)),
-        Point(at_s, service, "process_threads", float(usage.threads)),
-        Point(at_s, service, "process_open_fds", float(usage.files)),
+        MetricPoint(at_s, service, "process_cpu_seconds_total", usage.cpu_s, MetricKind.COUNTER),
+        MetricPoint(at_s, service, "process_resident_memory_bytes", float(usage.memory_bytes)),
+        MetricPoint(at_s, service, "process_threads", float(usage.threads)),
+        MetricPoint(at_s, service, "process_open_fds", float(usage.files)),
     )
 
 
-def _levels(service: str, usage: Usage, at_ms: int) -> Iterable[LevelSeen]:
+def _levels(service: str, usage: ProcessUsage, at_ms: int) -> Iterable[UsageObservation]:
     if usage.memory_limit_bytes:
         share = usage.memory_bytes / usage.memory_limit_bytes
-        yield LevelSeen(at_ms, service, SignalKind.MEMORY, share)
+        yield UsageObservation(at_ms, service, SignalKind.MEMORY, share)
     if usage.files and usage.files_limit:
-        yield LevelSeen(at_ms, service, SignalKind.FILES, usage.files / usage.files_limit)
+        yield UsageObservation(at_ms, service, SignalKind.FILES, usage.files / usage.files_limit)
 
 
 def _text(path: Path) -> str:

@@ -15,7 +15,7 @@ MAX_LINES = 20_000
 MAX_LINE_BYTES = 4_096
 MAX_LABELS = 64
 """Maximum number of labels per series. A series with all pod labels has about thirty."""
-MAX_REMEMBERED = 4_096
+MAX_CACHED_SERIES = 4_096
 """Maximum number of cached series. Further series are parsed again in every scrape."""
 
 _SERIES = re.compile(r"([A-Za-z_:][A-Za-z0-9_:]*)(?:\{(.*)\})?\Z", re.DOTALL)
@@ -23,7 +23,7 @@ _LABEL = re.compile(r'\s*([A-Za-z_][A-Za-z0-9_]*)\s*=\s*"((?:[^"\\]|\\.)*)"\s*(?
 _ESCAPE = re.compile(r"\\(.)", re.DOTALL)
 
 
-class Row(msgspec.Struct, frozen=True):
+class ExpositionSample(msgspec.Struct, frozen=True):
     """One sample line."""
 
     name: str
@@ -31,10 +31,10 @@ class Row(msgspec.Struct, frozen=True):
     value: float
 
 
-class Page(msgspec.Struct, frozen=True):
+class ScrapedPage(msgspec.Struct, frozen=True):
     """The wanted samples of one scrape, and the number of lines that could not be parsed."""
 
-    rows: tuple[Row, ...]
+    rows: tuple[ExpositionSample, ...]
     dropped: int
 
 
@@ -48,7 +48,7 @@ class TextReader:
         self._wanted = wanted
         self._remembered: dict[bytes, Series | None] = {}
 
-    def read(self, page: bytes) -> Page:
+    def read(self, page: bytes) -> ScrapedPage:
         """Parse one scrape. Never raises, whatever the input.
 
         Input beyond ``MAX_PAGE_BYTES`` or ``MAX_LINES`` is cut off and counted as one dropped line,
@@ -69,9 +69,9 @@ class TextReader:
             dropped += bad
             if row is not None:
                 rows.append(row)
-        return Page(tuple(rows), dropped)
+        return ScrapedPage(tuple(rows), dropped)
 
-    def _row(self, line: bytes) -> tuple[Row | None, bool]:
+    def _row(self, line: bytes) -> tuple[ExpositionSample | None, bool]:
         """Return the sample in ``line`` or None, and whether the line was malformed."""
         if len(line) > MAX_LINE_BYTES:
             return None, True
@@ -83,12 +83,16 @@ class TextReader:
                 series = self._series(head)
             except ValueError:
                 return None, True
-            if len(self._remembered) < MAX_REMEMBERED:
+            if len(self._remembered) < MAX_CACHED_SERIES:
                 self._remembered[head] = series
         if series is None:
             return None, False
         value = _number(numbers)
-        return (None, True) if value is None else (Row(series[0], series[1], value), False)
+        return (
+            (None, True)
+            if value is None
+            else (ExpositionSample(series[0], series[1], value), False)
+        )
 
     def _series(self, head: bytes) -> Series | None:
         """Parse a series' name and labels. Return None if the metric is not wanted."""

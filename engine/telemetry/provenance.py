@@ -7,21 +7,21 @@ its relayed copies are ignored.
 
 from collections.abc import Sequence
 
-from engine.core.types import ServiceName, Signal, SignalKind
-from engine.telemetry.records import Alert, Point, Record, Span
-from engine.telemetry.samples import LevelSeen, Observation, Relayed
+from engine.core.types import ServiceName, SignalId, SignalKind
+from engine.telemetry.records import AlertRecord, MetricPoint, Record, TraceSpan
+from engine.telemetry.samples import Observation, RelayMarker, UsageObservation
 
-LASTS_MS = 60_000
+RELAYED_TTL_MS = 60_000
 """How long relayed data may still affect the values that are evaluated."""
-DIRECT_LASTS_MS = 600_000
+DIRECT_TTL_MS = 600_000
 """Relayed data is ignored for this long after a service last sent the same type directly."""
 MAX_SENDERS = 10_000
 MAX_SIGNALS = 50_000
 """Number of tracked signals at which expired ones are dropped."""
-_OF_CALLS = frozenset({SignalKind.ERRORS, SignalKind.LATENCY, SignalKind.TRAFFIC})
+_CALL_SIGNAL_KINDS = frozenset({SignalKind.ERRORS, SignalKind.LATENCY, SignalKind.TRAFFIC})
 
 
-class SentDirectly:
+class DirectSenders:
     """Tracks which services send spans, metrics or logs directly to this process."""
 
     def __init__(self) -> None:
@@ -38,14 +38,14 @@ class SentDirectly:
 
         Alerts are always kept, because they are deduplicated anyway.
         """
-        since_ms = now_ms - DIRECT_LASTS_MS
+        since_ms = now_ms - DIRECT_TTL_MS
         direct = {key for key, at_ms in self._heard.items() if at_ms >= since_ms}
         if not direct:
             return tuple(records)
         return tuple(
             record
             for record in records
-            if isinstance(record, Alert) or (type(record), record.service) not in direct
+            if isinstance(record, AlertRecord) or (type(record), record.service) not in direct
         )
 
 
@@ -55,7 +55,7 @@ class RelayedCalls:
     def __init__(self) -> None:
         self._heard_ms: dict[str, int] = {}
 
-    def note(self, records: Sequence[Point | Span], now_ms: int) -> None:
+    def note(self, records: Sequence[MetricPoint | TraceSpan], now_ms: int) -> None:
         """Record that ``records`` arrived through the relay."""
         for service in {record.service for record in records}:
             if service in self._heard_ms or len(self._heard_ms) < MAX_SENDERS:
@@ -63,7 +63,7 @@ class RelayedCalls:
 
     def tell_of(self, caller: str, callee: str, now_ms: int) -> bool:
         """Check whether telemetry of the caller or the callee was relayed recently."""
-        since_ms = now_ms - LASTS_MS
+        since_ms = now_ms - RELAYED_TTL_MS
         return any(self._heard_ms.get(it, since_ms) > since_ms for it in (caller, callee))
 
 
@@ -71,37 +71,37 @@ class Provenance:
     """Tracks which signals in a sliding window are based on relayed data."""
 
     def __init__(self) -> None:
-        self._relayed_ms: dict[Signal, int] = {}
+        self._relayed_ms: dict[SignalId, int] = {}
         """When each signal was last relayed."""
         self._copies_ms: int | None = None
         """When any metric or span was last relayed."""
 
     def note(self, seen: Observation) -> None:
         """Record one of the window's observations."""
-        if isinstance(seen, Relayed) and not seen.callee:
+        if isinstance(seen, RelayMarker) and not seen.callee:
             self._copies_ms = seen.at_ms
-        elif isinstance(seen, Relayed):
-            for kind in _OF_CALLS:
-                self._mark(Signal(ServiceName(seen.callee), kind, seen.caller), seen.at_ms)
-        elif isinstance(seen, LevelSeen) and seen.relayed:
-            self._mark(Signal(ServiceName(seen.service), seen.kind), seen.at_ms)
+        elif isinstance(seen, RelayMarker):
+            for kind in _CALL_SIGNAL_KINDS:
+                self._mark(SignalId(ServiceName(seen.callee), kind, seen.caller), seen.at_ms)
+        elif isinstance(seen, UsageObservation) and seen.relayed:
+            self._mark(SignalId(ServiceName(seen.service), seen.kind), seen.at_ms)
 
-    def _mark(self, signal: Signal, at_ms: int) -> None:
+    def _mark(self, signal: SignalId, at_ms: int) -> None:
         if len(self._relayed_ms) >= MAX_SIGNALS:
-            since_ms = at_ms - LASTS_MS
+            since_ms = at_ms - RELAYED_TTL_MS
             self._relayed_ms = {key: ms for key, ms in self._relayed_ms.items() if ms > since_ms}
         self._relayed_ms[signal] = at_ms
 
     def has_copies(self, now_ms: int) -> bool:
         """Check whether any metrics or spans were relayed recently."""
-        return self._copies_ms is not None and now_ms - self._copies_ms < LASTS_MS
+        return self._copies_ms is not None and now_ms - self._copies_ms < RELAYED_TTL_MS
 
-    def covers(self, signal: Signal, now_ms: int) -> bool:
+    def covers(self, signal: SignalId, now_ms: int) -> bool:
         """Check whether any recent data for ``signal`` came through the relay."""
-        return now_ms - self._relayed_ms.get(signal, now_ms - LASTS_MS) < LASTS_MS
+        return now_ms - self._relayed_ms.get(signal, now_ms - RELAYED_TTL_MS) < RELAYED_TTL_MS
 
 
-__all__ = ["Provenance", "RelayedCalls", "SentDirectly"]
+__all__ = ["DirectSenders", "Provenance", "RelayedCalls"]
 
 
 Hearsay = Provenance

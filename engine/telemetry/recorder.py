@@ -16,15 +16,15 @@ from msgspec.structs import replace
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
 from engine.core.codec import Malformed
-from engine.core.io.files import whole_folder
-from engine.telemetry.buffer import Piece, is_of_rehearsal, pieces
-from engine.telemetry.recording import COLUMNS, HEADER, LOGS, METRICS, SPANS, Told
-from engine.telemetry.records import Kind, LogRecord, Point, Span
+from engine.core.io.files import atomic_directory
+from engine.telemetry.buffer import BufferedSecond, is_demo_buffer, read_buffer
+from engine.telemetry.recording import COLUMNS, HEADER, LOGS, METRICS, SPANS, RecordedItem
+from engine.telemetry.records import LogRecord, MetricKind, MetricPoint, TraceSpan
 
 SOURCE = "recorded by Incident Commander from a live fleet"
 
 
-class Cut(msgspec.Struct, frozen=True):
+class RecordingSummary(msgspec.Struct, frozen=True):
     """The location and record counts of an exported recording."""
 
     folder: Path
@@ -35,7 +35,7 @@ class Cut(msgspec.Struct, frozen=True):
     """Number of records omitted because their service is not in the manifest."""
 
 
-def cut(
+def export_recording(
     tape: Path,
     manifest: Manifest,
     from_s: float,
@@ -45,7 +45,7 @@ def cut(
     identity: str = "",
     step_s: float = 1.0,
     licence: str = "",
-) -> Cut:
+) -> RecordingSummary:
     """Export ``from_s..to_s`` (Unix seconds) of the buffer ``tape`` to the new directory ``folder``.
 
     Raises:
@@ -53,11 +53,11 @@ def cut(
     """
     if folder.exists():
         raise Malformed(f"{folder}: exists already; name a folder that does not")
-    found = list(pieces(tape, from_s, to_s))
+    found = list(read_buffer(tape, from_s, to_s))
     known: set[str] = {spec.name for spec in manifest.service}
-    points = _told(found, known, lambda piece: piece.points)
-    logs = _told(found, known, lambda piece: piece.logs)
-    spans = _told(found, known, lambda piece: piece.spans)
+    points = _known_records(found, known, lambda piece: piece.points)
+    logs = _known_records(found, known, lambda piece: piece.logs)
+    spans = _known_records(found, known, lambda piece: piece.spans)
     if not points:
         raise Malformed(f"{tape}: holds no metrics between {from_s:.0f} and {to_s:.0f}")
     unknown = sum(len(p.points) + len(p.logs) + len(p.spans) for p in found)
@@ -74,33 +74,37 @@ def cut(
         "calls": [[c.caller, c.callee] for c in manifest.call if c.caller in known],
         "changes": _changes(statuses, points[0].t, points[-1].t),
         "counters": sorted(_counters(points)),
-        "fleet": msgspec.to_builtins(_plain(manifest)),
-        "rehearsal": is_of_rehearsal(tape),
+        "fleet": msgspec.to_builtins(_without_bindings(manifest)),
+        "rehearsal": is_demo_buffer(tape),
     }
-    with whole_folder(folder) as scratch:
+    with atomic_directory(folder) as scratch:
         (scratch / HEADER).write_bytes(msgspec.json.format(msgspec.json.encode(header)) + b"\n")
         _write_metrics(scratch / METRICS, points)
         if logs:
             _write_lines(scratch / LOGS, logs)
         if spans:
             _write_lines(scratch / SPANS, spans)
-    return Cut(folder, len(points), len(logs), len(spans), unknown)
+    return RecordingSummary(folder, len(points), len(logs), len(spans), unknown)
 
 
-def _counters(points: Sequence[Told]) -> set[str]:
+def _counters(points: Sequence[RecordedItem]) -> set[str]:
     """Return the names of the metrics that their source declared as counters."""
-    return {it.metric for it in points if isinstance(it, Point) and it.kind is Kind.COUNTER}
+    return {
+        it.metric for it in points if isinstance(it, MetricPoint) and it.kind is MetricKind.COUNTER
+    }
 
 
-def _plain(manifest: Manifest) -> Manifest:
+def _without_bindings(manifest: Manifest) -> Manifest:
     """Return the monitored part of the manifest, without resource bindings and permissions."""
     services = [replace(spec, bound="") for spec in manifest.watched.service]
     return replace(manifest.watched, service=tuple(services))
 
 
-def _told(
-    found: Sequence[Piece], known: set[str], part: Callable[[Piece], Sequence[Told]]
-) -> list[Told]:
+def _known_records(
+    found: Sequence[BufferedSecond],
+    known: set[str],
+    part: Callable[[BufferedSecond], Sequence[RecordedItem]],
+) -> list[RecordedItem]:
     """Return one type of record from all pieces, for known services only, sorted by time."""
     told = [record for piece in found for record in part(piece) if record.service in known]
     return sorted(told, key=lambda record: record.t)
@@ -130,22 +134,22 @@ def _changes(
     return sorted(found, key=lambda change: (change["t"], change["ref"]))
 
 
-def _write_metrics(path: Path, points: Sequence[Told]) -> None:
-    with _packed(path) as file:
+def _write_metrics(path: Path, points: Sequence[RecordedItem]) -> None:
+    with _gzip_writer(path) as file:
         rows = csv.writer(file, lineterminator="\n")
         rows.writerow(COLUMNS)
         for point in points:
-            assert isinstance(point, Point)
+            assert isinstance(point, MetricPoint)
             rows.writerow((f"{point.t:.3f}", point.service, point.metric, f"{point.value:.10g}"))
 
 
-def _write_lines(path: Path, records: Sequence[Told]) -> None:
-    with _packed(path) as file:
+def _write_lines(path: Path, records: Sequence[RecordedItem]) -> None:
+    with _gzip_writer(path) as file:
         for record in records:
-            assert isinstance(record, LogRecord | Span)
+            assert isinstance(record, LogRecord | TraceSpan)
             fields = {key: value for key, value in msgspec.structs.asdict(record).items() if value}
             fields["t"] = record.t
-            if isinstance(record, Span):
+            if isinstance(record, TraceSpan):
                 fields |= {"parent_id": record.parent_id or None, "error": record.error}
                 fields["duration_ms"] = record.duration_ms
                 if record.failed is not None:
@@ -154,7 +158,7 @@ def _write_lines(path: Path, records: Sequence[Told]) -> None:
 
 
 @contextmanager
-def _packed(path: Path) -> Generator[io.TextIOWrapper]:
+def _gzip_writer(path: Path) -> Generator[io.TextIOWrapper]:
     # Omit the file name and time from the gzip header, so that the output is reproducible.
     with (
         path.open("wb") as raw,

@@ -20,10 +20,17 @@ import msgspec
 
 from engine.consensus.cluster.fleet_manifest import Manifest, Objective
 from engine.core.codec import Malformed
-from engine.core.io.bounded_files import in_words, text_in
+from engine.core.io.bounded_files import format_size, read_bounded_text
 from engine.core.io.text_encoding import SAMPLE_BYTES, encoding_of
-from engine.telemetry.context import Change, Limit, Page
-from engine.telemetry.records import MAX_BODY, Kind, LogRecord, Point, Span, SpanKind
+from engine.telemetry.context import ChangeEvent, ExternalPage, MetricLimit
+from engine.telemetry.records import (
+    MAX_BODY,
+    LogRecord,
+    MetricKind,
+    MetricPoint,
+    SpanKind,
+    TraceSpan,
+)
 
 HEADER = "recording.json"
 METRICS = "metrics.csv.gz"
@@ -38,7 +45,7 @@ MAX_LINE_CHARACTERS = 1 << 20
 """Maximum line length. Files may be of any size, because they are read one line at a time."""
 MAX_NAMES = 100_000
 """Maximum number of cached metric names. At the limit the cache is cleared."""
-MAX_UNDER_WAY_BYTES = 1 << 30
+MAX_IN_FLIGHT_BYTES = 1 << 30
 """Maximum memory for spans that have started but not ended: about a million spans."""
 SPAN_BYTES = 1_000
 """Estimated memory per span, excluding its strings."""
@@ -46,7 +53,7 @@ MAX_SERVICES = 20_000
 MAX_SPAN_MS = 7 * 24 * 3_600_000
 """Maximum span duration. A span longer than a week is an error in its source."""
 
-Told = Point | LogRecord | Span
+RecordedItem = MetricPoint | LogRecord | TraceSpan
 """Any record that a recording can contain."""
 
 Text = Annotated[str, msgspec.Meta(max_length=4_096)]
@@ -118,7 +125,7 @@ class _Span(msgspec.Struct):
     failed: bool | None = None
 
 
-class Recording(msgspec.Struct, frozen=True):
+class TelemetryRecording(msgspec.Struct, frozen=True):
     """The header of a recording. ``points`` reads its records."""
 
     folder: Path
@@ -130,10 +137,10 @@ class Recording(msgspec.Struct, frozen=True):
     services: tuple[str, ...]
     calls: tuple[tuple[str, str], ...]
     """The (caller, callee) pairs. Empty if the call graph must be inferred from the spans."""
-    page: Page | None
-    changes: tuple[Change, ...]
+    page: ExternalPage | None
+    changes: tuple[ChangeEvent, ...]
     """The changes, in chronological order."""
-    limits: tuple[Limit, ...]
+    limits: tuple[MetricLimit, ...]
     objective: Objective | None = None
     """The SLO, if the caller sets one for the replay. It is not stored in the files."""
     counters: frozenset[str] = frozenset()
@@ -143,14 +150,16 @@ class Recording(msgspec.Struct, frozen=True):
     is_rehearsal: bool = True
     """Whether it is the demo fleet, whose agents receive less telemetry than is recorded."""
 
-    def points(self) -> Iterator[Told]:
+    def points(self) -> Iterator[RecordedItem]:
         """Return a lazy iterator over all records, in the order in which they became known.
 
         Raises:
             Malformed: A file is corrupt or invalid. The message names the file and the line.
         """
         known = {name: name for name in self.services}
-        streams: list[Iterator[Told]] = [_samples(self.folder / METRICS, known, self.counters)]
+        streams: list[Iterator[RecordedItem]] = [
+            _samples(self.folder / METRICS, known, self.counters)
+        ]
         if (self.folder / LOGS).exists():
             streams.append(_logs(self.folder / LOGS, known))
         if (self.folder / SPANS).exists():
@@ -172,7 +181,7 @@ def find(folder: Path) -> list[Path]:
     return found
 
 
-def read(folder: Path) -> Recording:
+def read(folder: Path) -> TelemetryRecording:
     """Read and validate the header of the recording in ``folder``.
 
     Raises:
@@ -180,13 +189,13 @@ def read(folder: Path) -> Recording:
     """
     path = folder / HEADER
     try:
-        text = text_in(path, MAX_HEADER_BYTES, "leave out what is in no other file of it")
+        text = read_bounded_text(path, MAX_HEADER_BYTES, "leave out what is in no other file of it")
         header = msgspec.json.decode(text, type=_Header)
     except OSError as error:
         raise Malformed(f"{path}: cannot be read: {error.strerror}; record it again") from None
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise Malformed(f"{path}: {error}; compare it with the format's description") from None
-    objection = _objection_to(header)
+    objection = _header_error(header)
     if objection:
         raise Malformed(f"{path}: {objection}")
     if not (folder / METRICS).exists():
@@ -194,7 +203,7 @@ def read(folder: Path) -> Recording:
     return _recording(folder, header)
 
 
-def _objection_to(header: _Header) -> str:
+def _header_error(header: _Header) -> str:
     times = [header.start, header.end, *(change.t for change in header.changes)]
     if header.alert is not None:
         times.append(header.alert.t)
@@ -224,10 +233,10 @@ def _is_time(value: float) -> bool:
     return math.isfinite(value) and abs(value) < 1e12
 
 
-def _recording(folder: Path, header: _Header) -> Recording:
+def _recording(folder: Path, header: _Header) -> TelemetryRecording:
     alert = header.alert
     changes = [
-        Change(
+        ChangeEvent(
             at_s=change.t,
             kind=change.kind,
             ref=change.ref,
@@ -238,7 +247,7 @@ def _recording(folder: Path, header: _Header) -> Recording:
         )
         for change in header.changes
     ]
-    return Recording(
+    return TelemetryRecording(
         folder=folder,
         id=header.id,
         step_s=header.step_s,
@@ -248,10 +257,10 @@ def _recording(folder: Path, header: _Header) -> Recording:
         calls=tuple(dict.fromkeys(header.calls)),
         page=None
         if alert is None
-        else Page(alert.t, alert.service, alert.metric, alert.summary or ""),
+        else ExternalPage(alert.t, alert.service, alert.metric, alert.summary or ""),
         changes=tuple(sorted(changes, key=lambda change: change.at_s)),
         limits=tuple(
-            Limit(limit.service, limit.metric, limit.limit, limit.direction == "above")
+            MetricLimit(limit.service, limit.metric, limit.limit, limit.direction == "above")
             for limit in header.limits
         ),
         counters=frozenset(header.counters),
@@ -263,7 +272,7 @@ def _recording(folder: Path, header: _Header) -> Recording:
 # --- Line-by-line readers -------------------------------------------------------------------------
 
 
-class _Place(NamedTuple):
+class _FileLine(NamedTuple):
     """A file and line number, for error messages."""
 
     path: Path
@@ -284,42 +293,44 @@ def _lines(path: Path) -> Iterator[str]:
             while line := file.readline(MAX_LINE_CHARACTERS):
                 number += 1
                 if len(line) == MAX_LINE_CHARACTERS and not line.endswith("\n"):
-                    raise _Place(path, number).wrong(f"over {MAX_LINE_CHARACTERS} characters")
+                    raise _FileLine(path, number).wrong(f"over {MAX_LINE_CHARACTERS} characters")
                 yield line
     except (OSError, EOFError, zlib.error) as error:
         raise Malformed(f"{path}: after line {number}: {error}; pack the file again") from None
     except UnicodeDecodeError:
-        raise _Place(path, number + 1).wrong("no UTF-8") from None
+        raise _FileLine(path, number + 1).wrong("no UTF-8") from None
 
 
-def _samples(path: Path, known: dict[str, str], counters: Collection[str]) -> Iterator[Point]:
+def _samples(path: Path, known: dict[str, str], counters: Collection[str]) -> Iterator[MetricPoint]:
     """Yield the metric samples. ``known`` contains the recording's service names."""
     rows = csv.reader(_lines(path), strict=True)
     metrics: dict[str, str] = {}
     last_s = -math.inf
     try:
         if next(rows, None) != COLUMNS:
-            raise _Place(path, 1).wrong(f"the header is not {','.join(COLUMNS)}")
+            raise _FileLine(path, 1).wrong(f"the header is not {','.join(COLUMNS)}")
         for row in rows:
             try:
                 written, service, metric, number = row
                 at_s, value = float(written), float(number)
             except ValueError:
-                raise _Place(path, rows.line_num).wrong("not a time, two names, a number") from None
+                raise _FileLine(path, rows.line_num).wrong(
+                    "not a time, two names, a number"
+                ) from None
             if not last_s <= at_s < 1e12 or not math.isfinite(value) or not metric:
-                raise _Place(path, rows.line_num).wrong(
+                raise _FileLine(path, rows.line_num).wrong(
                     "times do not ascend" if at_s < last_s else "a number that is none, or no name"
                 )
             last_s = at_s
             if service not in known:
-                raise _Place(path, rows.line_num).wrong(f"{service!r} is not among its services")
+                raise _FileLine(path, rows.line_num).wrong(f"{service!r} is not among its services")
             if len(metrics) == MAX_NAMES:
                 metrics.clear()
             # Share one string object per name to save memory.
-            kind = Kind.COUNTER if metric in counters else Kind.GAUGE
-            yield Point(at_s, known[service], metrics.setdefault(metric, metric), value, kind)
+            kind = MetricKind.COUNTER if metric in counters else MetricKind.GAUGE
+            yield MetricPoint(at_s, known[service], metrics.setdefault(metric, metric), value, kind)
     except csv.Error as error:
-        raise _Place(path, rows.line_num).wrong(str(error)) from None
+        raise _FileLine(path, rows.line_num).wrong(str(error)) from None
 
 
 def _records(path: Path, kind: type[_Log] | type[_Span], known: dict[str, str]) -> Iterator[object]:
@@ -329,11 +340,11 @@ def _records(path: Path, kind: type[_Log] | type[_Span], known: dict[str, str]) 
         try:
             record = decoder.decode(line)
         except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
-            raise _Place(path, number).wrong(str(error)) from None
+            raise _FileLine(path, number).wrong(str(error)) from None
         if not last_s <= record.t < 1e12:
-            raise _Place(path, number).wrong("times do not ascend")
+            raise _FileLine(path, number).wrong("times do not ascend")
         if record.service not in known:
-            raise _Place(path, number).wrong(f"{record.service!r} is not among its services")
+            raise _FileLine(path, number).wrong(f"{record.service!r} is not among its services")
         last_s = record.t
         yield record
 
@@ -346,10 +357,10 @@ def _logs(path: Path, known: dict[str, str]) -> Iterator[LogRecord]:
         )
 
 
-def _spans(path: Path, known: dict[str, str]) -> Iterator[Span]:
+def _spans(path: Path, known: dict[str, str]) -> Iterator[TraceSpan]:
     for raw in _records(path, _Span, known):
         assert isinstance(raw, _Span)
-        yield Span(
+        yield TraceSpan(
             t=raw.t,
             service=known[raw.service],
             name=raw.name,
@@ -366,14 +377,14 @@ def _spans(path: Path, known: dict[str, str]) -> Iterator[Span]:
         )
 
 
-def known_at_s(told: Told) -> float:
+def known_at_s(told: RecordedItem) -> float:
     """Return when a record could first be received: a span's end time, otherwise its timestamp."""
-    return told.end_s if isinstance(told, Span) else told.t
+    return told.end_s if isinstance(told, TraceSpan) else told.t
 
 
-def _by_end(spans: Iterable[Span], path: Path) -> Iterator[Span]:
+def _by_end(spans: Iterable[TraceSpan], path: Path) -> Iterator[TraceSpan]:
     """Reorder spans from start time to end time, as a live system would emit them."""
-    under_way: list[tuple[float, int, Span]] = []
+    under_way: list[tuple[float, int, TraceSpan]] = []
     size = 0
     for place, span in enumerate(spans):
         while under_way and under_way[0][0] <= span.t:
@@ -382,17 +393,17 @@ def _by_end(spans: Iterable[Span], path: Path) -> Iterator[Span]:
             yield ended
         heapq.heappush(under_way, (span.end_s, place, span))
         size += _size_of(span)
-        if size > MAX_UNDER_WAY_BYTES:
-            raise _Place(path, place + 1).wrong(
-                f"{len(under_way)} spans are under way at once, over {in_words(MAX_UNDER_WAY_BYTES)}"
+        if size > MAX_IN_FLIGHT_BYTES:
+            raise _FileLine(path, place + 1).wrong(
+                f"{len(under_way)} spans are under way at once, over {format_size(MAX_IN_FLIGHT_BYTES)}"
             )
     while under_way:
         yield heapq.heappop(under_way)[2]
 
 
-def _size_of(span: Span) -> int:
+def _size_of(span: TraceSpan) -> int:
     texts = (span.name, span.trace_id, span.span_id, span.parent_id, span.detail, span.peer)
     return SPAN_BYTES + sum(map(len, texts)) + sum(map(len, span.peer_names))
 
 
-__all__ = ["Recording", "Told", "find", "known_at_s", "read"]
+__all__ = ["RecordedItem", "TelemetryRecording", "find", "known_at_s", "read"]

@@ -16,7 +16,7 @@ MAX_BODY = 4_096
 """Maximum number of characters kept of a log line."""
 
 
-class Kind(StrEnum):
+class MetricKind(StrEnum):
     """The type of a metric: gauge, cumulative counter or delta counter."""
 
     GAUGE = "gauge"
@@ -43,7 +43,7 @@ class SpanKind(StrEnum):
     """Processes a message."""
 
 
-class Point(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+class MetricPoint(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """One sample of one metric."""
 
     t: float
@@ -52,7 +52,7 @@ class Point(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     metric: str
     value: float
     """The sample's value, which is always finite."""
-    kind: Kind = Kind.GAUGE
+    kind: MetricKind = MetricKind.GAUGE
     source: str = ""
     """Distinguishes the replicas that report the same metric. Empty if unknown."""
 
@@ -70,7 +70,7 @@ class LogRecord(msgspec.Struct, frozen=True, gc=False):
     """The stack trace that came in the same record, for people to read. No decision uses it."""
 
 
-class Span(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+class TraceSpan(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """One operation within a trace."""
 
     t: float
@@ -101,7 +101,7 @@ class Span(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return self.t + self.duration_ms / 1_000
 
 
-class Alert(msgspec.Struct, frozen=True, gc=False):
+class AlertRecord(msgspec.Struct, frozen=True, gc=False):
     """A firing or resolved alert from an external system."""
 
     t: float
@@ -112,7 +112,7 @@ class Alert(msgspec.Struct, frozen=True, gc=False):
     """Identifier shared by all notifications about the same alert."""
 
 
-Record = Point | LogRecord | Span | Alert
+Record = MetricPoint | LogRecord | TraceSpan | AlertRecord
 
 
 class Batch(msgspec.Struct, frozen=True):

@@ -15,23 +15,23 @@ from msgspec.structs import replace
 from engine.consensus.cluster.fleet_manifest import (
     FleetStatus,
     ReleaseChange,
+    ResourceUsage,
     ServiceStatus,
-    Use,
 )
-from engine.core.types import Generation, ServiceName, SignalKind
-from engine.telemetry.context import Change
-from engine.telemetry.logs import UNEASY_LEVELS, sign_of
-from engine.telemetry.observations_to_records import RUN_AGE, USED_SHARE, WAITED
-from engine.telemetry.records import LogRecord, Point, Span
+from engine.core.types import InstanceId, ServiceName, SignalKind
+from engine.telemetry.context import ChangeEvent
+from engine.telemetry.logs import PROBLEM_LEVELS, match_line_cause
+from engine.telemetry.observations_to_records import HEALTH_LATENCY_METRIC, RUN_AGE, USED_SHARE
+from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
 from engine.telemetry.samples import (
-    AlertSeen,
-    HealthAnswer,
-    HealthSeen,
-    LevelSeen,
-    LinkSeen,
-    LogSeen,
+    AlertObservation,
+    HealthCheckResult,
+    HealthObservation,
+    LinkObservation,
+    LogObservation,
     Observation,
-    StatusSeen,
+    StatusObservation,
+    UsageObservation,
 )
 from engine.telemetry.service_names import ServiceNames
 
@@ -40,14 +40,14 @@ MAX_COUNT = float(1 << 53)
 SHARES = 1_000_000
 """Denominator used to express a recorded usage share as integers."""
 LONG_AGO_MS = 1
-_OF_STATUS = frozenset({"healthy", "alert", "alive", RUN_AGE, WAITED})
+_STATUS_METRICS = frozenset({"healthy", "alert", "alive", RUN_AGE, HEALTH_LATENCY_METRIC})
 _LINK = re.compile(r'link_([a-z_]{1,40})\{caller="([^"{}]{0,200})"\}\Z')
-_COUNTERS = tuple(it for it in LinkSeen.__struct_fields__[3:] if it != "reason")
-"""The link counter names, in the order of ``LinkSeen``'s arguments."""
+_COUNTERS = tuple(it for it in LinkObservation.__struct_fields__[3:] if it != "reason")
+"""The link counter names, in the order of ``LinkObservation``'s arguments."""
 _KINDS = frozenset(str(kind) for kind in SignalKind if kind.is_bounded)
 
 
-def is_of_fleet(metric: str) -> bool:
+def is_link_metric(metric: str) -> bool:
     """Check whether a metric is a link counter, which only this project's recorder writes."""
     return metric.startswith("link_") and _LINK.match(metric) is not None
 
@@ -56,7 +56,7 @@ def is_observation(metric: str) -> bool:
     """Check whether a recorded metric is replayed as an observation instead of a plain point."""
     kind = metric.removesuffix(USED_SHARE)
     is_level = kind in _KINDS and kind != metric
-    return is_level or metric in _OF_STATUS or is_of_fleet(metric)
+    return is_level or metric in _STATUS_METRICS or is_link_metric(metric)
 
 
 class RecordsToObservations:
@@ -64,7 +64,7 @@ class RecordsToObservations:
 
     def __init__(
         self,
-        changes: Sequence[Change],
+        changes: Sequence[ChangeEvent],
         fleet: Collection[str] = (),
         *,
         is_rehearsal: bool = True,
@@ -76,7 +76,7 @@ class RecordsToObservations:
         """
         self._is_rehearsal = is_rehearsal
         self._fleet = ServiceNames(fleet)
-        self._line: LogSeen | None = None
+        self._line: LogObservation | None = None
         """The current group of identical log lines, while more may follow."""
         self._links: dict[tuple[str, str], tuple[int, dict[str, int]]] = {}
         """Timestamp and counters of the incomplete reading of each (caller, callee) link."""
@@ -84,15 +84,15 @@ class RecordsToObservations:
         self._started_ms: dict[str, int] = {}
         self._waited_ms: dict[str, int] = {}
         """Response time for each service's next health check result."""
-        self._uses: dict[str, dict[SignalKind, Use]] = {}
+        self._uses: dict[str, dict[SignalKind, ResourceUsage]] = {}
         self._status_ms: int | None = None
         self._changes = sorted(changes, key=lambda change: change.at_s)
         self.dropped = 0
         """Number of link points dropped because of ``MAX_LINKS``."""
 
-    def take(self, record: Point | LogRecord | Span) -> list[Observation]:
+    def take(self, record: MetricPoint | LogRecord | TraceSpan) -> list[Observation]:
         """Process ``record`` and return the observations that it completes."""
-        if isinstance(record, Span):
+        if isinstance(record, TraceSpan):
             return []
         at_ms = round(record.t * 1_000)
         if isinstance(record, LogRecord):
@@ -103,13 +103,13 @@ class RecordsToObservations:
             return [*found, *self._count(at_ms, (link[2], record.service), link[1], record.value)]
         kind = record.metric.removesuffix(USED_SHARE)
         if record.metric == "healthy":
-            answer = HealthAnswer.WELL if record.value else HealthAnswer.SILENT
+            answer = HealthCheckResult.WELL if record.value else HealthCheckResult.SILENT
             took_ms = self._waited_ms.pop(record.service, 0)
-            found.append(HealthSeen(at_ms, record.service, answer, took_ms))
-        elif record.metric == WAITED:
-            self._waited_ms[record.service] = _whole(record.value)
+            found.append(HealthObservation(at_ms, record.service, answer, took_ms))
+        elif record.metric == HEALTH_LATENCY_METRIC:
+            self._waited_ms[record.service] = _to_count(record.value)
         elif record.metric == "alert":
-            found.append(AlertSeen(at_ms, record.service, "recorded", record.value > 0))
+            found.append(AlertObservation(at_ms, record.service, "recorded", record.value > 0))
         elif record.metric == "alive":
             self._alive[record.service] = record.value > 0
             self._status_ms = at_ms
@@ -117,8 +117,11 @@ class RecordsToObservations:
             self._started_ms[record.service] = at_ms - round(1_000 * record.value)
         elif kind in _KINDS and kind != record.metric and 0 <= record.value <= SHARES:
             if not self._is_rehearsal:
-                return [*found, LevelSeen(at_ms, record.service, SignalKind(kind), record.value)]
-            use = Use(SignalKind(kind), round(record.value * SHARES), SHARES)
+                return [
+                    *found,
+                    UsageObservation(at_ms, record.service, SignalKind(kind), record.value),
+                ]
+            use = ResourceUsage(SignalKind(kind), round(record.value * SHARES), SHARES)
             self._uses.setdefault(record.service, {})[use.kind] = use
             self._status_ms = at_ms
         return found
@@ -133,9 +136,9 @@ class RecordsToObservations:
             self._line = replace(known, count=known.count + 1)
             return []
         # Recordings do not store the cause, so derive it from the template again.
-        sign = sign_of(line.body, self._fleet) if line.severity in UNEASY_LEVELS else None
+        sign = match_line_cause(line.body, self._fleet) if line.severity in PROBLEM_LEVELS else None
         cause = sign.cause if sign is not None else ""
-        self._line = LogSeen(at_ms, line.service, line.severity, line.body, 1, cause)
+        self._line = LogObservation(at_ms, line.service, line.severity, line.body, 1, cause)
         return [known] if known is not None else []
 
     def _lines_until(self, at_ms: int) -> list[Observation]:
@@ -158,7 +161,7 @@ class RecordsToObservations:
         if link not in self._links and len(self._links) >= MAX_LINKS:
             self.dropped += 1
             return []
-        counters[counter] = _whole(value)
+        counters[counter] = _to_count(value)
         self._links[link] = (at_ms, counters)
         return found
 
@@ -178,11 +181,11 @@ class RecordsToObservations:
             )
             for name, alive in self._alive.items()
         )
-        return [StatusSeen(told_ms, FleetStatus(services))]
+        return [StatusObservation(told_ms, FleetStatus(services))]
 
-    def _run(self, service: str) -> Generation:
+    def _run(self, service: str) -> InstanceId:
         """Return the service's process instance. Only a recent start time is known from a recording."""
-        return Generation(0, self._started_ms.get(service, LONG_AGO_MS), "")
+        return InstanceId(0, self._started_ms.get(service, LONG_AGO_MS), "")
 
     def _releases(self, service: str, now_ms: int) -> tuple[ReleaseChange, ...]:
         """Return a placeholder for the initial release, then the releases deployed up to ``now_ms``."""
@@ -194,15 +197,15 @@ class RecordsToObservations:
         return (ReleaseChange("before", 0), *made)
 
 
-def _whole(value: float) -> int:
+def _to_count(value: float) -> int:
     """Convert a recorded value to a count. Negative and non-finite values become 0."""
     return round(min(max(value, 0.0), MAX_COUNT)) if isfinite(value) else 0
 
 
-def _reading(at_ms: int, link: tuple[str, str], counters: dict[str, int]) -> LinkSeen:
+def _reading(at_ms: int, link: tuple[str, str], counters: dict[str, int]) -> LinkObservation:
     caller, callee = link
     counts: list[Any] = [counters.get(name, 0) for name in _COUNTERS]
-    return LinkSeen(at_ms, caller, callee, *counts)
+    return LinkObservation(at_ms, caller, callee, *counts)
 
 
 Retelling = RecordsToObservations

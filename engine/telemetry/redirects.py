@@ -12,7 +12,7 @@ MAX_SHOWN_URL = 100
 _PORTS = {"http": 80, "https": 443}
 
 
-class Target(NamedTuple):
+class RequestTarget(NamedTuple):
     """The URL and Host header of a request."""
 
     url: str
@@ -50,7 +50,9 @@ def shown_url(url: str) -> str:
     return "".join(filter(str.isprintable, start))[:MAX_SHOWN_URL]
 
 
-def redirect_target(target: Target, location: str, aliases: tuple[str, ...] = ()) -> Target | None:
+def redirect_target(
+    target: RequestTarget, location: str, aliases: tuple[str, ...] = ()
+) -> RequestTarget | None:
     """Return the request that follows a redirect to ``location``, or None if it leaves the site.
 
     The site is the requested host name, with or without ``www.``, and its ``aliases``. A request
@@ -77,6 +79,6 @@ def redirect_target(target: Target, location: str, aliases: tuple[str, ...] = ()
         netloc = netloc_of(there.scheme, address if is_pinned else name, port)
     url = urlunsplit((there.scheme, netloc, there.path or "/", there.query, ""))
     if not is_pinned or name == address:
-        return Target(url)
+        return RequestTarget(url)
     is_same = name == target.name and netloc == here.netloc
-    return Target(url, target.host if is_same else netloc_of(there.scheme, name, port))
+    return RequestTarget(url, target.host if is_same else netloc_of(there.scheme, name, port))

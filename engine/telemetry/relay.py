@@ -14,7 +14,7 @@ from pathlib import Path
 import msgspec
 
 from engine.core.paths import socket_name
-from engine.telemetry.adapters.raw_request import ALERTS, MAX_BODY_BYTES, SentRequest
+from engine.telemetry.adapters.raw_request import ALERTS, MAX_BODY_BYTES, RawIngestRequest
 from engine.telemetry.shedding import has_room
 
 MAX_WAITING_BYTES = 16 << 20
@@ -26,10 +26,10 @@ LENGTH_BYTES = 4
 MAX_FRAME_BYTES = MAX_BODY_BYTES + 1_024
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(SentRequest).decode
+_decode = msgspec.msgpack.Decoder(RawIngestRequest).decode
 
 
-class Waiting:
+class RelayQueue:
     """The queue of requests for one agent, with priority for alerts. No I/O."""
 
     def __init__(self) -> None:
@@ -67,11 +67,11 @@ class Waiting:
         self.dropped[path] = self.dropped.get(path, 0) + 1
 
 
-class Relay:
+class IngestRelay:
     """Copies requests to the agents that listen on ``sockets``."""
 
     def __init__(self, sockets: Sequence[Path]) -> None:
-        self._lines = [(socket, Waiting(), asyncio.Event()) for socket in sockets]
+        self._lines = [(socket, RelayQueue(), asyncio.Event()) for socket in sockets]
 
     @property
     def dropped(self) -> dict[str, int]:
@@ -82,7 +82,7 @@ class Relay:
                 found[path] = found.get(path, 0) + count
         return found
 
-    def copy(self, sent: SentRequest) -> None:
+    def copy(self, sent: RawIngestRequest) -> None:
         """Queue ``sent`` for every agent."""
         body = _encode(sent)
         frame = len(body).to_bytes(LENGTH_BYTES, "big") + body
@@ -96,7 +96,7 @@ class Relay:
             for line in self._lines:
                 tasks.create_task(self._serve(*line))
 
-    async def _serve(self, socket: Path, waiting: Waiting, is_there: asyncio.Event) -> None:
+    async def _serve(self, socket: Path, waiting: RelayQueue, is_there: asyncio.Event) -> None:
         unsent = b""
         while True:
             try:
@@ -121,8 +121,8 @@ class Relay:
 
 
 @asynccontextmanager
-async def relayed(
-    socket: Path, take: Callable[[SentRequest], Awaitable[None]]
+async def receive_relayed(
+    socket: Path, take: Callable[[RawIngestRequest], Awaitable[None]]
 ) -> AsyncGenerator[None]:
     """Listen on ``socket`` during the context, and pass each relayed request to ``take``.
 
@@ -153,4 +153,4 @@ async def relayed(
             transport.abort()
 
 
-__all__ = ["Relay", "Waiting", "relayed"]
+__all__ = ["IngestRelay", "RelayQueue", "receive_relayed"]

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from engine.telemetry.records import Kind, Point
+from engine.telemetry.records import MetricKind, MetricPoint
 
 MAX_SERIES = 100_000
 """Maximum number of per-process series. Further points are passed through unchanged and counted."""
@@ -29,14 +29,14 @@ class ReplicaSums:
         self._since_s: dict[tuple[str, str], float] = {}
         """Time of the first sample, by service and process."""
 
-    def summed(self, points: Sequence[Point]) -> list[Point]:
+    def summed(self, points: Sequence[MetricPoint]) -> list[MetricPoint]:
         """Return the points sorted by time, with counters and deltas replaced by the service's total."""
         return [self._summed(point) for point in sorted(points, key=lambda point: point.t)]
 
-    def _summed(self, point: Point) -> Point:
-        if point.kind is Kind.DELTA:
+    def _summed(self, point: MetricPoint) -> MetricPoint:
+        if point.kind is MetricKind.DELTA:
             return self._added(point)
-        if point.kind is not Kind.COUNTER or not point.source:
+        if point.kind is not MetricKind.COUNTER or not point.source:
             return point
         process = (point.service, point.metric, point.source)
         last = self._last.get(process)
@@ -57,7 +57,7 @@ class ReplicaSums:
         self._totals[point.service, point.metric] = (at_s, total)
         return msgspec.structs.replace(point, t=at_s, value=total, source="")
 
-    def _added(self, point: Point) -> Point:
+    def _added(self, point: MetricPoint) -> MetricPoint:
         """Convert a delta to a cumulative counter, which can be resampled at any interval."""
         key = (point.service, point.metric)
         if key not in self._totals and len(self._totals) >= MAX_SERIES:
@@ -66,7 +66,9 @@ class ReplicaSums:
         at_s, total = self._totals.get(key, (point.t, 0.0))
         at_s, total = max(at_s, point.t), total + point.value
         self._totals[key] = (at_s, total)
-        return msgspec.structs.replace(point, t=at_s, value=total, kind=Kind.COUNTER, source="")
+        return msgspec.structs.replace(
+            point, t=at_s, value=total, kind=MetricKind.COUNTER, source=""
+        )
 
     def _has_room(self, now_s: float) -> bool:
         if len(self._last) >= MAX_SERIES:

@@ -60,7 +60,7 @@ USERS = "users"
 """The caller name under which the agents' probe requests are counted."""
 
 
-class HealthAnswer(StrEnum):
+class HealthCheckResult(StrEnum):
     """The result of a health check."""
 
     WELL = "well"
@@ -73,7 +73,7 @@ class HealthAnswer(StrEnum):
     """The check timed out."""
 
 
-class LinkSeen(msgspec.Struct, frozen=True, gc=False):
+class LinkObservation(msgspec.Struct, frozen=True, gc=False):
     """A link's cumulative counters since its proxy started."""
 
     at_ms: int
@@ -95,7 +95,7 @@ class LinkSeen(msgspec.Struct, frozen=True, gc=False):
     """Why the probe's latest request failed, as defined in ``engine.telemetry.probe_failures``."""
 
 
-class ServiceSeen(msgspec.Struct, frozen=True, gc=False):
+class ServiceMetricsObservation(msgspec.Struct, frozen=True, gc=False):
     """The counters and release that a service reports about itself."""
 
     at_ms: int
@@ -108,26 +108,26 @@ class ServiceSeen(msgspec.Struct, frozen=True, gc=False):
     """Total time spent in requests as measured by the service, or 0 if it is not reported."""
 
 
-class HealthSeen(msgspec.Struct, frozen=True, gc=False):
+class HealthObservation(msgspec.Struct, frozen=True, gc=False):
     """The result of one health check of a service."""
 
     at_ms: int
     service: str
-    answer: HealthAnswer
+    answer: HealthCheckResult
     took_ms: int = 0
     """Response time, or 0 if unknown."""
     reason: str = ""
     """Why the check failed, as defined in ``engine.telemetry.probe_failures``."""
 
 
-class StatusSeen(msgspec.Struct, frozen=True):
+class StatusObservation(msgspec.Struct, frozen=True):
     """The status of all services, as reported by their orchestrator."""
 
     at_ms: int
     status: FleetStatus
 
 
-class LogSeen(msgspec.Struct, frozen=True, gc=False):
+class LogObservation(msgspec.Struct, frozen=True, gc=False):
     """The number of lines with one template in a service's log since the last poll."""
 
     at_ms: int
@@ -141,7 +141,7 @@ class LogSeen(msgspec.Struct, frozen=True, gc=False):
     """Whether the line came through the relay."""
 
 
-class AlertSeen(msgspec.Struct, frozen=True, gc=False):
+class AlertObservation(msgspec.Struct, frozen=True, gc=False):
     """A firing or resolved alert about a service, from an external system."""
 
     at_ms: int
@@ -157,7 +157,7 @@ class AlertSeen(msgspec.Struct, frozen=True, gc=False):
     """The alert rule's name, used only for display."""
 
 
-class LevelSeen(msgspec.Struct, frozen=True, gc=False):
+class UsageObservation(msgspec.Struct, frozen=True, gc=False):
     """A service's usage of a limited resource."""
 
     at_ms: int
@@ -169,7 +169,7 @@ class LevelSeen(msgspec.Struct, frozen=True, gc=False):
     """Whether the sample came through the relay."""
 
 
-class Relayed(msgspec.Struct, frozen=True, gc=False):
+class RelayMarker(msgspec.Struct, frozen=True, gc=False):
     """Marks a link's counts as based, at least in part, on telemetry from the relay.
 
     With empty names, it means that some metrics or spans of any service were relayed.
@@ -180,7 +180,7 @@ class Relayed(msgspec.Struct, frozen=True, gc=False):
     callee: str
 
 
-class Missed(msgspec.Struct, frozen=True, gc=False):
+class MissedScrape(msgspec.Struct, frozen=True, gc=False):
     """A scrape or check that returned no data, recorded so that the gap is explicit."""
 
     at_ms: int
@@ -189,23 +189,23 @@ class Missed(msgspec.Struct, frozen=True, gc=False):
 
 
 Observation = (
-    LinkSeen
-    | ServiceSeen
-    | HealthSeen
-    | StatusSeen
-    | LogSeen
-    | AlertSeen
-    | LevelSeen
-    | Missed
-    | Relayed
+    LinkObservation
+    | ServiceMetricsObservation
+    | HealthObservation
+    | StatusObservation
+    | LogObservation
+    | AlertObservation
+    | UsageObservation
+    | MissedScrape
+    | RelayMarker
 )
 
 
-def unanswered(service: str) -> str:
-    """Return the ``Missed`` source name for a service's health check that has never succeeded."""
+def health_source_name(service: str) -> str:
+    """Return the ``MissedScrape`` source name for a service's health check that has never succeeded."""
     return f"health of {service}"
 
 
-def unkept(service: str) -> str:
-    """Return the ``Missed`` source name for a service's probe that has never succeeded."""
+def probe_source_name(service: str) -> str:
+    """Return the ``MissedScrape`` source name for a service's probe that has never succeeded."""
     return f"promise of {service}"

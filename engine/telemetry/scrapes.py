@@ -3,7 +3,7 @@
 import msgspec
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus
-from engine.telemetry.prometheus import Page
+from engine.telemetry.prometheus import ScrapedPage
 from engine.telemetry.samples import (
     LINK_ANSWERED_BYTES,
     LINK_ASKED_BYTES,
@@ -18,8 +18,8 @@ from engine.telemetry.samples import (
     SERVICE_INFO,
     SERVICE_LATENCY_SUM,
     SERVICE_REQUESTS,
-    LinkSeen,
-    ServiceSeen,
+    LinkObservation,
+    ServiceMetricsObservation,
 )
 
 MAX_COUNT = 1 << 53
@@ -37,7 +37,7 @@ def status_in(body: bytes) -> FleetStatus | None:
         return None
 
 
-class _Counted:
+class _LinkTotals:
     """One link's counters, accumulated while a scrape is parsed."""
 
     def __init__(self) -> None:
@@ -46,30 +46,32 @@ class _Counted:
         self.in_time = 0
 
 
-def links_in(page: Page, at_ms: int, latency_ms: int) -> list[LinkSeen]:
+def links_in(page: ScrapedPage, at_ms: int, latency_ms: int) -> list[LinkObservation]:
     """Return the link counters in a proxy's metrics. Calls over ``latency_ms`` count as slow.
 
     If no histogram bucket ends exactly there, the next larger one is used, so fewer calls count as slow.
     """
-    found: dict[tuple[str, str], _Counted] = {}
+    found: dict[tuple[str, str], _LinkTotals] = {}
     buckets: dict[tuple[str, str], float] = {}
     for row in page.rows:
         caller, callee = row.labels.get("caller"), row.labels.get("callee")
         if not caller or not callee or not 0 <= row.value <= MAX_COUNT:
             continue
         link = (caller, callee)
-        counted = found.setdefault(link, _Counted())
+        counted = found.setdefault(link, _LinkTotals())
         if row.name == LINK_LATENCY_BUCKET:
             _take_bucket(counted, buckets, link, row.labels.get("le", ""), row.value, latency_ms)
         elif row.name == LINK_LATENCY_SUM:
             counted.values[row.name] = round(row.value * 1_000)
         else:
             counted.values[row.name] = int(row.value)
-    return [_seen(at_ms, link, counted, link in buckets) for link, counted in found.items()]
+    return [
+        _link_observation(at_ms, link, counted, link in buckets) for link, counted in found.items()
+    ]
 
 
 def _take_bucket(
-    counted: _Counted,
+    counted: _LinkTotals,
     buckets: dict[tuple[str, str], float],
     link: tuple[str, str],
     limit: str,
@@ -88,9 +90,11 @@ def _take_bucket(
         counted.in_time = int(value)
 
 
-def _seen(at_ms: int, link: tuple[str, str], counted: _Counted, timed: bool) -> LinkSeen:
+def _link_observation(
+    at_ms: int, link: tuple[str, str], counted: _LinkTotals, timed: bool
+) -> LinkObservation:
     values = counted.values
-    return LinkSeen(
+    return LinkObservation(
         at_ms=at_ms,
         caller=link[0],
         callee=link[1],
@@ -105,7 +109,7 @@ def _seen(at_ms: int, link: tuple[str, str], counted: _Counted, timed: bool) -> 
     )
 
 
-def service_in(page: Page, at_ms: int, service: str) -> ServiceSeen | None:
+def service_in(page: ScrapedPage, at_ms: int, service: str) -> ServiceMetricsObservation | None:
     """Return the observation in a service's own metrics, or None if there is no known metric.
 
     The metrics are attributed to ``service``, whatever their labels claim. Counters with extra
@@ -128,4 +132,6 @@ def service_in(page: Page, at_ms: int, service: str) -> ServiceSeen | None:
     if not known:
         return None
     counts = sums[SERVICE_REQUESTS], sums[SERVICE_ERRORS]
-    return ServiceSeen(at_ms, service, *counts, release, started_ms, round(1_000 * busy_s))
+    return ServiceMetricsObservation(
+        at_ms, service, *counts, release, started_ms, round(1_000 * busy_s)
+    )

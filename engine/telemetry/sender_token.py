@@ -6,12 +6,12 @@ from pathlib import Path
 from engine.core.codec import Malformed
 from engine.core.io.files import PRIVATE, replace_file
 from engine.core.net.token import TOKEN_BYTES, load_or_create_token
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 
 __all__ = ["agent_token", "sender_token"]
 
 
-def sender_token(paths: RunPaths, file: str = "", variable: str = "") -> str:
+def sender_token(paths: DataPaths, file: str = "", variable: str = "") -> str:
     """Return the ingest token from the environment ``variable`` or ``file``, or else a generated one.
 
     A missing file is created. A token from a variable or file outlives the data directory, so
@@ -28,7 +28,7 @@ def sender_token(paths: RunPaths, file: str = "", variable: str = "") -> str:
     return token
 
 
-def agent_token(paths: RunPaths, agent: str) -> str:
+def agent_token(paths: DataPaths, agent: str) -> str:
     """Return the token for the port of ``agent``. Telemetry sent with it counts as direct, not relayed.
 
     Raises:

@@ -10,18 +10,18 @@ from operator import add, lt, sub
 
 import msgspec
 
-from engine.telemetry.samples import LinkSeen
+from engine.telemetry.samples import LinkObservation
 
-SPAN_MS = 120_000
+RETENTION_MS = 120_000
 """How long readings are kept."""
-LEAST_POINTS = 4
+MIN_POINTS = 4
 """Number of readings kept regardless of age, because a probe may run only once a minute or less."""
 MAX_POINTS = 256
 """Maximum number of readings per series."""
-HABIT_DELAY_MS = 15_000
+BASELINE_DELAY_MS = 15_000
 """Age at which data enters the baseline, so that the data being evaluated is not part of it."""
-HABIT_HALF_LIFE_MS = 600_000
-EXCUSED_SHARE = 0.8
+BASELINE_HALF_LIFE_MS = 600_000
+STARVED_LATE_SHARE = 0.8
 """Share of slow calls that is tolerated while the machine is starved of CPU.
 
 On the healthy demo shop, 73 % of calls were slow for five seconds while fifteen agents started on
@@ -59,7 +59,7 @@ class Counts(msgspec.Struct, frozen=True, gc=False):
         return max(self.requests, self.connections + self.connect_failures, self.errors)
 
 
-class Step(msgspec.Struct, frozen=True, gc=False):
+class CounterInterval(msgspec.Struct, frozen=True, gc=False):
     """The counter increases between two consecutive readings."""
 
     begin_ms: int
@@ -67,7 +67,7 @@ class Step(msgspec.Struct, frozen=True, gc=False):
     counts: Counts
 
 
-class Habit:
+class LinkBaseline:
     """The baseline error rate, latency and traffic of one link, as slow moving averages.
 
     Outliers are clipped before they are learned (winsorised), so a minute of failure does not
@@ -108,7 +108,7 @@ class Habit:
 
     def learn(self, counts: Counts) -> None:
         """Update the baseline with one interval's counts."""
-        keep = 0.5 ** (counts.span_ms / HABIT_HALF_LIFE_MS)
+        keep = 0.5 ** (counts.span_ms / BASELINE_HALF_LIFE_MS)
         # The prior does not decay, so an idle link is still expected to have almost no errors.
         attempts = counts.attempts
         most_errors = attempts * min(1.0, 2 * self.error_share + 0.01)
@@ -129,10 +129,10 @@ class LinkSeries:
     """The last two minutes of one link's readings, and its baseline."""
 
     def __init__(self) -> None:
-        self.habit = Habit()
+        self.habit = LinkBaseline()
         self.resets = 0
         self.lag_ms = 0
-        """Age of the data at the time of each reading (``LinkSeen.lag_ms``)."""
+        """Age of the data at the time of each reading (``LinkObservation.lag_ms``)."""
         self.excuses_lateness = False
         """Whether this machine was recently starved of CPU (``own_time``)."""
         self._times: deque[int] = deque()
@@ -154,12 +154,14 @@ class LinkSeries:
         return self._times[0] if self._times else None
 
     @property
-    def newest(self) -> Step | None:
+    def newest(self) -> CounterInterval | None:
         """The latest interval, or None before the second reading."""
         last = len(self._times) - 1
         if last < 1:
             return None
-        return Step(self._times[last - 1], self._times[last], self._between(last - 1, last))
+        return CounterInterval(
+            self._times[last - 1], self._times[last], self._between(last - 1, last)
+        )
 
     @property
     def carries_requests(self) -> bool:
@@ -170,13 +172,13 @@ class LinkSeries:
     def late_share(self) -> float:
         """Share of requests that may be slow while the callee is healthy."""
         usual = self.habit.late_share
-        return max(EXCUSED_SHARE, usual) if self.excuses_lateness else usual
+        return max(STARVED_LATE_SHARE, usual) if self.excuses_lateness else usual
 
     def failures(self, counts: Counts) -> int:
         """Return the failures attributed to the callee. Under CPU starvation, slow ones are excluded."""
         return max(0, counts.failures - counts.late) if self.excuses_lateness else counts.failures
 
-    def add(self, seen: LinkSeen) -> bool:
+    def add(self, seen: LinkObservation) -> bool:
         """Add one reading. Return False if it is not newer than the last one."""
         if self._times and seen.at_ms <= self._times[-1]:
             return False
@@ -203,15 +205,15 @@ class LinkSeries:
         self._times.append(seen.at_ms)
         self._learn(seen.at_ms)
         while len(self._times) > MAX_POINTS or (
-            len(self._times) > LEAST_POINTS and self._times[0] < seen.at_ms - SPAN_MS
+            len(self._times) > MIN_POINTS and self._times[0] < seen.at_ms - RETENTION_MS
         ):
             self._times.popleft()
             self._totals.popleft()
         return True
 
     def _learn(self, now_ms: int) -> None:
-        """Add the intervals older than ``HABIT_DELAY_MS`` to the baseline."""
-        for step in self.steps(self._folded_to_ms, now_ms - HABIT_DELAY_MS):
+        """Add the intervals older than ``BASELINE_DELAY_MS`` to the baseline."""
+        for step in self.steps(self._folded_to_ms, now_ms - BASELINE_DELAY_MS):
             self.habit.learn(step.counts)
             self._folded_to_ms = step.end_ms
 
@@ -225,12 +227,14 @@ class LinkSeries:
         last = bisect_right(self._times, to_ms) - 1
         return self._between(first, last) if last > first else Counts()
 
-    def steps(self, from_ms: int, to_ms: int) -> list[Step]:
+    def steps(self, from_ms: int, to_ms: int) -> list[CounterInterval]:
         """Return the intervals between consecutive readings within ``from_ms..to_ms``."""
         first = bisect_left(self._times, from_ms)
         last = bisect_right(self._times, to_ms) - 1
         return [
-            Step(self._times[place], self._times[place + 1], self._between(place, place + 1))
+            CounterInterval(
+                self._times[place], self._times[place + 1], self._between(place, place + 1)
+            )
             for place in range(first, last)
         ]
 

@@ -9,22 +9,22 @@ import unicodedata
 from collections.abc import Iterable, Mapping
 from typing import Protocol
 
-from engine.core.net.host_names import domain_of, host_in, is_address, own_label
+from engine.core.net.host_names import domain_of, host_in, internal_host_label, is_address
 from engine.core.types import ServiceName
 from engine.telemetry.environments import EnvironmentFilter
 
 MAX_CACHED = 2_048
 """Maximum number of cached lookups. At the limit the cache is cleared."""
-MOST_CHARACTERS = 1_024
+MAX_CHARACTERS = 1_024
 """Maximum length of a text to match. A host name has at most 253 characters."""
-MOST_PARTS = 4
+MAX_PATH_PARTS = 4
 """Maximum number of path segments examined: enough for a registry, its groups and an image."""
-MOST_DOMAINS = 64
+MAX_DOMAINS = 64
 """Maximum number of DNS domains that are remembered as the fleet's."""
 MAX_NAMESPACE = 63
-MOST_NAMED = 8
+MAX_LISTED = 8
 """Maximum number of service names listed in a message. The rest are given as a count."""
-_RUN = tuple(
+_INSTANCE_SUFFIXES = tuple(
     re.compile(rf"[-_.]{form}\Z")
     for form in (
         r"\d{1,5}",  # StatefulSet or Docker Compose
@@ -42,7 +42,7 @@ _COMPOSE = re.compile(
 )
 
 
-class Named(Protocol):
+class NamedService(Protocol):
     """A manifest service with its name and aliases."""
 
     @property
@@ -66,17 +66,17 @@ class ServiceNames:
         self._exact = {name: ServiceName(name) for name in names}
         self._loose: dict[str, ServiceName | None] = {}
         for name in self._exact.values():
-            spelling = _plain(name)
+            spelling = _normalize_name(name)
             self._loose[spelling] = None if spelling in self._loose else name
         self._listed = tuple(self._exact)
         others = {
             (alias, ServiceName(name))
             for name, called in aliases
             for alias in called
-            if alias not in self._exact and self._loose.get(_plain(alias)) is None
+            if alias not in self._exact and self._loose.get(_normalize_name(alias)) is None
         }
-        self._exact |= _of_one(others)
-        self._loose |= _of_one((_plain(alias), name) for alias, name in others)
+        self._exact |= _unambiguous(others)
+        self._loose |= _unambiguous((_normalize_name(alias), name) for alias, name in others)
         self._cached: dict[str, ServiceName | None] = {}
         self._hosts: dict[str, ServiceName | None] = {}
         self._domains: dict[str, None] = {}
@@ -86,7 +86,7 @@ class ServiceNames:
             self.note_host(alias, name)
 
     @classmethod
-    def of(cls, services: Iterable[Named]) -> "ServiceNames":
+    def of(cls, services: Iterable[NamedService]) -> "ServiceNames":
         """Build the index from a manifest's services."""
         known = tuple(services)
         return cls((it.name for it in known), ((it.name, it.aliases) for it in known))
@@ -96,13 +96,13 @@ class ServiceNames:
         exact = self._exact.get(text)
         if exact is not None:
             return exact
-        if not 0 < len(text) <= MOST_CHARACTERS:
+        if not 0 < len(text) <= MAX_CHARACTERS:
             return None
         try:
             return self._cached[text]
         except KeyError:  # No prior membership test: another thread may clear the cache in between.
             _make_room(self._cached)
-            found = self._cached[text] = self._loose.get(_plain(text))
+            found = self._cached[text] = self._loose.get(_normalize_name(text))
             return found
 
     def note_host(self, host: str, service: str = "") -> None:
@@ -112,8 +112,8 @@ class ServiceNames:
         is trusted to belong to the fleet.
         """
         domain = domain_of(host)
-        is_known = not domain or bool(own_label(host, self._domains))
-        if is_known or len(self._domains) >= MOST_DOMAINS:
+        is_known = not domain or bool(internal_host_label(host, self._domains))
+        if is_known or len(self._domains) >= MAX_DOMAINS:
             return
         if not service or self.match(host.partition(".")[0]) == service:
             self._domains[domain] = None
@@ -144,13 +144,13 @@ class ServiceNames:
         ``pricing.shop.svc.cluster.local`` matches ``pricing``. An IP address matches nothing.
         ``pricing.example.com`` matches only if another service is known in ``example.com``.
         """
-        if len(host) > MOST_CHARACTERS:
+        if len(host) > MAX_CHARACTERS:
             return None
         try:
             return self._hosts[host]
         except KeyError:
             _make_room(self._hosts)
-            first = own_label(host, self._domains)
+            first = internal_host_label(host, self._domains)
             found = None if is_address(host) else self.match(host) or self.match(first)
             self._hosts[host] = found
             return found
@@ -160,10 +160,10 @@ class ServiceNames:
 
         ``orders-7d9f6c5b8-x2x4z``, ``http://orders:8080/health`` and ``shop/orders`` all match ``orders``.
         """
-        if len(text) > MOST_CHARACTERS:
+        if len(text) > MAX_CHARACTERS:
             return None
         whole = [host_in(text)] if "://" in text else text.split("/")
-        parts = whole[:MOST_PARTS]
+        parts = whole[:MAX_PATH_PARTS]
         found = {self._match_run(part.partition(":")[0]) for part in parts} - {None}
         return found.pop() if len(found) == 1 else None
 
@@ -171,8 +171,8 @@ class ServiceNames:
         found = self.match_host(text)
         if found is not None:
             return found
-        run = own_label(text, self._domains).lower()
-        names = (self.match(form.sub("", run)) for form in _RUN if form.search(run))
+        run = internal_host_label(text, self._domains).lower()
+        names = (self.match(form.sub("", run)) for form in _INSTANCE_SUFFIXES if form.search(run))
         return next((name for name in names if name is not None), None) or self._of_project(run)
 
     def _of_project(self, run: str) -> ServiceName | None:
@@ -183,18 +183,18 @@ class ServiceNames:
         return self.match(form["service"])
 
     def __str__(self) -> str:
-        """Return the first ``MOST_NAMED`` service names and the number of the rest, for messages."""
-        more = len(self._listed) - MOST_NAMED
-        listed = ", ".join(self._listed[:MOST_NAMED])
+        """Return the first ``MAX_LISTED`` service names and the number of the rest, for messages."""
+        more = len(self._listed) - MAX_LISTED
+        listed = ", ".join(self._listed[:MAX_LISTED])
         return f"{listed} and {more} more" if more > 0 else listed
 
 
-def _plain(name: str) -> str:
+def _normalize_name(name: str) -> str:
     """Reduce a name to lower-case letters and digits, without accents."""
     return "".join(filter(str.isalnum, unicodedata.normalize("NFKD", name.casefold())))
 
 
-def _of_one(pairs: Iterable[tuple[str, ServiceName]]) -> dict[str, ServiceName]:
+def _unambiguous(pairs: Iterable[tuple[str, ServiceName]]) -> dict[str, ServiceName]:
     """Return the mapping of texts to services, omitting texts that map to several."""
     found: dict[str, set[ServiceName]] = {}
     for text, name in pairs:

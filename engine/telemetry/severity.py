@@ -2,33 +2,33 @@
 
 Some loggers give no level, or print stack traces at the normal level. A line therefore also counts
 as high severity if it looks like a failure: an exception class name, a stack frame, or a level word
-in the usual position. Only the masked line (``engine.telemetry.templates.typed``) is examined, so
+in the usual position. Only the masked line (``engine.telemetry.templates.mask_variables``) is examined, so
 user input in quotes or after ``=`` cannot raise the severity.
 """
 
 import re
 from functools import lru_cache
 
-from engine.telemetry.levels import LEVEL_WORDS, is_loud, severity_of
+from engine.telemetry.levels import LEVEL_WORDS, is_error_level, severity_of
 
-QUIET, UNEASY, LOUD = 0, 1, 2
+LOW_SEVERITY, WARNING_SEVERITY, HIGH_SEVERITY = 0, 1, 2
 _GLOG = ("E", "F")
 
-LEVEL_WITHIN = 80
+MAX_LEVEL_OFFSET = 80
 """A level word must be within this many characters of the start of a line."""
 
-_LOUD_WORDS = tuple(
+_ERROR_WORDS = tuple(
     word
     for word in (
-        *filter(lambda it: is_loud(LEVEL_WORDS[it]), LEVEL_WORDS),
+        *filter(lambda it: is_error_level(LEVEL_WORDS[it]), LEVEL_WORDS),
         *("fail", "failure", "failed", "exception", "traceback"),
     )
     if len(word) > 2 or not word.isascii()
 )
-_LEVEL = "|".join(re.escape(word.upper()) for word in _LOUD_WORDS)
+_LEVEL = "|".join(re.escape(word.upper()) for word in _ERROR_WORDS)
 _FORM = re.compile(
     # A separate upper-case level word, or a leading one in any case followed by a colon.
-    rf"^.{{0,{LEVEL_WITHIN}}}?(?<![\w.])(?:{_LEVEL})(?=[\s\]:)>|,]|$)"
+    rf"^.{{0,{MAX_LEVEL_OFFSET}}}?(?<![\w.])(?:{_LEVEL})(?=[\s\]:)>|,]|$)"
     rf"|^\W*(?i:{_LEVEL})\s*:"
     # An exception class name, as in most languages.
     r"|(?<![\w.])(?:\w+\.)*[A-Z]\w*(?P<named>Exception|Error|Throwable|Fault)\b(?![\w.]{0,64}=)"
@@ -48,7 +48,7 @@ _FORM = re.compile(
 
 
 _ALL_HINTS = (
-    *(*_LOUD_WORDS, "throwable", "fault", "caused by", "core dumped", "stack"),
+    *(*_ERROR_WORDS, "throwable", "fault", "caused by", "core dumped", "stack"),
     *("unhandled", "uncaught", "timed out after", "exited with", "exited before"),
 )
 _HINTS = tuple(
@@ -78,10 +78,16 @@ _THROWN = re.compile(
 )
 
 
-def of_level(severity: str) -> int:
+def severity_rank(severity: str) -> int:
     """Return the severity rank of a level word: 2 for an error, 1 for a warning, else 0."""
     found = severity_of(severity)
-    return LOUD if is_loud(found) else UNEASY if found == "warning" else QUIET
+    return (
+        HIGH_SEVERITY
+        if is_error_level(found)
+        else WARNING_SEVERITY
+        if found == "warning"
+        else LOW_SEVERITY
+    )
 
 
 def is_frame(line: str) -> bool:
@@ -89,7 +95,7 @@ def is_frame(line: str) -> bool:
     return _FRAME.match(line) is not None
 
 
-def has_form_of_failure(typed_line: str) -> bool:
+def looks_like_failure(typed_line: str) -> bool:
     """Check whether a masked line looks like a failure, regardless of its level."""
     lowered = typed_line.lower()
     if typed_line[:1] not in _GLOG and not any(hint in lowered for hint in _HINTS):
@@ -102,6 +108,6 @@ def has_form_of_failure(typed_line: str) -> bool:
 
 
 @lru_cache(maxsize=4_096)
-def names_thrown(template: str) -> bool:
+def names_exception(template: str) -> bool:
     """Check whether a template names an exception or a crash."""
     return _THROWN.search(template) is not None

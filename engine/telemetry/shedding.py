@@ -6,22 +6,22 @@ Alerts are never rejected, because they are few and one may be the only sign of 
 from collections.abc import Mapping
 
 TRACES, METRICS, LOGS = "/v1/traces", "/v1/metrics", "/v1/logs"
-LEAST_LEFT: Mapping[str, float] = {TRACES: 0.5, METRICS: 0.25, LOGS: 0.0}
+MIN_FREE_SHARE: Mapping[str, float] = {TRACES: 0.5, METRICS: 0.25, LOGS: 0.0}
 """Share of capacity that must be free to accept each path. Other paths are always accepted."""
 
 
 def has_room(path: str, left: float) -> bool:
     """Check whether a request to ``path`` is accepted when the share ``left`` of capacity is free."""
-    least = LEAST_LEFT.get(path)
+    least = MIN_FREE_SHARE.get(path)
     return least is None or left > least
 
 
-TOO_MUCH = "more comes than can be looked at"
+OVERLOAD_MESSAGE = "more comes than can be looked at"
 """The overload message for senders and the UI."""
 LATE_S = 0.25
 """Scheduling delay above which the process or its machine counts as overloaded."""
-LESS, MORE = 0.8, 1.02
-LEAST_SHARE = 0.05
+DECREASE_FACTOR, INCREASE_FACTOR = 0.8, 1.02
+MIN_RATE_SHARE = 0.05
 """Minimum ingestion rate, as a share of the rate allowed on an idle machine."""
 
 
@@ -46,8 +46,8 @@ class Budget:
 
     def adapt(self, late_s: float) -> None:
         """Lower the rate if the scheduling delay ``late_s`` shows overload, or else raise it slowly."""
-        wanted = self._per_second * (LESS if late_s > LATE_S else MORE)
-        self._per_second = min(self._most, max(LEAST_SHARE * self._most, wanted))
+        wanted = self._per_second * (DECREASE_FACTOR if late_s > LATE_S else INCREASE_FACTOR)
+        self._per_second = min(self._most, max(MIN_RATE_SHARE * self._most, wanted))
         if late_s > LATE_S:
             # Drop the burst allowance too: an overloaded machine could not handle it.
             self._left = min(self._left, self._per_second)
@@ -57,4 +57,4 @@ class Budget:
         self._left = max(-self._burst, self._left - records)
 
 
-__all__ = ["LEAST_LEFT", "TOO_MUCH", "Budget", "has_room"]
+__all__ = ["MIN_FREE_SHARE", "OVERLOAD_MESSAGE", "Budget", "has_room"]

@@ -16,61 +16,61 @@ import msgspec
 
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceStatus
 from engine.core.lifecycle import (
-    NOT_YET,
+    NOT_RUN_YET,
     ON_DEMAND,
-    STARTS,
-    Hold,
-    Life,
-    State,
-    View,
+    STARTING_STATES,
+    ActionHold,
+    ObservedLifecycle,
+    ProcessLifecycle,
+    ProcessLifecycleState,
     Who,
-    answered,
-    failed_request,
-    heard,
+    with_error_response,
+    with_healthy_response,
+    with_orchestrator_report,
 )
-from engine.core.stats.exhaustion_forecasts import Outlook
+from engine.core.stats.exhaustion_forecasts import ExhaustionForecaster
 from engine.core.types import ServiceName
-from engine.telemetry.active_anomalies import SignDetector
-from engine.telemetry.cpu_starvation import OwnTime
+from engine.telemetry.active_anomalies import AnomalySource
+from engine.telemetry.cpu_starvation import CpuStarvation
 from engine.telemetry.firing_alerts import LATE_MS, FiringAlerts
 from engine.telemetry.history import History
-from engine.telemetry.observations_to_records import MOST_LINES, level_of, levels_of, line_of
+from engine.telemetry.observations_to_records import MAX_LINES, level_of, levels_of, line_of
 from engine.telemetry.probe_failures import PROBE, CheckFailures, status_reason
 from engine.telemetry.provenance import Provenance
-from engine.telemetry.records import LogRecord, Point, Span
+from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
 from engine.telemetry.samples import USERS as USERS
 from engine.telemetry.samples import (
-    AlertSeen,
-    HealthAnswer,
-    HealthSeen,
-    LevelSeen,
-    LinkSeen,
-    LogSeen,
-    Missed,
+    AlertObservation,
+    HealthCheckResult,
+    HealthObservation,
+    LinkObservation,
+    LogObservation,
+    MissedScrape,
     Observation,
-    Relayed,
-    ServiceSeen,
-    StatusSeen,
+    RelayMarker,
+    ServiceMetricsObservation,
+    StatusObservation,
+    UsageObservation,
 )
-from engine.telemetry.samples import unanswered as unanswered
-from engine.telemetry.samples import unkept as unkept
+from engine.telemetry.samples import health_source_name as health_source_name
+from engine.telemetry.samples import probe_source_name as probe_source_name
 from engine.telemetry.series import LinkSeries
-from engine.telemetry.severity import is_frame, names_thrown
-from engine.telemetry.stacks import leads_on
-from engine.telemetry.waiting_connections import KeptWaiting
+from engine.telemetry.severity import is_frame, names_exception
+from engine.telemetry.stacks import introduces_next_line
+from engine.telemetry.waiting_connections import WaitingConnections
 
 if TYPE_CHECKING:
     from collections.abc import Sized
 
 STALE_MS = 4_000
 """A source without data for this long (four scrapes) is stale."""
-SAME_RUN_MS = 500
+SAME_INSTANCE_MS = 500
 """Start times that differ by at most this much belong to the same process instance."""
 UNKNOWN_CALLER = ""
 """Caller name for calls that only the callee reports."""
-OF_NO_MANIFEST = frozenset({UNKNOWN_CALLER, USERS})
+IMPLICIT_CALLERS = frozenset({UNKNOWN_CALLER, USERS})
 """Callers that need not be listed in the manifest."""
-STANDS_MS = 900_000
+CHECK_VALID_MS = 900_000
 """How long a probe or health check result stays valid. The next check always comes sooner."""
 MAX_ANSWERS = 128
 MAX_LOG_ROWS = 512
@@ -78,16 +78,16 @@ MAX_LOG_ROWS = 512
 MAX_MISSES = 512
 MAX_COUNTED = 16
 """Maximum number of readings of a service's own counters."""
-MAX_NEWCOMERS = 64
+MAX_UNLISTED_SERVICES = 64
 MAX_SAMPLES = 3_000_000
 """Maximum number of samples of all metrics: about 100 MB per process for 20,000 series."""
 _OWN_ERRORS = frozenset(map(status_reason, (500, 501)))
 """Responses of a running application. A proxy, or a service that is warming up, sends 502, 503 or 504."""
 ERROR_LINES_MS = 5_000
 """An error that is logged twice within this period belongs to the requests that fail now."""
-_DOWN = frozenset({State.DEAD, State.QUIT})
+_DOWN = frozenset({ProcessLifecycleState.DEAD, ProcessLifecycleState.QUIT})
 Link = tuple[str, ServiceName]
-Seen = TypeVar("Seen", HealthSeen, LogSeen)
+Seen = TypeVar("Seen", HealthObservation, LogObservation)
 
 
 class LogCount(msgspec.Struct, frozen=True):
@@ -102,7 +102,7 @@ class LogCount(msgspec.Struct, frozen=True):
     """Whether all of these lines came through the relay."""
 
 
-class Newcomer(msgspec.Struct):
+class UnlistedService(msgspec.Struct):
     """A service that the orchestrator reports but the manifest does not list."""
 
     status: ServiceStatus
@@ -113,7 +113,7 @@ class SlidingWindow:
     """The recent telemetry of one agent: calls, health checks, status, logs and alerts."""
 
     def __init__(
-        self, manifest: Manifest, *, awaits_all: bool = True, watch: SignDetector | None = None
+        self, manifest: Manifest, *, awaits_all: bool = True, watch: AnomalySource | None = None
     ) -> None:
         """Create an empty window.
 
@@ -132,17 +132,17 @@ class SlidingWindow:
         self._links: dict[Link, LinkSeries] = {
             (call.caller, call.callee): LinkSeries() for call in manifest.call
         }
-        self._health: dict[ServiceName, deque[HealthSeen]] = {
+        self._health: dict[ServiceName, deque[HealthObservation]] = {
             name: deque(maxlen=MAX_ANSWERS) for name in names
         }
         self._alive: dict[ServiceName, deque[tuple[int, bool]]] = {
             name: deque(maxlen=MAX_ANSWERS) for name in names
         }
-        self._said: dict[ServiceName, ServiceSeen] = {}
-        self._counted: defaultdict[ServiceName, deque[ServiceSeen]] = defaultdict(
+        self._said: dict[ServiceName, ServiceMetricsObservation] = {}
+        self._counted: defaultdict[ServiceName, deque[ServiceMetricsObservation]] = defaultdict(
             lambda: deque(maxlen=MAX_COUNTED)
         )
-        self._logs: dict[ServiceName, deque[LogSeen]] = {
+        self._logs: dict[ServiceName, deque[LogObservation]] = {
             name: deque(maxlen=MAX_LOG_ROWS) for name in names
         }
         self._statuses: dict[ServiceName, ServiceStatus] = {}
@@ -150,16 +150,18 @@ class SlidingWindow:
         """Time of the orchestrator's latest status for each service."""
         self._halted_ms: dict[ServiceName, int] = {}
         """Since when each service's process has been suspended by a signal."""
-        self._lives: dict[ServiceName, View] = {}
-        self._waiting: defaultdict[ServiceName, KeptWaiting] = defaultdict(KeptWaiting)
-        self._newcomers: dict[ServiceName, Newcomer] = {}
+        self._lives: dict[ServiceName, ObservedLifecycle] = {}
+        self._waiting: defaultdict[ServiceName, WaitingConnections] = defaultdict(
+            WaitingConnections
+        )
+        self._newcomers: dict[ServiceName, UnlistedService] = {}
         self._first_ms: int | None = None
         self.awaits_all = awaits_all
         """Whether status and link data are required even before they first arrive."""
-        self._misses: deque[Missed] = deque(maxlen=MAX_MISSES)
+        self._misses: deque[MissedScrape] = deque(maxlen=MAX_MISSES)
         self._doubted: dict[str, int] = {}
         """Time of each source's latest missed scrape."""
-        self.outlook = Outlook()
+        self.outlook = ExhaustionForecaster()
         """Forecasts of resource exhaustion."""
         calls = [(call.caller, call.callee) for call in manifest.call]
         self.history = History(names, calls, most_in_all=MAX_SAMPLES)
@@ -169,7 +171,7 @@ class SlidingWindow:
         """Time of the first ``forget_alerts`` call, which marks the start of monitoring."""
         self.check_failures = CheckFailures()
         """The current failure reasons of the probe and the health checks."""
-        self.own_time = OwnTime()
+        self.own_time = CpuStarvation()
         """Tracks whether this agent was starved of CPU."""
         self.provenance = self.hearsay = Provenance()
         """Tracks which recent data came through the relay. ``hearsay`` is its former name."""
@@ -179,7 +181,7 @@ class SlidingWindow:
         self.manifest = manifest
         names = [spec.name for spec in manifest.service]
         calls = [(call.caller, call.callee) for call in manifest.call]
-        others = {it for it in self._links if it[0] in OF_NO_MANIFEST and it[1] in names}
+        others = {it for it in self._links if it[0] in IMPLICIT_CALLERS and it[1] in names}
         self._links = {it: self._links.get(it) or LinkSeries() for it in (*calls, *sorted(others))}
         self._health = {it: self._health.get(it) or deque(maxlen=MAX_ANSWERS) for it in names}
         self._alive = {it: self._alive.get(it) or deque(maxlen=MAX_ANSWERS) for it in names}
@@ -208,31 +210,31 @@ class SlidingWindow:
         """Add one observation. Unknown or outdated ones are dropped and counted."""
         self.provenance.note(seen)
         match seen:
-            case LinkSeen():
+            case LinkObservation():
                 self._add_link(seen)
-            case HealthSeen():
+            case HealthObservation():
                 if self._add_to(self._health, seen):
                     self.check_failures.note(seen)
                     self._add_answer(seen)
-            case LogSeen():
+            case LogObservation():
                 self._add_lines(seen)
-            case ServiceSeen():
+            case ServiceMetricsObservation():
                 self._add_service(seen)
-            case StatusSeen():
+            case StatusObservation():
                 self._add_status(seen)
-            case AlertSeen():
+            case AlertObservation():
                 self._add_alert(seen)
-            case LevelSeen():
+            case UsageObservation():
                 self._add_level(seen)
-            case Missed():
+            case MissedScrape():
                 self._misses.append(seen)
                 self._doubted[seen.source] = seen.at_ms
-            case Relayed():
+            case RelayMarker():
                 pass  # Only used for provenance, above.
             case _:
                 assert_never(seen)
 
-    def _add_service(self, seen: ServiceSeen) -> None:
+    def _add_service(self, seen: ServiceMetricsObservation) -> None:
         name = ServiceName(seen.service)
         if name in self._health:
             self._said[name] = seen
@@ -240,18 +242,18 @@ class SlidingWindow:
         else:
             self.unknown_dropped += 1
 
-    def _add_lines(self, seen: LogSeen) -> None:
+    def _add_lines(self, seen: LogObservation) -> None:
         if not self._add_to(self._logs, seen):
             return
         if self.history.logs_from_s is None and not self.awaits_all:
             # The logs were followed from the start; they were just empty.
             self.history.logs_from_s = (self._first_ms or seen.at_ms) / 1_000
-        self._keep(seen, min(seen.count, MOST_LINES))
+        self._keep(seen, min(seen.count, MAX_LINES))
 
-    def _add_link(self, seen: LinkSeen) -> None:
+    def _add_link(self, seen: LinkObservation) -> None:
         link = (seen.caller, ServiceName(seen.callee))
         series = self._links.get(link)
-        if series is None and seen.caller in OF_NO_MANIFEST and seen.callee in self._health:
+        if series is None and seen.caller in IMPLICIT_CALLERS and seen.callee in self._health:
             series = self._links[link] = LinkSeries()
         if series is None:
             self.unknown_dropped += 1
@@ -278,13 +280,15 @@ class SlidingWindow:
             self._first_ms = seen.at_ms  # This may be the fleet's only telemetry.
         return True
 
-    def _keep(self, told: Point | LogSeen | LogRecord | Span, times: int = 1) -> None:
+    def _keep(
+        self, told: MetricPoint | LogObservation | LogRecord | TraceSpan, times: int = 1
+    ) -> None:
         self.history.add(told, times)
         if self.watch is not None and self.history.reader is None:
             # The built-in detector subscribes to the history. Third-party detectors expect records.
-            self.watch.take(line_of(told) if isinstance(told, LogSeen) else told, times)
+            self.watch.take(line_of(told) if isinstance(told, LogObservation) else told, times)
 
-    def remember(self, record: Point | LogRecord | Span) -> None:
+    def remember(self, record: MetricPoint | LogRecord | TraceSpan) -> None:
         """Add a raw metric point, log record or span to the history."""
         if record.service in self._health:
             self._keep(record)
@@ -293,7 +297,7 @@ class SlidingWindow:
         else:
             self.unknown_dropped += 1
 
-    def _add_alert(self, seen: AlertSeen) -> None:
+    def _add_alert(self, seen: AlertObservation) -> None:
         if not self._alerts.has_place_for(seen):
             self.unknown_dropped += 1
         elif not self._alerts.add(seen):
@@ -304,7 +308,7 @@ class SlidingWindow:
         self._listens_ms = self._listens_ms or now_ms
         self._alerts.forget(now_ms)
 
-    def _add_level(self, seen: LevelSeen) -> None:
+    def _add_level(self, seen: UsageObservation) -> None:
         if seen.service not in self._health:
             self.unknown_dropped += 1
             return
@@ -313,7 +317,7 @@ class SlidingWindow:
             if self._first_ms is None and not self.awaits_all:
                 self._first_ms = seen.at_ms
 
-    def _add_status(self, seen: StatusSeen) -> None:
+    def _add_status(self, seen: StatusObservation) -> None:
         if self._first_ms is None and not (self._links and self.awaits_all):
             self._first_ms = seen.at_ms
         for status in seen.status.services:
@@ -351,40 +355,50 @@ class SlidingWindow:
             return status.alive
         is_asked = self.is_asked(status.name)
         is_server = is_asked or self.manifest.is_server(status.name)
-        if life.state is State.ENDED and is_server and status.exit not in (NOT_YET, ON_DEMAND):
-            life = msgspec.structs.replace(life, state=State.QUIT)
+        if (
+            life.state is ProcessLifecycleState.ENDED
+            and is_server
+            and status.exit not in (NOT_RUN_YET, ON_DEMAND)
+        ):
+            life = msgspec.structs.replace(life, state=ProcessLifecycleState.QUIT)
         if self._is_stopped_by_upgrade(status, life):
-            life = msgspec.structs.replace(life, state=State.STOPPED, by=Who.DEPLOYMENT)
+            life = msgspec.structs.replace(
+                life, state=ProcessLifecycleState.STOPPED, by=Who.DEPLOYMENT
+            )
         # After the swarm's own action, only the service's own health check shows whether it worked.
         is_heard = is_asked or (life.by is not Who.SWARM and self._is_asked_through(status.name))
         known = self._lives.get(status.name)
-        view = heard(known, life, at_ms, is_asked=is_heard)
+        view = with_orchestrator_report(known, life, at_ms, is_asked=is_heard)
         newest = self._health[status.name][-1] if is_asked else None
-        if newest is not None and newest.answer is HealthAnswer.WELL:
+        if newest is not None and newest.answer is HealthCheckResult.WELL:
             # The check may have passed before this instance was reported, and the next one may be
             # far off.
             asked_ms = newest.at_ms - newest.took_ms
-            view = answered(view, asked_ms, newest.at_ms, is_timed=False)
+            view = with_healthy_response(view, asked_ms, newest.at_ms, is_timed=False)
         self._lives[status.name] = view
         # A container that is waiting to start has not crashed, however long it waits.
-        is_waiting = life.hold is Hold.DEPLOYMENT and life.state in STARTS and not life.again
+        is_waiting = (
+            life.hold is ActionHold.DEPLOYMENT and life.state in STARTING_STATES and not life.again
+        )
         return status.alive or is_waiting or view.is_excused(at_ms)
 
-    def _is_stopped_by_upgrade(self, status: ServiceStatus, life: Life) -> bool:
+    def _is_stopped_by_upgrade(self, status: ServiceStatus, life: ProcessLifecycle) -> bool:
         """Check whether a service went down during a package upgrade, whose scripts may bypass the orchestrator."""
-        if life.hold is not Hold.UPGRADE or life.state not in _DOWN or life.again:
+        if life.hold is not ActionHold.UPGRADE or life.state not in _DOWN or life.again:
             return False
         known, spec = self._lives.get(status.name), self.manifest.spec(status.name)
         was_down = known is not None and known.life.state in _DOWN
         return not was_down and not (spec is not None and spec.job)
 
-    def _untold_life(self, status: ServiceStatus) -> Life | None:
+    def _untold_life(self, status: ServiceStatus) -> ProcessLifecycle | None:
         """Infer the lifecycle of a service without lifecycle events from its process start time."""
         run = status.generation
         if self.awaits_all or not status.alive or run is None or not run.started_ms:
             return None
         again = bool(status.last_exit)
-        return Life(State.STARTING, run.started_ms, again=again, up_ms=run.started_ms)
+        return ProcessLifecycle(
+            ProcessLifecycleState.STARTING, run.started_ms, again=again, up_ms=run.started_ms
+        )
 
     def _is_asked_through(self, service: ServiceName) -> bool:
         """Check whether a health check of a caller, or the probe, also exercises ``service``."""
@@ -394,9 +408,9 @@ class SlidingWindow:
             it in self._links and self.is_own_page(it) for it in pages
         )
 
-    def _add_answer(self, seen: HealthSeen) -> None:
+    def _add_answer(self, seen: HealthObservation) -> None:
         service = ServiceName(seen.service)
-        if seen.answer is HealthAnswer.WELL:
+        if seen.answer is HealthCheckResult.WELL:
             ring = self._health[service]
             before_ms = ring[-2].at_ms if len(ring) > 1 else None
             self._serves(service, seen.at_ms - seen.took_ms, seen.at_ms, before_ms)
@@ -405,7 +419,7 @@ class SlidingWindow:
     def _note_error(self, service: ServiceName, reason: str, asked_ms: int, at_ms: int) -> None:
         view = self._lives.get(service)
         if view is not None and reason in _OWN_ERRORS:
-            self._lives[service] = failed_request(view, asked_ms, at_ms)
+            self._lives[service] = with_error_response(view, asked_ms, at_ms)
 
     def _note_proxied_error(self, service: ServiceName, now_ms: int) -> None:
         """Record that a starting service has started, if a proxy passes its errors on to the probe.
@@ -436,7 +450,7 @@ class SlidingWindow:
         )
         is_repeated = max(error_counts(service), default=0) > 1
         if is_repeated and not awaits_dependency and not any(map(error_counts, callers)):
-            self._lives[service] = failed_request(view, max(failed_ms), now_ms)
+            self._lives[service] = with_error_response(view, max(failed_ms), now_ms)
 
     def _add_page(self, link: Link, series: LinkSeries) -> None:
         """Update the service lifecycles if this agent's own probe request succeeded."""
@@ -460,19 +474,19 @@ class SlidingWindow:
             # With checks a minute apart, the startup time is known only if an earlier check ran
             # during startup.
             is_timed = self.awaits_all or (before_ms or 0) > view.life.since_ms
-            self._lives[name] = answered(view, asked_ms, at_ms, is_timed=is_timed)
+            self._lives[name] = with_healthy_response(view, asked_ms, at_ms, is_timed=is_timed)
 
     def _meet(self, status: ServiceStatus, at_ms: int) -> None:
         known = self._newcomers.get(status.name)
         if known is not None:
             known.status = status
-        elif status.alive and len(self._newcomers) < MAX_NEWCOMERS:
-            self._newcomers[status.name] = Newcomer(status, at_ms)
+        elif status.alive and len(self._newcomers) < MAX_UNLISTED_SERVICES:
+            self._newcomers[status.name] = UnlistedService(status, at_ms)
         if known is not None and not status.alive:
             del self._newcomers[status.name]
 
     @property
-    def newcomers(self) -> list[Newcomer]:
+    def newcomers(self) -> list[UnlistedService]:
         """Services that the orchestrator reports but the manifest does not list, oldest first."""
         return list(self._newcomers.values())
 
@@ -513,7 +527,7 @@ class SlidingWindow:
     def hears_link(self, link: Link, now_ms: int) -> bool:
         """Check whether there is current data about the calls on ``link``."""
         heard_ms = self._links[link].last_ms
-        reach_ms = STANDS_MS if self.is_own_page(link) else STALE_MS
+        reach_ms = CHECK_VALID_MS if self.is_own_page(link) else STALE_MS
         return heard_ms is not None and now_ms - heard_ms <= reach_ms
 
     def lag_ms(self, services: Collection[ServiceName]) -> int:
@@ -539,7 +553,9 @@ class SlidingWindow:
         # An agent with a working probe still has current data.
         if any(self.is_own_page(it) and self.hears_link(it, now_ms) for it in self._links):
             return False
-        return not any(it and now_ms - it[-1].at_ms <= STANDS_MS for it in self._health.values())
+        return not any(
+            it and now_ms - it[-1].at_ms <= CHECK_VALID_MS for it in self._health.values()
+        )
 
     def watched_ms(self, now_ms: int) -> int:
         """Return the time since the first link reading, or the first status if there are no links."""
@@ -560,7 +576,7 @@ class SlidingWindow:
         """Return the orchestrator's latest status of ``service``."""
         return self._statuses.get(ServiceName(service))
 
-    def life(self, service: str) -> View | None:
+    def life(self, service: str) -> ObservedLifecycle | None:
         """Return the lifecycle state of ``service``, or None if it is not tracked."""
         return self._lives.get(ServiceName(service))
 
@@ -593,7 +609,7 @@ class SlidingWindow:
         live_ms = status.changes[-1].live_since_ms
         return live_ms if live_ms > since_ms else None
 
-    def said(self, service: str) -> ServiceSeen | None:
+    def said(self, service: str) -> ServiceMetricsObservation | None:
         """Return the latest metrics that ``service`` reported about itself."""
         return self._said.get(ServiceName(service))
 
@@ -643,7 +659,7 @@ class SlidingWindow:
     def alerts_last_ms(self, last_ms: int) -> None:
         self._alerts.last_ms = last_ms
 
-    def alerts(self, service: str) -> list[AlertSeen]:
+    def alerts(self, service: str) -> list[AlertObservation]:
         """Return the firing alerts of ``service``, each as first reported, oldest first."""
         return self._alerts.about(service)
 
@@ -657,30 +673,35 @@ class SlidingWindow:
 
     def is_unasked(self, question: str, now_ms: int) -> bool:
         """Check whether the check named ``question`` has not reported even a miss for a long time."""
-        listens = 0 < self._listens_ms <= now_ms - STANDS_MS
-        return listens and now_ms - self._doubted.get(question, 0) > STANDS_MS
+        listens = 0 < self._listens_ms <= now_ms - CHECK_VALID_MS
+        return listens and now_ms - self._doubted.get(question, 0) > CHECK_VALID_MS
 
     def is_asked(self, service: str) -> bool:
         """Check whether ``service`` has any health check results."""
         return bool(self._health.get(ServiceName(service), ()))
 
-    def answers(self, service: str, from_ms: int, to_ms: int) -> list[HealthAnswer]:
+    def answers(self, service: str, from_ms: int, to_ms: int) -> list[HealthCheckResult]:
         """Return the health check results of ``service`` in ``from_ms..to_ms``, oldest first.
 
         On a user's fleet the agents check in rotation, so the latest result is used if the range has none.
         """
         ring = self._health.get(ServiceName(service), ())
         found = [seen.answer for seen in ring if from_ms <= seen.at_ms <= to_ms]
-        if found or self.awaits_all or not ring or not to_ms - STANDS_MS <= ring[-1].at_ms <= to_ms:
+        if (
+            found
+            or self.awaits_all
+            or not ring
+            or not to_ms - CHECK_VALID_MS <= ring[-1].at_ms <= to_ms
+        ):
             return found
         return [ring[-1].answer]
 
-    def bad_answers(self, service: str, since_ms: int, now_ms: int) -> list[HealthAnswer]:
+    def bad_answers(self, service: str, since_ms: int, now_ms: int) -> list[HealthCheckResult]:
         """Return the failed health checks since the last success and after ``since_ms``, newest first."""
-        found: list[HealthAnswer] = []
-        since_ms = max(since_ms, now_ms - STANDS_MS)
+        found: list[HealthCheckResult] = []
+        since_ms = max(since_ms, now_ms - CHECK_VALID_MS)
         for seen in reversed(self._health.get(ServiceName(service), ())):
-            if seen.answer is HealthAnswer.WELL or seen.at_ms <= since_ms:
+            if seen.answer is HealthCheckResult.WELL or seen.at_ms <= since_ms:
                 break
             found.append(seen.answer)
         return found
@@ -692,13 +713,13 @@ class SlidingWindow:
         """
         ring = self._health.get(ServiceName(service), ())
         if not ring:
-            return unanswered(service) not in self._doubted
-        return ring[-1].answer is HealthAnswer.WELL and ring[-1].at_ms > since_ms
+            return health_source_name(service) not in self._doubted
+        return ring[-1].answer is HealthCheckResult.WELL and ring[-1].at_ms > since_ms
 
     def waited_ms(self, service: str, from_ms: int, to_ms: int) -> list[int]:
         """Return the response times of the successful health checks in ``from_ms..to_ms``."""
         ring = self._health.get(ServiceName(service), ())
-        well = (seen for seen in ring if seen.answer is HealthAnswer.WELL)
+        well = (seen for seen in ring if seen.answer is HealthCheckResult.WELL)
         return [seen.took_ms for seen in well if from_ms <= seen.at_ms <= to_ms]
 
     def alive_since(self, service: str, from_ms: int, to_ms: int) -> list[bool]:
@@ -712,7 +733,7 @@ class SlidingWindow:
         ill = [at_ms for at_ms, alive in self._alive.get(name, ()) if not alive]
         well = list[int]()
         for seen in self._health.get(name, ()):
-            (well if seen.answer is HealthAnswer.WELL else ill).append(seen.at_ms)
+            (well if seen.answer is HealthCheckResult.WELL else ill).append(seen.at_ms)
         return ill, well
 
     def logged_ms(self, service: str) -> int:
@@ -739,9 +760,9 @@ class SlidingWindow:
         order = sorted(
             (item for item in found.items() if not is_frame(item[0][1])),
             key=lambda item: (
-                leads_on(item[0][1]),
+                introduces_next_line(item[0][1]),
                 -item[1],
-                not names_thrown(item[0][1]),
+                not names_exception(item[0][1]),
                 item[0],
             ),
         )
@@ -768,7 +789,7 @@ def _has_crashed(before: ServiceStatus, now: ServiceStatus) -> bool:
     was, run = before.generation, now.generation
     if was is None or run is None or not now.alive or not was.started_ms:
         return False
-    return run.started_ms - was.started_ms > SAME_RUN_MS
+    return run.started_ms - was.started_ms > SAME_INSTANCE_MS
 
 
 __all__ = ["STALE_MS", "Link", "LogCount", "SlidingWindow"]

@@ -13,17 +13,17 @@ from engine.core.net.url_passwords import mask_url_passwords
 from engine.telemetry.records import Batch
 from engine.telemetry.redaction import redact
 from engine.telemetry.service_names import ServiceNames
-from engine.telemetry.unknown_services import Strangers
-from engine.telemetry.unparsed_lines import AT_SENDER, UnreadForms
+from engine.telemetry.unknown_services import UnknownServices
+from engine.telemetry.unparsed_lines import SENDER_HINT, UnparsedLineTracker
 
 MAX_WHY = 300
 MAX_SOURCES = 2_000
-LATE_AFTER = 3
+SILENT_AFTER_PERIODS = 3
 """Number of periods without data after which a periodic source counts as inactive."""
-NEWS_MS = 60_000
+RECENT_DROP_MS = 60_000
 """How long a source is reported as dropping data after its last drop."""
 WARNING_MS = 24 * 3_600_000
-"""How long a warning is shown. Alerts are too rare for ``NEWS_MS``."""
+"""How long a warning is shown. Alerts are too rare for ``RECENT_DROP_MS``."""
 
 
 class SourceState(msgspec.Struct, frozen=True):
@@ -50,11 +50,11 @@ class SourceState(msgspec.Struct, frozen=True):
     """Whether ``why`` has a warning about records that were kept."""
 
 
-STRANGE = "is no service of the manifest"
+UNKNOWN_SERVICE_MESSAGE = "is no service of the manifest"
 """Drop reason for telemetry with an unknown service name."""
 
 
-class Source:
+class SourceTracker:
     """Tracks the activity and errors of one source, as reported by its receiver or poller."""
 
     def __init__(
@@ -62,7 +62,7 @@ class Source:
         name: str,
         every_ms: int = 0,
         hint: str = "nothing has come yet",
-        strangers: Strangers | None = None,
+        strangers: UnknownServices | None = None,
     ) -> None:
         """Create a tracker. ``every_ms`` is the source's expected period, or 0 if it is irregular.
 
@@ -73,7 +73,7 @@ class Source:
         self.left_out = 0
         self.unread, self.setting = "", ""
         """The least understood line format, and the setting that would parse it."""
-        self._forms = UnreadForms(AT_SENDER)
+        self._forms = UnparsedLineTracker(SENDER_HINT)
         self.every_ms = every_ms
         self._strangers = strangers
         self.hint = hint
@@ -104,7 +104,7 @@ class Source:
         claimed = Counter(record.service for record in batch.records)
         strangers = [name for name in claimed if names.match(name) is None]
         if len(strangers) == len(claimed):
-            why = f"{min(claimed)!r} {STRANGE}, which has {names}"
+            why = f"{min(claimed)!r} {UNKNOWN_SERVICE_MESSAGE}, which has {names}"
             self.drop(now_ms, len(batch.records), why)
         else:
             # A collector that forwards a whole cluster's telemetry is still healthy.
@@ -141,14 +141,16 @@ class Source:
         """Return the source's state at ``now_ms``."""
         # If the clock was set back, treat the last activity as having happened now.
         self._spoke_ms, self._lost_ms = min(self._spoke_ms, now_ms), min(self._lost_ms, now_ms)
-        late = bool(self.every_ms) and now_ms - self._spoke_ms > LATE_AFTER * self.every_ms
+        late = (
+            bool(self.every_ms) and now_ms - self._spoke_ms > SILENT_AFTER_PERIODS * self.every_ms
+        )
         speaks: bool | None = bool(self._spoke_ms) and not self._fails and not late
         why = self._why
         if not self._spoke_ms and not self._fails:
             speaks, why = None, why or self.hint
         elif late:
             why = why or "no data has arrived recently"
-        loses = now_ms - self._lost_ms < NEWS_MS
+        loses = now_ms - self._lost_ms < RECENT_DROP_MS
         counted = (self._spoke_ms, self.taken, self.left_out)
         warning = self._warning if now_ms - self._warned_ms < WARNING_MS else ""
         why = "; ".join(filter(None, (why, warning)))
@@ -161,16 +163,18 @@ class SourceRegister:
     """The trackers of all sources of one process, in registration order."""
 
     def __init__(self) -> None:
-        self._sources: dict[str, Source] = {}
-        self._former: dict[str, Source] = {}
-        self.strangers = Strangers()
+        self._sources: dict[str, SourceTracker] = {}
+        self._former: dict[str, SourceTracker] = {}
+        self.strangers = UnknownServices()
         """The senders whose service names are unknown."""
 
-    def add(self, name: str, every_ms: int = 0, hint: str = "nothing has come yet") -> Source:
+    def add(
+        self, name: str, every_ms: int = 0, hint: str = "nothing has come yet"
+    ) -> SourceTracker:
         """Return the source called ``name``, registering it if it is new."""
         known = self._sources.get(name)
         if known is None:
-            known = self._former.pop(name, None) or Source(name, strangers=self.strangers)
+            known = self._former.pop(name, None) or SourceTracker(name, strangers=self.strangers)
             known.every_ms, known.hint = every_ms, hint
             known.answers()  # The earlier failure may have been fixed.
             known.clear_warning()
@@ -182,7 +186,9 @@ class SourceRegister:
         """Start a new set of sources. A source that is registered again keeps its counts."""
         self._former, self._sources = self._sources, {}
 
-    def new(self, name: str, every_ms: int = 0, hint: str = "nothing has come yet") -> Source:
+    def new(
+        self, name: str, every_ms: int = 0, hint: str = "nothing has come yet"
+    ) -> SourceTracker:
         """Register a separate source, adding a number to its name if the name is taken."""
         number, numbered = 1, name
         while numbered in self._sources:
@@ -200,4 +206,4 @@ def _short(why: str) -> str:
     return " ".join(redact(mask_url_passwords(why[: 2 * MAX_WHY])).split())[:MAX_WHY]
 
 
-__all__ = ["STRANGE", "Source", "SourceRegister", "SourceState"]
+__all__ = ["UNKNOWN_SERVICE_MESSAGE", "SourceRegister", "SourceState", "SourceTracker"]

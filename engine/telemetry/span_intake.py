@@ -12,19 +12,19 @@ import msgspec
 
 from engine.core.clock import Clock
 from engine.core.io.files import PRIVATE, replace_file
-from engine.core.net.access import Listen
+from engine.core.net.access import ListenConfig
 from engine.core.net.token import load_or_create_token
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.telemetry.adapters.intake import Intake
-from engine.telemetry.adapters.listener import open_doors
-from engine.telemetry.records import Span
+from engine.telemetry.adapters.listener import serve_ingest
+from engine.telemetry.records import TraceSpan
 
 TAKE_EVERY_S = 0.5
 
 
 @asynccontextmanager
 async def serve_span_intake(
-    paths: RunPaths, keep: Callable[[Sequence[Span], int], None], clock: Clock
+    paths: DataPaths, keep: Callable[[Sequence[TraceSpan], int], None], clock: Clock
 ) -> AsyncGenerator[None]:
     """Receive spans during the context, and call ``keep`` with them and the time in Unix ms.
 
@@ -32,7 +32,7 @@ async def serve_span_intake(
         Malformed: The token file is not private.
     """
     intake, token = Intake(), load_or_create_token(paths.door_token)
-    async with open_doors(intake, token, Listen(), clock) as (_, port):
+    async with serve_ingest(intake, token, ListenConfig(), clock) as (_, port):
         address = {"url": f"http://127.0.0.1:{port}", "token": token}
         replace_file(paths.fleet_door, msgspec.json.encode(address), mode=PRIVATE)
         taking = asyncio.create_task(_take(intake, keep, clock))
@@ -43,10 +43,12 @@ async def serve_span_intake(
             paths.fleet_door.unlink(missing_ok=True)
 
 
-async def _take(intake: Intake, keep: Callable[[Sequence[Span], int], None], clock: Clock) -> None:
+async def _take(
+    intake: Intake, keep: Callable[[Sequence[TraceSpan], int], None], clock: Clock
+) -> None:
     while True:
         await asyncio.sleep(TAKE_EVERY_S)
-        keep([it for it in intake.take() if isinstance(it, Span)], clock.unix_ms())
+        keep([it for it in intake.take() if isinstance(it, TraceSpan)], clock.unix_ms())
 
 
 open_fleet_door = serve_span_intake

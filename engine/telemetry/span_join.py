@@ -13,7 +13,7 @@ from collections import OrderedDict, deque
 from collections.abc import Sequence
 from typing import NamedTuple, Protocol
 
-from engine.telemetry.records import Span
+from engine.telemetry.records import TraceSpan
 
 GRACE_S = 5.0
 """How long a span is kept after its end, because clock skew and exporters can delay children."""
@@ -39,30 +39,30 @@ class Edge(NamedTuple):
     callee: str
 
 
-class Heard(Protocol):
+class SpanListener(Protocol):
     """Receives each span once its children are known."""
 
-    def tell_way(self, edge: Edge, span: Span, own_ms: float, *, failed: bool) -> None:
+    def tell_way(self, edge: Edge, span: TraceSpan, own_ms: float, *, failed: bool) -> None:
         """Record that ``span`` made a call over ``edge`` and spent ``own_ms`` in transit."""
         ...
 
     def tell_work(
-        self, operation: Operation, span: Span, own_ms: float | None, *, failed: bool
+        self, operation: Operation, span: TraceSpan, own_ms: float | None, *, failed: bool
     ) -> None:
         """Record a span's self time (None if it called other services) and whether it failed itself."""
         ...
 
-    def tell_entry(self, operation: Operation, span: Span, called: Sequence[str]) -> None:
+    def tell_entry(self, operation: Operation, span: TraceSpan, called: Sequence[str]) -> None:
         """Record that ``span`` is an incoming request that led to calls to the services ``called``."""
         ...
 
 
-class _Kept:
+class _PendingSpan:
     """A span that is waiting for its parent or children."""
 
     __slots__ = ("calls", "end_s", "settled", "span")
 
-    def __init__(self, span: Span) -> None:
+    def __init__(self, span: TraceSpan) -> None:
         self.span = span
         self.end_s = span.end_s
         self.settled = False
@@ -73,18 +73,18 @@ class _Kept:
 class SpanJoin:
     """Joins spans, which must be added in order of end time, and reports them to ``heard``."""
 
-    def __init__(self, heard: Heard) -> None:
+    def __init__(self, heard: SpanListener) -> None:
         self.heard = [heard]
         """The listeners."""
         self.dropped = 0
         """Number of child spans dropped because the parent never arrived or had too many children."""
-        self._waiting: OrderedDict[tuple[str, str], list[_Kept]] = OrderedDict()
-        self._ended: deque[_Kept] = deque()
+        self._waiting: OrderedDict[tuple[str, str], list[_PendingSpan]] = OrderedDict()
+        self._ended: deque[_PendingSpan] = deque()
         self._newest_s = float("-inf")
 
-    def add(self, span: Span) -> None:
+    def add(self, span: TraceSpan) -> None:
         """Add a finished span. It is reported after the grace period for its children."""
-        kept = _Kept(span)
+        kept = _PendingSpan(span)
         self._newest_s = max(self._newest_s, kept.end_s)
         self._ended.append(kept)
         if span.parent_id:
@@ -93,7 +93,7 @@ class SpanJoin:
         while len(self._ended) > MAX_WAITING or self._ended[0].end_s < over_s:
             self._settle(self._ended.popleft(), 0)
 
-    def _settle(self, kept: _Kept, depth: int) -> None:
+    def _settle(self, kept: _PendingSpan, depth: int) -> None:
         """Report a span to the listeners, after its children."""
         if kept.settled:
             return
@@ -124,7 +124,7 @@ class SpanJoin:
         if not span.parent_id:
             self._entered(kept)
 
-    def _await_parent(self, kept: _Kept) -> None:
+    def _await_parent(self, kept: _PendingSpan) -> None:
         key = (kept.span.trace_id, kept.span.parent_id)
         waiting = self._waiting.setdefault(key, [])
         if len(waiting) >= MAX_CHILDREN:
@@ -134,7 +134,7 @@ class SpanJoin:
         if len(self._waiting) > MAX_WAITING:
             self.dropped += len(self._waiting.popitem(last=False)[1])
 
-    def _entered(self, child: _Kept) -> None:
+    def _entered(self, child: _PendingSpan) -> None:
         operation = Operation(child.span.service, child.span.name)
         for heard in self.heard:
             heard.tell_entry(operation, child.span, child.calls)

@@ -10,9 +10,9 @@ from functools import lru_cache
 
 from engine.telemetry.severity import is_frame
 
-__all__ = ["Part", "Stack", "leads_on", "stack_within_limit", "without_frames"]
+__all__ = ["Stack", "StackLineKind", "introduces_next_line", "stack_within_limit", "without_frames"]
 
-MOST_BELOW = 32
+MAX_LINES_PER_FRAME = 32
 """Maximum number of lines that belong to one frame, because some programs indent all output."""
 MAX_STACK = 8_192
 """Maximum number of characters kept of a stack trace that arrives in one record."""
@@ -27,11 +27,13 @@ _NAMED_WITHIN = re.compile(
     r"(?:\W|Caused by: |Suppressed: )*(?:\w{1,80}\.){0,20}[A-Z]\w{0,80}(?:Exception|Error|Throwable|Group)(?=:| \(|$)"
 )
 
-_OF_RUBY = re.compile(r"[^\s:]{1,300}:\d{1,9}:in [^:]{1,200}: .*\((?:[A-Z]\w*::)*[A-Z]\w*\)$")
+_RUBY_EXCEPTION = re.compile(
+    r"[^\s:]{1,300}:\d{1,9}:in [^:]{1,200}: .*\((?:[A-Z]\w*::)*[A-Z]\w*\)$"
+)
 """A Ruby exception line: location, message and the class in parentheses."""
 
 
-class Part(Enum):
+class StackLineKind(Enum):
     """The role of a log line in a stack trace."""
 
     NONE = auto()
@@ -53,30 +55,34 @@ class Stack:
         self._below = 0
         """Number of lines since the last frame."""
 
-    def part(self, line: str, *, is_inner: bool) -> Part:
+    def part(self, line: str, *, is_inner: bool) -> StackLineKind:
         """Classify ``line``, given without indentation. ``is_inner`` is whether it was indented."""
         self._below += 1
-        if "\n" in line or self._below > MOST_BELOW:
+        if "\n" in line or self._below > MAX_LINES_PER_FRAME:
             self.end()  # A multi-line record contains its whole trace.
         if "\n" in line:
-            return Part.NONE
+            return StackLineKind.NONE
         if line.endswith(_HEAD):
             self._below = 0
             self._is_open = self._ends_with_thrown = True
-            return Part.HEAD
+            return StackLineKind.HEAD
         if is_frame(line):
             self._below = 0
             self._is_open = True
-            return Part.FRAME
-        if line.endswith(")") and _OF_RUBY.match(line) is not None:
-            return Part.THROWN
+            return StackLineKind.FRAME
+        if line.endswith(")") and _RUBY_EXCEPTION.match(line) is not None:
+            return StackLineKind.THROWN
         if not self._is_open:
-            return Part.NONE
+            return StackLineKind.NONE
         if is_inner:
-            return Part.NONE if _NAMED_WITHIN.match(line) is not None else Part.BESIDE
+            return (
+                StackLineKind.NONE
+                if _NAMED_WITHIN.match(line) is not None
+                else StackLineKind.BESIDE
+            )
         is_thrown = self._ends_with_thrown and _NAMED.match(line) is not None
         self.end()
-        return Part.THROWN if is_thrown else Part.NONE
+        return StackLineKind.THROWN if is_thrown else StackLineKind.NONE
 
     def end(self) -> None:
         """End the current stack trace, so that later lines are not part of it."""
@@ -84,7 +90,7 @@ class Stack:
 
 
 @lru_cache(maxsize=4_096)
-def leads_on(template: str) -> bool:
+def introduces_next_line(template: str) -> bool:
     """Check whether a template only introduces the following lines, by ending in a colon."""
     return _LEADS_ON.search(template) is not None
 
@@ -107,6 +113,7 @@ def without_frames(text: str) -> str:
     kept = [
         line
         for line in text.splitlines()
-        if stack.part(line.strip(), is_inner=line[:1] in (" ", "\t")) in (Part.NONE, Part.THROWN)
+        if stack.part(line.strip(), is_inner=line[:1] in (" ", "\t"))
+        in (StackLineKind.NONE, StackLineKind.THROWN)
     ]
     return "\n".join(kept).strip() or text

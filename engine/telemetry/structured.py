@@ -13,7 +13,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from engine.telemetry.levels import is_loud, severity_of, severity_of_number
+from engine.telemetry.levels import is_error_level, severity_of, severity_of_number
 from engine.telemetry.stacks import stack_within_limit, without_frames
 
 MESSAGES = (
@@ -39,7 +39,7 @@ SYSLOG_LEVELS = ("severity", "priority", "syslog.severity", "syslog.severity.cod
 """Fields whose numeric values are syslog severities. In GELF, ``level`` is one too."""
 PYTHON_LEVELS = ("levelno", "record.level.no", "level_number")
 """Fields whose numeric values are Python levels, which are ten below those of bunyan and pino."""
-THROWN = (
+EXCEPTION_FIELDS = (
     *("exception", "exception.type", "exc_type", "error.type", "exc_info", "stack_trace", "stack"),
     *("@x", "err.stack", "error.stack_trace"),
 )
@@ -78,29 +78,29 @@ _HEADS = frozenset(
 )
 """Keys that loggers write at the start of a ``key=value`` line."""
 _TIMES = frozenset({"time", "ts", "t", "timestamp"})
-MOST_THROWN = 200
+MAX_EXCEPTION_CHARACTERS = 200
 """Maximum number of characters of an exception that are appended to the message."""
-NESTED = 2
+MAX_NESTING = 2
 """Maximum depth to which nested lines and objects are unpacked."""
 
 _PAIR = re.compile(r'\s*([A-Za-z@][\w.@-]*)=("(?:[^"\\]|\\.)*"|[^\s"]*)(?=\s|$)')
 _ESCAPED = re.compile(r'\\(["\\])')
 
 
-def opened(line: str, nested: int = NESTED) -> str:
+def structured_message(line: str, nested: int = MAX_NESTING) -> str:
     """Return a structured line's message, prefixed with ``ERROR:`` for errors. Others are unchanged."""
     start = line.lstrip()[:1]
     found = fields_in(line) if start == "{" else pairs_in(line) if "=" in line else {}
     if not found:
         return line
     said = first_text(found, MESSAGES)
-    thrown = thrown_in(found)
+    thrown = exception_in(found)
     if not (said or thrown):
         return line
-    inner = opened(said.rstrip(), nested - 1) if nested > 1 else said
+    inner = structured_message(said.rstrip(), nested - 1) if nested > 1 else said
     if thrown:
-        inner = f"{inner} [{thrown[:MOST_THROWN]}]"
-    return f"ERROR: {inner}" if is_loud(severity_of(level_in(found))) else inner
+        inner = f"{inner} [{thrown[:MAX_EXCEPTION_CHARACTERS]}]"
+    return f"ERROR: {inner}" if is_error_level(severity_of(level_in(found))) else inner
 
 
 def first_text(found: Mapping[str, object], names: tuple[str, ...]) -> str:
@@ -149,9 +149,9 @@ def _number(value: object) -> int | None:
     return value if isinstance(value, int) and not isinstance(value, bool) else None
 
 
-def thrown_in(found: Mapping[str, object]) -> str:
+def exception_in(found: Mapping[str, object]) -> str:
     """Return the exception's type, its message or both from a line's fields; "" if there is none."""
-    thrown = without_frames(first_text(found, THROWN))
+    thrown = without_frames(first_text(found, EXCEPTION_FIELDS))
     words = first_text(found, ERRORS)
     if not words or words in thrown:
         return thrown
@@ -160,7 +160,7 @@ def thrown_in(found: Mapping[str, object]) -> str:
 
 def stack_in(found: Mapping[str, object]) -> str:
     """Return the stack trace in a line's fields; empty if no field has one."""
-    texts = (found.get(name) for name in (*THROWN, *STACKS))
+    texts = (found.get(name) for name in (*EXCEPTION_FIELDS, *STACKS))
     return next(filter(None, (stack_within_limit(it) for it in texts if isinstance(it, str))), "")
 
 
@@ -174,7 +174,7 @@ def fields_in(line: str) -> Mapping[str, object]:
     except (msgspec.DecodeError, UnicodeEncodeError, RecursionError):
         return {}
     fields: dict[str, object] = {}
-    _flatten(found, "", NESTED, fields)
+    _flatten(found, "", MAX_NESTING, fields)
     return fields
 
 

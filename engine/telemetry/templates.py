@@ -12,18 +12,18 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from engine.telemetry.redaction import redact
-from engine.telemetry.severity import has_form_of_failure
-from engine.telemetry.structured import opened
+from engine.telemetry.severity import looks_like_failure
+from engine.telemetry.structured import structured_message
 
 MAX_WORDS = 40
 MAX_TEMPLATES = 4_000
 """Maximum number of templates per miner: twice what Drain typically needs for a whole system."""
 MAX_BRANCHES = 64
 """Maximum number of distinct first words per word count. Further words share one branch."""
-MAX_OF_BRANCH = 100
+MAX_TEMPLATES_PER_BRANCH = 100
 """Maximum number of templates per branch, which limits the cost of matching any line."""
-MAX_REMEMBERED = 20_000
-MAX_KEPT = 4_096
+MAX_CACHED_LINES = 20_000
+MAX_CACHED_CHARACTERS = 4_096
 """Maximum length of a line whose masked form is cached."""
 SIMILARITY = 0.6
 """Minimum share of equal words for a line to match a template."""
@@ -92,7 +92,7 @@ class _Group:
         """Whether the group's first line looked like a failure."""
 
 
-def steady(line: str) -> str:
+def normalize_numbers(line: str) -> str:
     """Replace each whole number between words with the same constant.
 
     Most similar lines then become identical, so cached results apply to all of them.
@@ -100,16 +100,18 @@ def steady(line: str) -> str:
     return _BETWEEN_WORDS.sub("7", line)
 
 
-def typed(line: str) -> str:
+def mask_variables(line: str) -> str:
     """Return a redacted log line with typed placeholders for its variable parts."""
-    line = steady(line)
-    return _typed(line) if len(line) <= MAX_KEPT else _typed.__wrapped__(line)
+    line = normalize_numbers(line)
+    return (
+        _mask_cached(line) if len(line) <= MAX_CACHED_CHARACTERS else _mask_cached.__wrapped__(line)
+    )
 
 
 @lru_cache(maxsize=4_096)
-def _typed(line: str) -> str:
+def _mask_cached(line: str) -> str:
     """Redact and mask a line. Cached, because most of a log is the same few lines repeated."""
-    line = redact(opened(line))[: MAX_WORDS * _WORD_LIMIT]
+    line = redact(structured_message(line))[: MAX_WORDS * _WORD_LIMIT]
     if not line.isprintable():
         line = _CONTROL.sub(" ", line)
     if "in use" in line or "bind" in line or "listen" in line:
@@ -140,7 +142,7 @@ class TemplateMiner:
 
     def number(self, line: str) -> int:
         """Return the number of a line's template, or 0 if the tree is full and none matches."""
-        return self.number_of_typed(typed(line))
+        return self.number_of_typed(mask_variables(line))
 
     def number_of_typed(self, form: str) -> int:
         """Return the template number of an already redacted and masked line, or 0 if there is no room."""
@@ -148,7 +150,7 @@ class TemplateMiner:
         known = self._remembered.get(form)
         if known is None:
             known = self._place(form)
-            if len(self._remembered) >= MAX_REMEMBERED:
+            if len(self._remembered) >= MAX_CACHED_LINES:
                 self._remembered.clear()
             self._remembered[form] = known
         return known
@@ -170,16 +172,16 @@ class TemplateMiner:
         groups = self._tree.setdefault(branch, [])
         best, most = None, -1.0
         for group in groups:
-            alike = _likeness(group.words, words)
+            alike = _similarity(group.words, words)
             if alike > most:
                 best, most = group, alike
         if best is not None and most >= SIMILARITY:
             best.words = [a if a == b else ANY for a, b in zip(best.words, words, strict=True)]
             return best.number
-        if len(self._groups) >= MAX_TEMPLATES or len(groups) >= MAX_OF_BRANCH:
+        if len(self._groups) >= MAX_TEMPLATES or len(groups) >= MAX_TEMPLATES_PER_BRANCH:
             self.overflowed += 1
             return 0
-        group = _Group(len(self._groups) + 1, words, is_failure=has_form_of_failure(line))
+        group = _Group(len(self._groups) + 1, words, is_failure=looks_like_failure(line))
         self._groups.append(group)
         groups.append(group)
         return group.number
@@ -195,7 +197,7 @@ class TemplateMiner:
         return length, first
 
 
-def _likeness(template: list[str], words: list[str]) -> float:
+def _similarity(template: list[str], words: list[str]) -> float:
     """Return the share of matching words. A placeholder in the template counts as half a match."""
     if not words:
         return 1.0

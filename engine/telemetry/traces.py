@@ -4,24 +4,24 @@ from collections.abc import Sequence
 from typing import NamedTuple, TypeVar
 
 from engine.telemetry.bins import Binned
-from engine.telemetry.records import Span
+from engine.telemetry.records import TraceSpan
 from engine.telemetry.span_join import Edge, Operation, SpanJoin
 
 MAX_KEYS = 20_000
 """Maximum number of distinct keys in each table."""
 
 
-class Made(NamedTuple):
+class OperationCall(NamedTuple):
     """A call from an operation's incoming request to another service."""
 
     operation: Operation
     callee: str
 
 
-KeyT = TypeVar("KeyT", Operation, Edge, Made)
+KeyT = TypeVar("KeyT", Operation, Edge, OperationCall)
 
 
-class TraceBook:
+class TraceStatistics:
     """Counts of operations and calls. Spans must be added in order of end time."""
 
     def __init__(self) -> None:
@@ -33,7 +33,7 @@ class TraceBook:
         """Transit time of the calls on each edge. Errors are failed calls."""
         self.entries: dict[Operation, Binned] = {}
         """Number of incoming requests to each operation from outside its service."""
-        self.calls: dict[Made, Binned] = {}
+        self.calls: dict[OperationCall, Binned] = {}
         """Number of calls that each operation's requests made to each callee."""
 
     @property
@@ -41,28 +41,34 @@ class TraceBook:
         """Number of spans dropped because they could not be joined or exceeded ``MAX_KEYS``."""
         return self.join.dropped + self._overflowed
 
-    def add(self, span: Span) -> None:
+    def add(self, span: TraceSpan) -> None:
         """Add a finished span. It is counted after the grace period for its children."""
         self.join.add(span)
 
-    def tell_way(self, edge: Edge, span: Span, own_ms: float, *, failed: bool) -> None:
+    def tell_way(self, edge: Edge, span: TraceSpan, own_ms: float, *, failed: bool) -> None:
         """Count one call and its transit time."""
         self._count(self.gaps, edge, span, own_ms, failed=failed)
 
     def tell_work(
-        self, operation: Operation, span: Span, own_ms: float | None, *, failed: bool
+        self, operation: Operation, span: TraceSpan, own_ms: float | None, *, failed: bool
     ) -> None:
         """Count one operation and its self time."""
         self._count(self.work, operation, span, own_ms, failed=failed)
 
-    def tell_entry(self, operation: Operation, span: Span, called: Sequence[str]) -> None:
+    def tell_entry(self, operation: Operation, span: TraceSpan, called: Sequence[str]) -> None:
         """Count one incoming request and its downstream calls."""
         self._count(self.entries, operation, span, None, failed=span.error)
         for callee in called:
-            self._count(self.calls, Made(operation, callee), span, None, failed=False)
+            self._count(self.calls, OperationCall(operation, callee), span, None, failed=False)
 
     def _count(
-        self, kept: dict[KeyT, Binned], key: KeyT, span: Span, ms: float | None, *, failed: bool
+        self,
+        kept: dict[KeyT, Binned],
+        key: KeyT,
+        span: TraceSpan,
+        ms: float | None,
+        *,
+        failed: bool,
     ) -> None:
         binned = kept.get(key)
         if binned is None:
@@ -73,4 +79,4 @@ class TraceBook:
         binned.add(span.end_s, ms, error=failed)
 
 
-__all__ = ["Edge", "Made", "Operation", "TraceBook"]
+__all__ = ["Edge", "Operation", "OperationCall", "TraceStatistics"]

@@ -6,33 +6,33 @@ This telemetry never triggers an action. It is used to ask the user which servic
 from collections import Counter
 from collections.abc import Iterable, Iterator
 
-from engine.telemetry.records import Alert, LogRecord, Point, Record, Span
+from engine.telemetry.records import AlertRecord, LogRecord, MetricPoint, Record, TraceSpan
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["Stranger", "Strangers"]
+__all__ = ["UnknownService", "UnknownServices"]
 
-MAX_STRANGERS = 256
+MAX_UNKNOWN_SERVICES = 256
 """Maximum number of unknown names tracked. At the limit, the one with the fewest records is dropped.
 
 A flood of one-off names therefore cannot hide a regular sender.
 """
 MAX_CHARACTERS = 80
 """Maximum length of a tracked name, so that it fits on one line with the question to the user."""
-MAX_PLACES = 16
+MAX_ADDRESSES = 16
 """Maximum number of own addresses, and of callee names, kept per unknown service."""
-MAX_LOOKED_AT = 64
+MAX_SPANS_PER_BATCH = 64
 """Maximum number of spans per batch that are examined for addresses. The rest repeat them."""
-ENOUGH = 50
+MIN_RECORDS_TO_REPORT = 50
 """Number of records at which the user is asked. One alert is enough, because it was meant to page."""
 _WORDS: dict[type[Record], str] = {
-    Span: "span",
-    Point: "metric value",
+    TraceSpan: "span",
+    MetricPoint: "metric value",
     LogRecord: "log line",
-    Alert: "alert",
+    AlertRecord: "alert",
 }
 
 
-class Stranger:
+class UnknownService:
     """The telemetry counts and addresses of one unknown service name."""
 
     def __init__(self, name: str) -> None:
@@ -46,7 +46,7 @@ class Stranger:
     @property
     def is_noticeable(self) -> bool:
         """Whether there is enough telemetry to ask the user about this name."""
-        return self.count.total() >= ENOUGH or bool(self.count[Alert])
+        return self.count.total() >= MIN_RECORDS_TO_REPORT or bool(self.count[AlertRecord])
 
     def __str__(self) -> str:
         """Describe the record counts, as in ``3,464 spans and 12 log lines``."""
@@ -60,21 +60,21 @@ class Stranger:
     def take(self, records: list[Record]) -> None:
         """Count ``records``, and collect the sender's own addresses and its callees."""
         self.count.update(map(type, records))
-        for span in [it for it in records if isinstance(it, Span)][:MAX_LOOKED_AT]:
-            if span.reached and len(self.reached) < MAX_PLACES:
+        for span in [it for it in records if isinstance(it, TraceSpan)][:MAX_SPANS_PER_BATCH]:
+            if span.reached and len(self.reached) < MAX_ADDRESSES:
                 self.reached.add(span.reached)
-            if span.peer and len(self.calls) < MAX_PLACES:
+            if span.peer and len(self.calls) < MAX_ADDRESSES:
                 self.calls.update((span.peer, *span.peer_names))
 
 
-class Strangers:
+class UnknownServices:
     """All unknown service names, in order of first appearance."""
 
     def __init__(self) -> None:
-        self._by_name: dict[str, Stranger] = {}
+        self._by_name: dict[str, UnknownService] = {}
         self._speak: dict[type[Record], set[str]] = {kind: set() for kind in _WORDS}
 
-    def __iter__(self) -> Iterator[Stranger]:
+    def __iter__(self) -> Iterator[UnknownService]:
         """Iterate over a snapshot of the unknown services."""
         return iter(tuple(self._by_name.values()))
 
@@ -87,23 +87,23 @@ class Strangers:
             service = names.match(name)
             if service is not None:
                 self._speak[kind].add(service)
-            elif _can_be_asked_about(name):
+            elif _is_displayable(name):
                 self._of(name).take(sent)
 
-    def is_heard(self, service: str, stranger: Stranger) -> bool:
+    def is_heard(self, service: str, stranger: UnknownService) -> bool:
         """Check whether ``service`` already sends, under a known name, a record type of ``stranger``."""
         return any(service in self._speak[kind] for kind in stranger.count)
 
-    def _of(self, name: str) -> Stranger:
+    def _of(self, name: str) -> UnknownService:
         known = self._by_name.get(name)
         if known is None:
-            if len(self._by_name) >= MAX_STRANGERS:
+            if len(self._by_name) >= MAX_UNKNOWN_SERVICES:
                 least = min(self._by_name.values(), key=lambda it: it.count.total())
                 del self._by_name[least.name]
-            known = self._by_name[name] = Stranger(name)
+            known = self._by_name[name] = UnknownService(name)
         return known
 
 
-def _can_be_asked_about(name: str) -> bool:
+def _is_displayable(name: str) -> bool:
     """Check whether ``name`` is printable and can be pasted into a command as it is."""
     return 0 < len(name) <= MAX_CHARACTERS and name.isprintable() and name[0] not in "- "

@@ -11,18 +11,18 @@ from typing import NamedTuple
 from engine.telemetry.logs import mask
 from engine.telemetry.redaction import redact
 
-__all__ = ["OF_LEVEL", "OF_WRONG_LEVEL", "UnreadForms"]
+__all__ = ["LEVEL_HINT", "WRONG_LEVEL_HINT", "UnparsedLineTracker"]
 
-MOST_FORMS = 64
-MOST_EXAMPLE = 100
+MAX_FORMS = 64
+MAX_EXAMPLE_CHARACTERS = 100
 """Maximum length of the example line that is shown."""
-WORTH_TELLING = 3
+MIN_LINES_TO_REPORT = 3
 """Minimum count at which lines without a level are reported. One or two may be a startup banner."""
 IN_LOG = "in its [[log]]: "
-OF_LEVEL = rf"{IN_LOG}level = 'sev\W+(\w+)', a pattern whose group is the word for the level"
+LEVEL_HINT = rf"{IN_LOG}level = 'sev\W+(\w+)', a pattern whose group is the word for the level"
 """Suggested level setting. Its pattern matches plain text, fields and escaped fields."""
-OF_WRONG_LEVEL = f"{IN_LOG}level = '{{}}' finds no word for a level there; fit it to such a line"
-AT_SENDER = "at its sender: give each record a severity; in a Collector, by severity_parser"
+WRONG_LEVEL_HINT = f"{IN_LOG}level = '{{}}' finds no word for a level there; fit it to such a line"
+SENDER_HINT = "at its sender: give each record a severity; in a Collector, by severity_parser"
 _VALUE = re.compile(r"""(?<=":)\s*(?:"(?:[^"\\]++|\\.)*+"?|[^\s"{}\[\],]++)""")
 
 
@@ -34,10 +34,10 @@ class _Form(NamedTuple):
     masked: str
 
 
-class UnreadForms:
+class UnparsedLineTracker:
     """Counts the line formats that were not understood, for one log or ingest endpoint."""
 
-    def __init__(self, of_level: str = OF_LEVEL) -> None:
+    def __init__(self, of_level: str = LEVEL_HINT) -> None:
         """Create a tracker. ``of_level`` is the advice to give for lines without a level."""
         self._of_level = of_level
         self._counts: Counter[_Form] = Counter()
@@ -55,13 +55,13 @@ class UnreadForms:
         For a JSON object the field names are shown, because one of them may hold the level.
         """
         is_object = line.lstrip()[:2] == b'{"' and not any(it in line for it in _WRAPPED)
-        self._add(_Form("", (_fields(line) if is_object else mask(text))[:MOST_EXAMPLE]))
+        self._add(_Form("", (_fields(line) if is_object else mask(text))[:MAX_EXAMPLE_CHARACTERS]))
 
     def worst(self) -> tuple[str, str]:
         """Return a description of the most frequent format and the fix, or two empty strings."""
         # Dropped lines take priority, because lines without a level are still used.
         found = max(self._counts.items(), key=lambda it: (bool(it[0].setting), it[1]), default=None)
-        if found is None or (found[1] < WORTH_TELLING and not found[0].setting):
+        if found is None or (found[1] < MIN_LINES_TO_REPORT and not found[0].setting):
             return "", ""
         form, _ = found
         count = self._seen[bool(form.setting)]
@@ -70,7 +70,7 @@ class UnreadForms:
 
     def _add(self, form: _Form) -> None:
         self._seen[bool(form.setting)] += 1
-        if form not in self._counts and len(self._counts) >= MOST_FORMS:
+        if form not in self._counts and len(self._counts) >= MAX_FORMS:
             self._counts = Counter(
                 {it: count - 1 for it, count in self._counts.items() if count > 1}
             )
@@ -87,4 +87,4 @@ def _fields(line: bytes) -> str:
 
 
 def _shown(line: bytes) -> str:
-    return mask(line[:1_024].decode(errors="replace"))[:MOST_EXAMPLE]
+    return mask(line[:1_024].decode(errors="replace"))[:MAX_EXAMPLE_CHARACTERS]

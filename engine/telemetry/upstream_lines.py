@@ -7,17 +7,17 @@ failed.
 
 from collections.abc import Mapping
 
-from engine.core.truncate import is_handed_on
+from engine.core.truncate import is_upstream_error
 from engine.core.types import ServiceName
 
-__all__ = ["HandedOn"]
+__all__ = ["UpstreamLineTracker"]
 
 OPENS, CLOSES = ' sent in stderr: "', '" while '
-MOST_CHARACTERS = 2_048
+MAX_CHARACTERS = 2_048
 """nginx truncates a message at this length, without a closing quote."""
 
 
-class HandedOn:
+class UpstreamLineTracker:
     """Tracks quoted upstream output in proxy logs. Each log's lines must be passed in order."""
 
     def __init__(self, behind: Mapping[str, ServiceName]) -> None:
@@ -31,8 +31,8 @@ class HandedOn:
         behind = self._behind.get(service)
         if behind is None:
             return service
-        is_opened = is_handed_on(line)
-        left = MOST_CHARACTERS if is_opened and OPENS in line else self._left.get(service, 0)
+        is_opened = is_upstream_error(line)
+        left = MAX_CHARACTERS if is_opened and OPENS in line else self._left.get(service, 0)
         is_inside = is_opened or 0 < len(line) <= left
         closes = CLOSES in (line.partition(OPENS)[2] if is_opened else line)
         self._left[service] = max(0, left - len(line)) if is_inside and not closes else 0

@@ -7,22 +7,22 @@ current count is therefore compared with a baseline.
 from collections import deque
 from statistics import median
 
-__all__ = ["KeptWaiting"]
+__all__ = ["WaitingConnections"]
 
-PART_MS = 10_000
-MOST_PARTS = 90
+INTERVAL_MS = 10_000
+MAX_INTERVALS = 90
 """Length of the baseline: 15 minutes. A condition that has lasted less than half of it is unusual."""
-LEAST_PARTS = 6
+MIN_INTERVALS = 6
 """With fewer intervals the baseline is 0, so that starting during an outage does not hide it."""
-TIMES = 2
+UNUSUAL_FACTOR = 2
 """The count is unusual if it exceeds this multiple of the baseline."""
 
 
-class KeptWaiting:
+class WaitingConnections:
     """Tracks how many connections are waiting for one service's response."""
 
     def __init__(self) -> None:
-        self._parts: deque[int] = deque(maxlen=MOST_PARTS)
+        self._parts: deque[int] = deque(maxlen=MAX_INTERVALS)
         """The maximum count in each completed interval."""
         self._place = 0
         self._most = 0
@@ -30,7 +30,7 @@ class KeptWaiting:
 
     def tell(self, at_ms: int, count: int) -> None:
         """Record that ``count`` connections were waiting at ``at_ms``."""
-        place = at_ms // PART_MS
+        place = at_ms // INTERVAL_MS
         if place != self._place:
             if self._place:
                 self._parts.append(self._most)
@@ -40,5 +40,5 @@ class KeptWaiting:
     @property
     def is_unusual(self) -> bool:
         """Whether clearly more connections are waiting than usual."""
-        usual = median(self._parts) if len(self._parts) >= LEAST_PARTS else 0
-        return self._newest > TIMES * usual
+        usual = median(self._parts) if len(self._parts) >= MIN_INTERVALS else 0
+        return self._newest > UNUSUAL_FACTOR * usual

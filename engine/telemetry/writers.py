@@ -8,14 +8,14 @@ from collections.abc import Sequence
 
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["Writers"]
+__all__ = ["LogWriterResolver"]
 
-MOST_REMEMBERED = 256
-_ENDS_OF_RUNS = frozenset("]0123456789")
+MAX_CACHED_NAMES = 256
+_INSTANCE_ENDINGS = frozenset("]0123456789")
 """Last characters of instance names such as ``cron[8]`` and ``payments-1``."""
 
 
-class Writers:
+class LogWriterResolver:
     """Determines which service wrote each line of one shared log."""
 
     def __init__(self, services: Sequence[str]) -> None:
@@ -36,7 +36,7 @@ class Writers:
             program = name.partition("[")[0]
             # Instance names are numbered. A plain word may be one of the service's own logger
             # names.
-            is_stranger = self._are_named and name[-1] in _ENDS_OF_RUNS
+            is_stranger = self._are_named and name[-1] in _INSTANCE_ENDINGS
             self._last = self._named(program) or ("" if is_stranger else self._first)
         elif not goes_on:
             self._last = self._first
@@ -48,7 +48,7 @@ class Writers:
             # ``orders-worker`` in the log of ``orders`` belongs to ``orders``.
             begun = next((it for it in self._services if name.startswith(it)), "")
             known = self._names.match_place(name) or begun
-            if len(self._known) < MOST_REMEMBERED:
+            if len(self._known) < MAX_CACHED_NAMES:
                 self._known[name] = known
         self._are_named = self._are_named or bool(known)
         return known

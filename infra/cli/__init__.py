@@ -103,6 +103,6 @@ def run(args: argparse.Namespace) -> int:
         ensure(("aws",), ("boto3",), install=not args.no_install)
     elif args.verb != "history":
         ensure(("aws", "deploy"), PACKAGES, install=not args.no_install)
-    from infra.cli.subcommands import perform
+    from infra.cli.subcommands import run_subcommand
 
-    return perform(args)
+    return run_subcommand(args)

@@ -18,35 +18,35 @@ from botocore.exceptions import BotoCoreError, ClientError
 from engine.cli import CommandError
 from engine.core.codec import Malformed
 from infra.deploy.account_lock import AccountLock
-from infra.deploy.assembly import StackOf, stacks_of, template_of
-from infra.deploy.cleanup import end_tunnels
-from infra.deploy.cloud import Cloud, CloudFailed
-from infra.deploy.context import Standing
-from infra.deploy.cost import GATEWAY, parts_of
-from infra.deploy.follow import Follower
+from infra.deploy.assembly import AssemblyStack, stacks_of, template_of
+from infra.deploy.cleanup import stop_tunnels
+from infra.deploy.cloud import AwsAccountClient, CloudFailed
+from infra.deploy.context import CurrentDeployment
+from infra.deploy.cost import GATEWAY, cost_breakdown
+from infra.deploy.follow import StackEventFollower
 from infra.deploy.formatting import progress_line
-from infra.deploy.health.tasks import describe_services, task_statuses, wanted_tasks
-from infra.deploy.journal import Progress, Shelf
-from infra.deploy.known_good import Good
-from infra.deploy.local_lock import Holder, local_lock
+from infra.deploy.health.tasks import describe_services, desired_counts, task_statuses
+from infra.deploy.journal import DeployProgress, DeployRunStore
+from infra.deploy.known_good import KnownGoodStore
+from infra.deploy.local_lock import DeployLockHolder, local_lock
 from infra.deploy.pause_plan import (
-    Rest,
-    Step,
-    Workload,
+    EcsWorkload,
+    PauseState,
+    PauseStep,
+    pause_state_of,
     pause_steps,
-    rest_of,
     without_gateways,
     workloads_of,
 )
-from infra.deploy.plan import CostPart
-from infra.deploy.run import UNTOUCHED
-from infra.deploy.runner import who
+from infra.deploy.plan import CostItem
+from infra.deploy.run import PRE_CHANGE_PHASES
+from infra.deploy.runner import user_at_host
 from infra.environments import Environment
-from infra.names import Names
+from infra.names import ResourceNames
 
-__all__ = ["Pauser", "held_still", "refuse_at_rest"]
+__all__ = ["EnvironmentPauser", "deployment_locks", "require_not_paused"]
 
-STEP_S = 900.0
+STEP_TIMEOUT_S = 900.0
 """Timeout per step.
 
 A task can take 30 s to stop, and minutes to start if its image must be pulled.
@@ -55,24 +55,28 @@ STOPPED = "STOPPED"
 RUNNING = "RUNNING"
 
 
-def refuse_at_rest(cloud: Cloud, place: Environment) -> None:
+def require_not_paused(cloud: AwsAccountClient, place: Environment) -> None:
     """Reject a deployment to a paused environment, where CloudFormation would start tasks out of order.
 
     Raises:
         CommandError: The environment is paused, or its state cannot be queried.
     """
     try:
-        rest = rest_of(wanted_tasks(describe_services(cloud, Names(place).cluster)))
+        rest = pause_state_of(
+            desired_counts(describe_services(cloud, ResourceNames(place).cluster))
+        )
     except (ClientError, BotoCoreError) as error:
         raise CommandError(f"whether {place.name} is paused cannot be asked: {error}") from None
-    if rest is not Rest.NONE:
+    if rest is not PauseState.NONE:
         raise CommandError(
             f"{place.name} is {rest.value}: main.py deploy resume {place.name} first"
         )
 
 
 @contextmanager
-def held_still(shelf: Shelf, standing: Standing) -> Generator[threading.Event]:
+def deployment_locks(
+    shelf: DeployRunStore, standing: CurrentDeployment
+) -> Generator[threading.Event]:
     """Hold the local and account deployment locks. Yield an event that is set if the lock is lost.
 
     Raises:
@@ -81,12 +85,12 @@ def held_still(shelf: Shelf, standing: Standing) -> Generator[threading.Event]:
     """
     cloud = standing.cloud
     now_ms = time.time_ns() // 1_000_000
-    holder = Holder(who(), os.getpid(), standing.folder.number, now_ms)
-    good = Good(cloud, shelf)
+    holder = DeployLockHolder(user_at_host(), os.getpid(), standing.folder.number, now_ms)
+    good = KnownGoodStore(cloud, shelf)
     with local_lock(shelf.lock, holder):
         newest = shelf.newest()
         run = newest.run() if newest is not None and newest.events.exists() else None
-        if run is not None and not run.over and run.phase not in UNTOUCHED:
+        if run is not None and not run.over and run.phase not in PRE_CHANGE_PHASES:
             raise Malformed(
                 f"run {run.number} is unfinished, in {run.phase.value}: "
                 f"main.py deploy apply {run.environment} goes on with it"
@@ -96,13 +100,13 @@ def held_still(shelf: Shelf, standing: Standing) -> Generator[threading.Event]:
             yield lock.lost
 
 
-class Pauser:
+class EnvironmentPauser:
     """Pauses and resumes one deployed environment."""
 
     def __init__(
         self,
         place: Environment,
-        standing: Standing,
+        standing: CurrentDeployment,
         tell: Callable[[str], None],
         lost: threading.Event,
     ) -> None:
@@ -111,7 +115,7 @@ class Pauser:
         No further step starts once ``lost`` signals that the lock was lost.
         """
         self._place = place
-        self._cloud: Cloud = standing.cloud
+        self._cloud: AwsAccountClient = standing.cloud
         self._tell = tell
         self._lost = lost
         self._stacks = stacks_of(standing.folder.assembly)
@@ -120,9 +124,9 @@ class Pauser:
         )
 
     @property
-    def bill(self) -> tuple[CostPart, ...]:
+    def bill(self) -> tuple[CostItem, ...]:
         """The monthly idle cost by component, both when running and when paused."""
-        return parts_of(template_of(stack) for stack in self._stacks)
+        return cost_breakdown(template_of(stack) for stack in self._stacks)
 
     def pause(self) -> None:
         """Stop all tasks, starting with the voting agents, then remove the NAT gateways.
@@ -131,7 +135,7 @@ class Pauser:
             CloudFailed: A step did not complete. The message names the step and the fix.
             ClientError: AWS rejected a request.
         """
-        end_tunnels(self._cloud, Names(self._place), self._tell)
+        stop_tunnels(self._cloud, ResourceNames(self._place), self._tell)
         for step in self._steps:
             self._scale(step, awake=False)
         self._change_gateways(open_=False)
@@ -149,7 +153,7 @@ class Pauser:
 
     # --- tasks ----------------------------------------------------------------------------------
 
-    def _scale(self, step: Step, *, awake: bool) -> None:
+    def _scale(self, step: PauseStep, *, awake: bool) -> None:
         """Stop or start the tasks of one step, and wait until all of them have done so."""
         self._go_on_only_alone()
         began, before = time.monotonic(), -1
@@ -162,13 +166,13 @@ class Pauser:
             if len(left) != before:
                 before = len(left)
                 self._tell(f"{step.name}: waiting for {', '.join(left)}")
-            if time.monotonic() - began > STEP_S:
+            if time.monotonic() - began > STEP_TIMEOUT_S:
                 raise CloudFailed(self._stuck(left, awake=awake))
             time.sleep(self._cloud.poll_s)
         done = "run" if awake else "have ended"
         self._tell(f"{step.name}: all {done}, after {time.monotonic() - began:.0f} s")
 
-    def _left(self, workloads: Sequence[Workload], *, awake: bool) -> list[str]:
+    def _left(self, workloads: Sequence[EcsWorkload], *, awake: bool) -> list[str]:
         """Return the ECS services that have not reached the desired state yet."""
         clusters = {one.cluster for one in workloads}
         statuses = {cluster: task_statuses(self._cloud, cluster) for cluster in clusters}
@@ -181,10 +185,10 @@ class Pauser:
         return left
 
     def _stuck(self, left: Sequence[str], *, awake: bool) -> str:
-        log = Names(self._place).log_group("swarm")
+        log = ResourceNames(self._place).log_group("swarm")
         does = "did not start" if awake else "did not end"
         return (
-            f"{', '.join(left)} {does} in {STEP_S:.0f} s: the log {log} says why; "
+            f"{', '.join(left)} {does} in {STEP_TIMEOUT_S:.0f} s: the log {log} says why; "
             "then give the same command again"
         )
 
@@ -200,10 +204,10 @@ class Pauser:
                 self._update(stack, whole if open_ else paused)
                 self._tell(f"NAT gateways: {'there' if open_ else 'gone, their addresses stay'}")
 
-    def _update(self, stack: StackOf, template: dict[str, object]) -> None:
+    def _update(self, stack: AssemblyStack, template: dict[str, object]) -> None:
         """Update a stack to ``template`` and wait until the update is complete."""
         self._cloud.settle([stack.name])
-        follower = Follower(self._cloud, [stack.name], {}, {}, self._tell_of_gateways)
+        follower = StackEventFollower(self._cloud, [stack.name], {}, {}, self._tell_of_gateways)
         try:
             self._cloud.client("cloudformation").update_stack(
                 StackName=stack.name,
@@ -220,7 +224,7 @@ class Pauser:
             why = follower.first_failure or fact.reason or "no reason was given"
             raise CloudFailed(f"{stack.name} is in {fact.status}: {why}")
 
-    def _tell_of_gateways(self, line: Progress) -> None:
+    def _tell_of_gateways(self, line: DeployProgress) -> None:
         """Report only NAT gateway events, which take minutes, and failures.
 
         Nothing else changes.

@@ -14,32 +14,40 @@ from contextlib import suppress
 from engine.cli import CommandError
 from engine.core.codec import Malformed
 from engine.core.signing import KeyFileError
-from engine.stream.saved_engines import Engines
-from infra.deploy.cloud import Cloud, CloudFailed
-from infra.deploy.context import reach
-from infra.deploy.journal import Shelf
+from engine.stream.saved_engines import SavedEngines
+from infra.deploy.cloud import AwsAccountClient, CloudFailed
+from infra.deploy.context import connect_to_account
+from infra.deploy.journal import DeployRunStore
 from infra.deploy.source import REPOSITORY
 from infra.environments import Environment
-from infra.names import Names
-from infra.screens.identity import NotThere, acquaint, before_founding, hear, port_of
+from infra.names import ResourceNames
+from infra.screens.identity import (
+    EngineNotDeployed,
+    operator_setup_hint,
+    read_engine_identity,
+    register_engine,
+    tunnel_port,
+)
 from infra.screens.tunnel import (
     PLUGIN,
-    Way,
-    find_way,
+    TunnelNetwork,
+    find_tunnel_network,
+    open_tunnel,
     require_plugin,
-    run_task,
-    session_through,
-    tunnel,
+    run_task_request,
+    start_session_request,
 )
 from infra.target import WrongTarget
 
-__all__ = ["look", "steps_by_hand"]
+__all__ = ["connect_to_deployment", "manual_steps"]
 
-ENDS_WITHIN_S = 5.0
+TERMINATE_TIMEOUT_S = 5.0
 """Time that a UI client gets to exit after SIGTERM."""
 
 
-def look(args: argparse.Namespace, place: Environment, shelf: Shelf) -> int:
+def connect_to_deployment(
+    args: argparse.Namespace, place: Environment, shelf: DeployRunStore
+) -> int:
     """Open a tunnel, run the requested client through it, and return the client's exit code.
 
     The tunnel is closed afterwards.
@@ -48,53 +56,57 @@ def look(args: argparse.Namespace, place: Environment, shelf: Shelf) -> int:
         CommandError: The engine is unreachable. The message gives the reason and the fix.
     """
     try:
-        return _look(args, place, shelf, reach(place, shelf))
+        return _connect(args, place, shelf, connect_to_account(place, shelf))
     except (CloudFailed, KeyFileError, Malformed, WrongTarget) as error:
         raise CommandError(str(error)) from None
 
 
-def _look(args: argparse.Namespace, place: Environment, shelf: Shelf, cloud: Cloud) -> int:
-    names, engines = Names(place), Engines()
-    port = args.port or port_of(place)
+def _connect(
+    args: argparse.Namespace, place: Environment, shelf: DeployRunStore, cloud: AwsAccountClient
+) -> int:
+    names, engines = ResourceNames(place), SavedEngines()
+    port = args.port or tunnel_port(place)
     try:
-        heard = hear(cloud, place)
-    except NotThere as error:
-        told = filter(None, (str(error), before_founding(place, engines)))
+        heard = read_engine_identity(cloud, place)
+    except EngineNotDeployed as error:
+        told = filter(None, (str(error), operator_setup_hint(place, engines)))
         raise CommandError("; ".join(told)) from None
     if not args.accept:
-        acquaint(place, heard, engines)
+        register_engine(place, heard, engines)
     elif names.prefix in engines.names() and engines.read(names.prefix).cluster != heard.cluster:
         engines.forget(names.prefix)  # The cluster was destroyed and bootstrapped again.
     if args.print:
-        print("\n".join(steps_by_hand(names, find_way(cloud, names), port)))
+        print("\n".join(manual_steps(names, find_tunnel_network(cloud, names), port)))
         return 0
     if not place.emulated:
         require_plugin()
-    _require_free(port, names.prefix)
-    _unwind_when_told_to_end()
-    with tunnel(cloud, names, port, shelf.make().path / f"tunnel-{port}.log", _say):
-        if args.accept and (code := _main("operator", "accept", args.accept, "--as", names.prefix)):
+    _require_free_port(port, names.prefix)
+    _exit_on_signal()
+    with open_tunnel(cloud, names, port, shelf.make().path / f"tunnel-{port}.log", _print_line):
+        if args.accept and (
+            code := _run_command("operator", "accept", args.accept, "--as", names.prefix)
+        ):
             return code
         there = names.prefix
-        if port != port_of(place):
+        if port != tunnel_port(place):
             there += f"@wss://127.0.0.1:{port}"
-        _say(f"open: other commands reach it with --connect {there}")
-        return _main(*_wanted(args), "--connect", there)
+        _print_line(f"open: other commands reach it with --connect {there}")
+        return _run_command(*_client_command(args), "--connect", there)
 
 
-def _wanted(args: argparse.Namespace) -> Sequence[str]:
+def _client_command(args: argparse.Namespace) -> Sequence[str]:
     if args.do:
         return list(args.do)
     return ["window"] if args.window else ["console"]
 
 
-def _unwind_when_told_to_end() -> None:
+def _exit_on_signal() -> None:
     """Exit cleanly on SIGTERM or SIGHUP, so that the tunnel task is stopped too."""
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda number, _: sys.exit(128 + number))
 
 
-def _main(*words: str) -> int:
+def _run_command(*words: str) -> int:
     """Run a ``main.py`` command in this terminal and return its exit code."""
     # Leave Ctrl-C to the child command, which handles it in its own way.
     before = signal.signal(signal.SIGINT, lambda *_: None)
@@ -105,14 +117,14 @@ def _main(*words: str) -> int:
             except SystemExit:
                 child.terminate()  # Lets the UI restore the terminal.
                 with suppress(subprocess.TimeoutExpired):
-                    child.wait(ENDS_WITHIN_S)
+                    child.wait(TERMINATE_TIMEOUT_S)
                 child.kill()
                 raise
     finally:
         signal.signal(signal.SIGINT, before)
 
 
-def _require_free(port: int, name: str) -> None:
+def _require_free_port(port: int, name: str) -> None:
     """Check that a local port is free.
 
     Raises:
@@ -128,14 +140,14 @@ def _require_free(port: int, name: str) -> None:
         ) from None
 
 
-def _say(line: str) -> None:
+def _print_line(line: str) -> None:
     print(f"{time.strftime('%H:%M:%S')}  {line}", file=sys.stderr, flush=True)
 
 
-def steps_by_hand(names: Names, way: Way, port: int) -> Iterator[str]:
+def manual_steps(names: ResourceNames, way: TunnelNetwork, port: int) -> Iterator[str]:
     """Yield the AWS CLI commands that are equivalent to this command. No I/O."""
     cluster = names.tunnel
-    task = run_task(names, way, port)
+    task = run_task_request(names, way, port)
     yield "# 1. a task that screens reach the engine through; its answer has the TASK's id"
     yield (
         f"aws ecs run-task --cluster {cluster} --task-definition {cluster} --launch-type FARGATE "
@@ -143,7 +155,7 @@ def steps_by_hand(names: Names, way: Way, port: int) -> Iterator[str]:
         + (f" --overrides {_quoted(task['overrides'])}" if "overrides" in task else "")
     )
     if not names.environment.emulated:
-        session = session_through("TASK", "RUNTIME", names, port)
+        session = start_session_request("TASK", "RUNTIME", names, port)
         yield "# 2. once its agent is RUNNING, this has the container's RUNTIME id"
         yield f"aws ecs describe-tasks --cluster {cluster} --tasks TASK --query 'tasks[0].containers[0]'"
         yield f"# 3. a port of this machine, forwarded until Ctrl-C; it needs {PLUGIN}"

@@ -15,7 +15,7 @@ from pathlib import Path
 import msgspec
 from botocore.exceptions import BotoCoreError, ClientError
 
-from infra.deploy.local_lock import Held, Holder, in_words, read_holder
+from infra.deploy.local_lock import DeployLockHeld, DeployLockHolder, describe_holder, read_holder
 from infra.target import AwsClient
 
 __all__ = ["AccountLock"]
@@ -36,7 +36,7 @@ class AccountLock:
         s3: AwsClient,
         bucket: str,
         key: str,
-        holder: Holder,
+        holder: DeployLockHolder,
         *,
         stale_s: float | None = None,
         renew_s: float = RENEW_S,
@@ -56,7 +56,7 @@ class AccountLock:
         """Hold the lock inside the context, renewing it from a background thread.
 
         Raises:
-            Held: Another process holds the lock.
+            DeployLockHeld: Another process holds the lock.
             ClientError: The bucket is not writable.
         """
         self._acquire()
@@ -73,14 +73,14 @@ class AccountLock:
         try:
             self._put(IfNoneMatch="*")
         except ClientError as error:
-            if not _refused(error):
+            if not _is_conflict(error):
                 raise
         else:
             return
         holder, etag, age_s = self._look()
         if age_s is not None and age_s < self._stale_s and not self._is_ours_and_dead(holder):
-            raise Held(
-                f"somebody else deploys it: {in_words(holder) if holder else 'unknown'}; "
+            raise DeployLockHeld(
+                f"somebody else deploys it: {describe_holder(holder) if holder else 'unknown'}; "
                 f"heard {age_s:.0f} s ago, it counts as dead after {self._stale_s:.0f}"
             )
         try:
@@ -89,17 +89,17 @@ class AccountLock:
             else:
                 self._put(IfNoneMatch="*")
         except ClientError as error:
-            if _refused(error):
-                raise Held("somebody else took a deserted lock a moment ago") from None
+            if _is_conflict(error):
+                raise DeployLockHeld("somebody else took a deserted lock a moment ago") from None
             raise
 
-    def _is_ours_and_dead(self, holder: Holder | None) -> bool:
+    def _is_ours_and_dead(self, holder: DeployLockHolder | None) -> bool:
         """Check whether the holder is a process of this machine and user that has since exited."""
         if holder is None or holder.who != self._holder.who or holder.pid == os.getpid():
             return False
         return not Path(f"/proc/{holder.pid}").exists()
 
-    def _look(self) -> tuple[Holder | None, str, float | None]:
+    def _look(self) -> tuple[DeployLockHolder | None, str, float | None]:
         """Return the lock's holder, ETag and age in seconds, or ``(None, "", None)`` if it is free."""
         try:
             found = self._s3.get_object(Bucket=self._bucket, Key=self._key)
@@ -129,7 +129,7 @@ class AccountLock:
             except (ClientError, BotoCoreError) as error:
                 failed_s += self._renew_s
                 if failed_s >= self._stale_s or (
-                    isinstance(error, ClientError) and _refused(error)
+                    isinstance(error, ClientError) and _is_conflict(error)
                 ):
                     self.lost.set()
                     return
@@ -146,7 +146,7 @@ class AccountLock:
             return
 
 
-def _refused(error: ClientError) -> bool:
+def _is_conflict(error: ClientError) -> bool:
     return error.response["Error"]["Code"] in (
         "PreconditionFailed",
         "ConditionalRequestConflict",

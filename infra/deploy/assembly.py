@@ -17,20 +17,20 @@ import msgspec
 from botocore.exceptions import BotoCoreError, ClientError
 
 from engine.core.codec import Malformed
-from engine.core.io.bounded_files import bytes_in
-from engine.core.io.command_output import json_in
-from engine.core.io.files import whole_folder
+from engine.core.io.bounded_files import read_bounded_bytes
+from engine.core.io.command_output import parse_json_output
+from engine.core.io.files import atomic_directory
 from infra.target import AwsClient
 
 __all__ = [
-    "GoodRecord",
-    "StackOf",
+    "AssemblyStack",
+    "KnownGoodRecord",
+    "assembly_digest",
     "build_of",
-    "digest_of_folder",
-    "fetch_good",
-    "send_good",
+    "download_known_good",
     "stacks_of",
     "template_of",
+    "upload_known_good",
 ]
 
 MAX_ARCHIVE_BYTES = 256 << 20
@@ -47,7 +47,7 @@ VOLATILE = frozenset({"validation-report.json", ".cache"})
 """Files that the CDK CLI writes when it reads an assembly. They are left out of the digest."""
 
 
-class StackOf(msgspec.Struct, frozen=True):
+class AssemblyStack(msgspec.Struct, frozen=True):
     """One stack in a cloud assembly."""
 
     name: str
@@ -58,7 +58,7 @@ class StackOf(msgspec.Struct, frozen=True):
     """Whether the stack has termination protection."""
 
 
-class GoodRecord(msgspec.Struct, frozen=True):
+class KnownGoodRecord(msgspec.Struct, frozen=True):
     """The account's record of the last known good deployment."""
 
     run: int
@@ -67,7 +67,7 @@ class GoodRecord(msgspec.Struct, frozen=True):
     at_ms: int
 
 
-def digest_of_folder(folder: Path) -> str:
+def assembly_digest(folder: Path) -> str:
     """Return the hexadecimal SHA-256 digest of an assembly's files."""
     digest = hashlib.sha256()
     for path in sorted(folder.rglob("*")):
@@ -77,14 +77,14 @@ def digest_of_folder(folder: Path) -> str:
     return digest.hexdigest()
 
 
-def stacks_of(folder: Path) -> list[StackOf]:
+def stacks_of(folder: Path) -> list[AssemblyStack]:
     """Return the stacks of an assembly, dependencies first.
 
     Raises:
         Malformed: The directory is not a valid assembly. The message names the file.
     """
-    artifacts = _read(folder / "manifest.json").get("artifacts", {})
-    stacks: dict[str, tuple[StackOf, list[str]]] = {}
+    artifacts = _read_json(folder / "manifest.json").get("artifacts", {})
+    stacks: dict[str, tuple[AssemblyStack, list[str]]] = {}
     try:
         for key, artifact in artifacts.items():
             if artifact.get("type") != "aws:cloudformation:stack":
@@ -95,23 +95,26 @@ def stacks_of(folder: Path) -> list[StackOf]:
                 for name in artifact.get("dependencies", ())
                 if artifacts.get(name, {}).get("type") == "aws:cloudformation:stack"
             ]
-            name = _name(artifacts, key)
+            name = _stack_name(artifacts, key)
             template = folder / properties["templateFile"]
             protected = bool(properties.get("terminationProtection"))
-            after = tuple(_name(artifacts, need) for need in needs)
-            stacks[key] = StackOf(name, template, after, protected), needs
+            after = tuple(_stack_name(artifacts, need) for need in needs)
+            stacks[key] = AssemblyStack(name, template, after, protected), needs
     except (KeyError, TypeError, AttributeError) as error:
         raise Malformed(f"{folder / 'manifest.json'}: no cloud assembly: {error!r}") from None
     if not stacks:
         raise Malformed(f"{folder / 'manifest.json'}: it holds no stack; synthesise it again")
-    return [stacks[key][0] for key in _ordered({key: needs for key, (_, needs) in stacks.items()})]
+    return [
+        stacks[key][0]
+        for key in _topological_order({key: needs for key, (_, needs) in stacks.items()})
+    ]
 
 
-def _name(artifacts: dict[str, Any], key: str) -> str:
+def _stack_name(artifacts: dict[str, Any], key: str) -> str:
     return str(artifacts[key]["properties"].get("stackName", key))
 
 
-def _ordered(needs: dict[str, list[str]]) -> list[str]:
+def _topological_order(needs: dict[str, list[str]]) -> list[str]:
     """Sort keys topologically, dependencies first (Kahn 1962). Ties are sorted by name."""
     placed: list[str] = []
     while len(placed) < len(needs):
@@ -128,13 +131,13 @@ def _ordered(needs: dict[str, list[str]]) -> list[str]:
     return placed
 
 
-def template_of(stack: StackOf) -> dict[str, Any]:
+def template_of(stack: AssemblyStack) -> dict[str, Any]:
     """Read a stack's CloudFormation template.
 
     Raises:
         Malformed: The template is unreadable.
     """
-    return _read(stack.template)
+    return _read_json(stack.template)
 
 
 def build_of(folder: Path) -> str:
@@ -153,9 +156,9 @@ def build_of(folder: Path) -> str:
     return ""
 
 
-def _read(path: Path) -> dict[str, Any]:
+def _read_json(path: Path) -> dict[str, Any]:
     try:
-        found = json_in(bytes_in(path, MAX_FILE_BYTES, "synthesise it again"))
+        found = parse_json_output(read_bounded_bytes(path, MAX_FILE_BYTES, "synthesise it again"))
     except OSError as error:
         raise Malformed(f"{path}: {error.strerror}") from None
     except (ValueError, RecursionError) as error:
@@ -168,7 +171,9 @@ def _read(path: Path) -> dict[str, Any]:
 # --- the copy in S3 -------------------------------------------------------------------------------
 
 
-def send_good(s3: AwsClient, bucket: str, prefix: str, folder: Path, good: GoodRecord) -> None:
+def upload_known_good(
+    s3: AwsClient, bucket: str, prefix: str, folder: Path, good: KnownGoodRecord
+) -> None:
     """Upload an assembly to S3 and record it as the last known good one.
 
     Raises:
@@ -182,7 +187,7 @@ def send_good(s3: AwsClient, bucket: str, prefix: str, folder: Path, good: GoodR
     s3.put_object(Bucket=bucket, Key=f"{prefix}/good.json", Body=msgspec.json.encode(good))
 
 
-def good_record(s3: AwsClient, bucket: str, prefix: str) -> GoodRecord | None:
+def read_known_good(s3: AwsClient, bucket: str, prefix: str) -> KnownGoodRecord | None:
     """Return the account's record of the last known good deployment, or None if there is none.
 
     Raises:
@@ -196,19 +201,21 @@ def good_record(s3: AwsClient, bucket: str, prefix: str) -> GoodRecord | None:
             return None
         raise
     try:
-        return msgspec.json.decode(body, type=GoodRecord)
+        return msgspec.json.decode(body, type=KnownGoodRecord)
     except msgspec.DecodeError as error:
         raise Malformed(f"s3://{bucket}/{prefix}/good.json: {error}") from None
 
 
-def fetch_good(s3: AwsClient, bucket: str, prefix: str, good: GoodRecord, folder: Path) -> None:
+def download_known_good(
+    s3: AwsClient, bucket: str, prefix: str, good: KnownGoodRecord, folder: Path
+) -> None:
     """Download an assembly from S3 into the directory ``folder``, which must not exist.
 
     Raises:
         Malformed: The archive is unreadable, too large, or does not match its recorded digest.
     """
     where = f"s3://{bucket}/{prefix}/{good.assembly}.tar.gz"
-    with whole_folder(folder) as scratch:
+    with atomic_directory(folder) as scratch:
         try:
             body = s3.get_object(Bucket=bucket, Key=f"{prefix}/{good.assembly}.tar.gz")["Body"]
             data = body.read(MAX_ARCHIVE_BYTES + 1)
@@ -229,7 +236,7 @@ def fetch_good(s3: AwsClient, bucket: str, prefix: str, good: GoodRecord, folder
             zlib.error,
         ) as error:
             raise Malformed(f"{where}: {error}") from None
-        found = digest_of_folder(scratch)
+        found = assembly_digest(scratch)
         if found != good.assembly:
             raise Malformed(f"{where}: its digest is {found[:12]}, not {good.assembly[:12]}")
 

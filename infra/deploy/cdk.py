@@ -11,16 +11,16 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
-from engine.core.process.parent_watch import dying_with
+from engine.core.process.parent_watch import die_with_parent_hook
 from infra.deploy.source import REPOSITORY
-from infra.tools import cdk_command, node
+from infra.tools import cdk_command, node_binary
 
-__all__ = ["Cdk", "CdkFailed"]
+__all__ = ["CdkFailed", "CdkRunner"]
 
-QUIET = ("--no-color", "--ci", "--no-notices")
-STEP_S = 3600.0
+QUIET_OPTIONS = ("--no-color", "--ci", "--no-notices")
+COMMAND_TIMEOUT_S = 3600.0
 TAIL_LINES = 12
-LAST_BYTES = 1 << 20
+TAIL_BYTES = 1 << 20
 """How much of the end of the log is read to find the last lines."""
 
 
@@ -33,7 +33,7 @@ class CdkFailed(Exception):
         """The exit code, or the negated signal number if a signal ended the command."""
 
 
-class Cdk:
+class CdkRunner:
     """Runs CDK commands with one set of environment variables and one log file."""
 
     def __init__(self, environment: Mapping[str, str], log: Path) -> None:
@@ -42,7 +42,7 @@ class Cdk:
             **os.environ,
             **environment,
             "CDK_DISABLE_CLI_TELEMETRY": "true",
-            "JSII_NODE": str(node()),
+            "JSII_NODE": str(node_binary()),
         }
         self._log = log
         self.pid = 0
@@ -73,10 +73,10 @@ class Cdk:
             CdkFailed: A change set could not be created.
         """
         how = ("--method=prepare-change-set", "--change-set-name", change_set)
-        self._cdk("deploy", *stacks, "--app", str(assembly), *how, *_HURRY)
+        self._cdk("deploy", *stacks, "--app", str(assembly), *how, *_DEPLOY_OPTIONS)
 
     def _cdk(self, command: str, *arguments: str) -> None:
-        self._run([*cdk_command(), command, *arguments, *QUIET], command)
+        self._run([*cdk_command(), command, *arguments, *QUIET_OPTIONS], command)
 
     def _run(
         self, argv: Sequence[str], what: str, meanwhile: Callable[[], None] = lambda: None
@@ -92,7 +92,7 @@ class Cdk:
                 stderr=log,
                 env=self._environment,
                 cwd=REPOSITORY,
-                preexec_fn=_tie(),
+                preexec_fn=_parent_death_hook(),
                 start_new_session=True,
             )
         self.pid = child.pid
@@ -101,16 +101,16 @@ class Cdk:
             code = self._wait(child, what)
         finally:
             self.pid = 0
-            _end(child)
+            _terminate(child)
         if code:
             raise CdkFailed(f"cdk {what}: {self._why(start, code)}", code)
 
     def _wait(self, child: "subprocess.Popen[bytes]", what: str) -> int:
         try:
-            return child.wait(STEP_S)
+            return child.wait(COMMAND_TIMEOUT_S)
         except subprocess.TimeoutExpired:
             raise CdkFailed(
-                f"cdk {what} took longer than {STEP_S:.0f} s", -signal.SIGKILL
+                f"cdk {what} took longer than {COMMAND_TIMEOUT_S:.0f} s", -signal.SIGKILL
             ) from None
 
     def _why(self, start: int, code: int) -> str:
@@ -118,7 +118,7 @@ class Cdk:
         if code < 0:
             return f"ended by {signal.Signals(-code).name}"
         with self._log.open("rb") as log:
-            log.seek(max(start, self._log.stat().st_size - LAST_BYTES))
+            log.seek(max(start, self._log.stat().st_size - TAIL_BYTES))
             lines = [line.strip() for line in log.read().decode(errors="replace").splitlines()]
         lines = [line for line in lines if line][-TAIL_LINES:]
         telling = [line for line in lines if "rror" in line or "❌" in line or "failed" in line]
@@ -126,7 +126,7 @@ class Cdk:
         return f"{why[:400]} (exit code {code}; see {self._log})"
 
 
-_HURRY = (
+_DEPLOY_OPTIONS = (
     "--exclusively",
     "--require-approval",
     "never",
@@ -141,17 +141,17 @@ This tool handles approval itself. At most four of its stacks are independent of
 """
 
 
-def _tie() -> Callable[[], None] | None:
+def _parent_death_hook() -> Callable[[], None] | None:
     """Return a hook that ties a child's life to this process, or None outside the main thread.
 
     The parent-death signal fires when the parent thread exits, so only the main thread can use it.
     """
     if threading.current_thread() is threading.main_thread():
-        return dying_with(os.getpid())
+        return die_with_parent_hook(os.getpid())
     return None
 
 
-def _end(child: "subprocess.Popen[bytes]") -> None:
+def _terminate(child: "subprocess.Popen[bytes]") -> None:
     """Terminate the command and its process group if it is still running."""
     if child.poll() is None:
         os.killpg(child.pid, signal.SIGTERM)

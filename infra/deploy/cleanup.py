@@ -4,14 +4,16 @@ from collections.abc import Callable
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from infra.deploy.cloud import Cloud, CloudFailed
-from infra.environments import Removal
-from infra.names import Names
+from infra.deploy.cloud import AwsAccountClient, CloudFailed
+from infra.environments import DataRemovalPolicy
+from infra.names import ResourceNames
 
-__all__ = ["empty_buckets", "end_tunnels"]
+__all__ = ["empty_buckets", "stop_tunnels"]
 
 
-def end_tunnels(cloud: Cloud, names: Names, tell: Callable[[str], None]) -> None:
+def stop_tunnels(
+    cloud: AwsAccountClient, names: ResourceNames, tell: Callable[[str], None]
+) -> None:
     """Stop all tunnel tasks to the engine, including forgotten ones, and wait until they have stopped.
 
     Raises:
@@ -31,17 +33,19 @@ def end_tunnels(cloud: Cloud, names: Names, tell: Callable[[str], None]) -> None
         raise CloudFailed(f"{names.tunnel}: {error}") from None
 
 
-def empty_buckets(cloud: Cloud, names: Names, tell: Callable[[str], None]) -> None:
+def empty_buckets(
+    cloud: AwsAccountClient, names: ResourceNames, tell: Callable[[str], None]
+) -> None:
     """Delete all object versions in the environment's buckets, unless the buckets are retained.
 
     Raises:
         CloudFailed: AWS rejects a request.
     """
-    if names.environment.removal is Removal.RETAIN:
+    if names.environment.removal is DataRemovalPolicy.RETAIN:
         return
     for bucket in (names.archive_bucket, names.access_log_bucket):
         try:
-            if count := _empty(cloud, bucket):
+            if count := _empty_bucket(cloud, bucket):
                 tell(f"{bucket}: {count} objects deleted")
         except ClientError as error:
             if error.response.get("Error", {}).get("Code") != "NoSuchBucket":
@@ -50,7 +54,7 @@ def empty_buckets(cloud: Cloud, names: Names, tell: Callable[[str], None]) -> No
             raise CloudFailed(f"{bucket}: {error}") from None
 
 
-def _empty(cloud: Cloud, bucket: str) -> int:
+def _empty_bucket(cloud: AwsAccountClient, bucket: str) -> int:
     s3, count = cloud.client("s3"), 0
     for page in s3.get_paginator("list_object_versions").paginate(Bucket=bucket):
         found = [

@@ -15,15 +15,15 @@ import boto3
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
-from infra.deploy.plan import Change, changes_of
+from infra.deploy.plan import PlannedResourceChange, changes_of
 from infra.deploy.progress import ResourceEvent
-from infra.deploy.stack_status import StackFact, Way, way_out
+from infra.deploy.stack_status import StackRecoveryAction, StackStatus, recovery_action
 from infra.target import AwsClient
 
-__all__ = ["Cloud", "CloudFailed"]
+__all__ = ["AwsAccountClient", "CloudFailed"]
 
-TRIES = 10
-SETTLE_S = 3600.0
+MAX_ATTEMPTS = 10
+SETTLE_TIMEOUT_S = 3600.0
 """Maximum wait for a stack.
 
 CloudFormation waits three hours for an ECS service to stabilise, which is too long for a user.
@@ -32,7 +32,7 @@ POLL_S = 2.0
 """Polling interval. An account allows about ten such requests per second, shared by all clients."""
 LOOPBACK_POLL_S = 0.2
 """Polling interval for the emulator, which has no rate limit."""
-ABSENT = ("does not exist", "ChangeSetNotFound")
+NOT_FOUND_MESSAGES = ("does not exist", "ChangeSetNotFound")
 
 
 class CloudFailed(Exception):
@@ -44,7 +44,7 @@ class CloudFailed(Exception):
         """The resources, as ``Stack.Resource``, that must be skipped for a stuck rollback to continue."""
 
 
-class Cloud:
+class AwsAccountClient:
     """Access to one AWS account and region through boto3."""
 
     def __init__(self, session: boto3.Session, *, poll_s: float = POLL_S) -> None:
@@ -52,7 +52,7 @@ class Cloud:
         self.poll_s = poll_s
         """Interval between polls of an operation in progress."""
         self._making = threading.Lock()
-        self._config = Config(retries={"mode": "adaptive", "max_attempts": TRIES})
+        self._config = Config(retries={"mode": "adaptive", "max_attempts": MAX_ATTEMPTS})
         self._clients: dict[str, Any] = {}
 
     def client(self, service: str) -> AwsClient:
@@ -69,7 +69,7 @@ class Cloud:
 
     # --- stacks ---------------------------------------------------------------------------------
 
-    def fact(self, name: str, change_set: str = "") -> StackFact:
+    def fact(self, name: str, change_set: str = "") -> StackStatus:
         """Return a stack's status, and whether ``change_set`` is still waiting to be executed.
 
         Raises:
@@ -78,14 +78,14 @@ class Cloud:
         try:
             stacks = self._formation.describe_stacks(StackName=name)["Stacks"]
         except (ClientError, BotoCoreError) as error:
-            if _absent(error):
-                return StackFact(name, "")
+            if _is_not_found(error):
+                return StackStatus(name, "")
             raise CloudFailed(f"{name}: {error}") from None
         stack = stacks[0]
         if stack["StackStatus"] == "DELETE_COMPLETE":
-            return StackFact(name, "")
+            return StackStatus(name, "")
         pending = bool(change_set) and self._waits(name, change_set)
-        return StackFact(
+        return StackStatus(
             name, stack["StackStatus"], stack.get("StackStatusReason", ""), pending=pending
         )
 
@@ -93,7 +93,7 @@ class Cloud:
         try:
             found = self._formation.describe_change_set(StackName=name, ChangeSetName=change_set)
         except ClientError as error:
-            if _absent(error):
+            if _is_not_found(error):
                 return False
             raise CloudFailed(f"{name}: {error}") from None
         return bool(found["ExecutionStatus"] == "AVAILABLE")
@@ -107,7 +107,7 @@ class Cloud:
         try:
             body = self._formation.get_template(StackName=name, TemplateStage="Original")
         except (ClientError, BotoCoreError) as error:
-            if _absent(error):
+            if _is_not_found(error):
                 return {}
             raise CloudFailed(f"{name}: {error}") from None
         text = body["TemplateBody"]
@@ -125,7 +125,7 @@ class Cloud:
             try:
                 stack = self._formation.describe_stacks(StackName=name)["Stacks"][0]
             except (ClientError, BotoCoreError) as error:
-                if _absent(error):
+                if _is_not_found(error):
                     continue
                 raise CloudFailed(f"{name}: {error}") from None
             found |= {
@@ -138,8 +138,8 @@ class Cloud:
         names: Sequence[str],
         change_set: str = "",
         told: Callable[[], None] = lambda: None,
-        limit_s: float = SETTLE_S,
-    ) -> list[StackFact]:
+        limit_s: float = SETTLE_TIMEOUT_S,
+    ) -> list[StackStatus]:
         """Wait until none of the stacks has an operation in progress, and return their statuses.
 
         Raises:
@@ -148,7 +148,11 @@ class Cloud:
         deadline = time.monotonic() + limit_s
         while True:
             facts = [self.fact(name, change_set) for name in names]
-            moving = [fact.name for fact in facts if way_out(fact.status) is Way.WAIT]
+            moving = [
+                fact.name
+                for fact in facts
+                if recovery_action(fact.status) is StackRecoveryAction.WAIT
+            ]
             told()
             if not moving:
                 return facts
@@ -177,13 +181,13 @@ class Cloud:
                         )
                     )
         except (ClientError, BotoCoreError) as error:
-            if not _absent(error):
+            if not _is_not_found(error):
                 raise CloudFailed(f"{name}: {error}") from None
         return found[::-1]
 
     # --- change sets ----------------------------------------------------------------------------
 
-    def changes(self, name: str, change_set: str) -> tuple[Change, ...]:
+    def changes(self, name: str, change_set: str) -> tuple[PlannedResourceChange, ...]:
         """Return the changes in a change set, or none if the change set does not exist.
 
         Raises:
@@ -197,7 +201,7 @@ class Cloud:
                     StackName=name, ChangeSetName=change_set, IncludePropertyValues=True, **token
                 )
             except (ClientError, BotoCoreError) as error:
-                if _absent(error):
+                if _is_not_found(error):
                     return ()
                 raise CloudFailed(f"{name}: {error}") from None
             if page["Status"] == "FAILED" and not _no_changes(page.get("StatusReason", "")):
@@ -230,13 +234,13 @@ class Cloud:
                 self._formation.delete_stack(StackName=name)
                 self.settle([name])
         except (ClientError, BotoCoreError) as error:
-            if not _absent(error):
+            if not _is_not_found(error):
                 raise CloudFailed(f"{name}: {error}") from None
 
     # --- recovering stuck stacks ------------------------------------------------------------------
 
     def help_out(
-        self, facts: Sequence[StackFact], orphans: Mapping[str, Sequence[str]]
+        self, facts: Sequence[StackStatus], orphans: Mapping[str, Sequence[str]]
     ) -> list[str]:
         """Return stuck stacks to a state in which they can be updated, and describe the steps taken.
 
@@ -249,14 +253,14 @@ class Cloud:
         """
         told = []
         for fact in facts:
-            way = way_out(fact.status)
-            if way is Way.NONE:
+            way = recovery_action(fact.status)
+            if way is StackRecoveryAction.NONE:
                 continue
             told.append(f"{fact.name} is in {fact.status}: {way.value}")
-            if way is Way.WAIT:
+            if way is StackRecoveryAction.WAIT:
                 self.settle([fact.name])
                 told += self.help_out([self.fact(fact.name)], orphans)
-            elif way is Way.CONTINUE:
+            elif way is StackRecoveryAction.CONTINUE:
                 self._continue(fact.name, orphans.get(fact.name, ()))
             else:
                 self._delete(fact.name)
@@ -270,7 +274,7 @@ class Cloud:
         except (ClientError, BotoCoreError) as error:
             raise CloudFailed(f"{name}: {error}") from None
         fact = self.settle([name])[0]
-        if way_out(fact.status) is Way.CONTINUE:
+        if recovery_action(fact.status) is StackRecoveryAction.CONTINUE:
             stuck = self._failed_to_roll_back(name)
             named = f" ({', '.join(stuck)})" if stuck else ""
             raise CloudFailed(f"{name} cannot roll back{named}: {fact.reason}", stuck)
@@ -358,8 +362,8 @@ class Cloud:
         return bool(answer["DetectionStatus"] == "DETECTION_IN_PROGRESS")
 
 
-def _absent(error: Exception) -> bool:
-    return any(word in str(error) for word in ABSENT)
+def _is_not_found(error: Exception) -> bool:
+    return any(word in str(error) for word in NOT_FOUND_MESSAGES)
 
 
 def _no_changes(reason: str) -> bool:

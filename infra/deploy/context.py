@@ -13,50 +13,58 @@ from botocore.exceptions import BotoCoreError, ClientError
 from msgspec.structs import replace
 
 from engine.core.codec import Malformed
-from engine.stream.saved_engines import Engines
+from engine.stream.saved_engines import SavedEngines
 from infra.deploy.assembly import build_of, stacks_of, template_of
-from infra.deploy.cdk import Cdk
-from infra.deploy.cloud import LOOPBACK_POLL_S, POLL_S, Cloud, CloudFailed
+from infra.deploy.cdk import CdkRunner
+from infra.deploy.cloud import LOOPBACK_POLL_S, POLL_S, AwsAccountClient, CloudFailed
 from infra.deploy.formatting import finding_line, progress_line
-from infra.deploy.health.checks import Deployed, ask_health
-from infra.deploy.journal import Progress, RunFolder, Shelf, write_whole
-from infra.deploy.known_good import Good
+from infra.deploy.health.checks import DeploymentUnderCheck, run_health_checks
+from infra.deploy.journal import DeployProgress, DeployRunDirectory, DeployRunStore, write_durably
+from infra.deploy.known_good import KnownGoodStore
 from infra.deploy.pause_plan import workloads_of
 from infra.deploy.report import HealthReport
-from infra.deploy.run import Finding, Verdict
-from infra.deploy.runner import Asker, Conductor
+from infra.deploy.run import DeployCheckResult, DeployCheckVerdict
+from infra.deploy.runner import ApprovalPrompt, DeploymentRunner
 from infra.deploy.source import REPOSITORY, source_of
-from infra.deploy.steps import Script, Steps
+from infra.deploy.steps import DeploymentSpec, DeployStepExecutor
 from infra.environments import Environment
-from infra.localaws import end_local_aws, find_local_aws, start_local_aws
-from infra.operator_key import own_entry
-from infra.target import WrongTarget, banner, confirm_target
+from infra.localaws import find_local_aws, start_local_aws, stop_local_aws
+from infra.operator_key import local_operator_entry
+from infra.target import WrongTarget, confirm_target, describe_target
 
-__all__ = ["Ground", "Standing", "end_emulator", "look_at", "open_ground", "reach", "what_stands"]
+__all__ = [
+    "CurrentDeployment",
+    "DeploymentContext",
+    "check_health_and_drift",
+    "connect_to_account",
+    "current_deployment",
+    "open_deployment_context",
+    "stop_emulator",
+]
 
 
-class Ground(NamedTuple):
+class DeploymentContext(NamedTuple):
     """The AWS client and the runner that a deployment run needs."""
 
-    cloud: Cloud
-    conductor: Conductor
+    cloud: AwsAccountClient
+    conductor: DeploymentRunner
 
 
-class Standing(NamedTuple):
+class CurrentDeployment(NamedTuple):
     """The current deployment of an environment and the AWS client for it."""
 
-    cloud: Cloud
-    folder: RunFolder
+    cloud: AwsAccountClient
+    folder: DeployRunDirectory
     """The directory of the last known good run."""
 
 
-def open_ground(
+def open_deployment_context(
     args: argparse.Namespace,
     place: Environment,
-    shelf: Shelf,
+    shelf: DeployRunStore,
     tell: Callable[[str], None],
-    ask: Asker,
-) -> Ground:
+    ask: ApprovalPrompt,
+) -> DeploymentContext:
     """Verify the target and create everything that a deployment run needs.
 
     Raises:
@@ -65,30 +73,32 @@ def open_ground(
         Malformed: An option refers to something that does not exist.
     """
     shelf.make()
-    variables = _variables(place, shelf, tell)
+    variables = _target_variables(place, shelf, tell)
     cloud = _cloud(place, variables)
-    _confirm(place, cloud)
-    tell(f"target: {banner(place)}")
+    _verify_account(place, cloud)
+    tell(f"target: {describe_target(place)}")
     rehearsal = ["--unhealthy"] if args.rehearse_bad_update else []
 
     def application(name: str, build: str) -> list[str]:
         # The user who starts the emulator becomes the operator of the swarm in it.
-        commands = ["--operator", *own_entry(place, Engines())] if place.emulated else []
-        return _application(name, build, [*rehearsal, *commands])
+        commands = (
+            ["--operator", *local_operator_entry(place, SavedEngines())] if place.emulated else []
+        )
+        return _synth_command(name, build, [*rehearsal, *commands])
 
-    script = Script(
+    script = DeploymentSpec(
         application=application,
         health=lambda cloud, assembly, build: (
-            ask_health(
+            run_health_checks(
                 place,
                 shelf,
-                Deployed(cloud, assembly, build),
+                DeploymentUnderCheck(cloud, assembly, build),
                 lambda found: tell(finding_line(found)),
                 hurried=True,
             ).findings
         ),
-        orphans=_orphans(args.orphan),
-        assembly=_assembly(args.assembly),
+        orphans=_parse_orphans(args.orphan),
+        assembly=_assembly_path(args.assembly),
     )
     source = source_of(REPOSITORY)
     if args.assembly is not None:
@@ -98,20 +108,20 @@ def open_ground(
     if args.rehearse_bad_update:
         source = source._replace(build=f"{source.build}-rehearsal")
 
-    def steps(progressed: Callable[[Progress], None]) -> Steps:
-        def both(line: Progress) -> None:
+    def steps(progressed: Callable[[DeployProgress], None]) -> DeployStepExecutor:
+        def both(line: DeployProgress) -> None:
             progressed(line)
             tell(progress_line(line))
 
-        def cdk(log: Path) -> Cdk:
-            return Cdk(variables, log)
+        def cdk(log: Path) -> CdkRunner:
+            return CdkRunner(variables, log)
 
-        return Steps(place, shelf, cloud, cdk, script, source, tell, both)
+        return DeployStepExecutor(place, shelf, cloud, cdk, script, source, tell, both)
 
-    return Ground(cloud, Conductor(place, shelf, cloud, source, steps, tell, ask))
+    return DeploymentContext(cloud, DeploymentRunner(place, shelf, cloud, source, steps, tell, ask))
 
 
-def reach(place: Environment, shelf: Shelf) -> Cloud:
+def connect_to_account(place: Environment, shelf: DeployRunStore) -> AwsAccountClient:
     """Return a client for the account of ``place``, or for the emulator if that is already running.
 
     Raises:
@@ -120,26 +130,28 @@ def reach(place: Environment, shelf: Shelf) -> Cloud:
     """
     if place.emulated and find_local_aws(shelf.emulator) is None:
         raise Malformed("the emulator does not run: main.py deploy apply local starts it")
-    cloud = _cloud(place, _variables(place, shelf, lambda _: None))
-    _confirm(place, cloud)
+    cloud = _cloud(place, _target_variables(place, shelf, lambda _: None))
+    _verify_account(place, cloud)
     return cloud
 
 
-def what_stands(place: Environment, shelf: Shelf) -> Standing:
+def current_deployment(place: Environment, shelf: DeployRunStore) -> CurrentDeployment:
     """Return the current deployment of ``place``, without changing or starting anything in it.
 
     Raises:
         Malformed: Nothing is deployed there.
         WrongTarget: The credentials or endpoint do not match the environment.
     """
-    cloud = reach(place, shelf)
-    number = Good(cloud, shelf.make()).find(banner(place), lambda _: None)
+    cloud = connect_to_account(place, shelf)
+    number = KnownGoodStore(cloud, shelf.make()).find(describe_target(place), lambda _: None)
     if not number:
         raise Malformed(f"nothing is deployed: main.py deploy apply {place.name}")
-    return Standing(cloud, shelf.folder(number))
+    return CurrentDeployment(cloud, shelf.folder(number))
 
 
-def look_at(place: Environment, shelf: Shelf, told: Callable[[Finding], None]) -> HealthReport:
+def check_health_and_drift(
+    place: Environment, shelf: DeployRunStore, told: Callable[[DeployCheckResult], None]
+) -> HealthReport:
     """Run the health checks and drift detection on the current deployment of ``place``.
 
     Raises:
@@ -147,28 +159,30 @@ def look_at(place: Environment, shelf: Shelf, told: Callable[[Finding], None]) -
         WrongTarget: The credentials or endpoint do not match the environment.
         CloudFailed: AWS cannot be queried.
     """
-    cloud, folder = what_stands(place, shelf)
+    cloud, folder = current_deployment(place, shelf)
     stacks = stacks_of(folder.assembly)
-    report = ask_health(place, shelf, Deployed(cloud, folder.assembly, folder.run().build), told)
+    report = run_health_checks(
+        place, shelf, DeploymentUnderCheck(cloud, folder.assembly, folder.run().build), told
+    )
     try:
         drifted = cloud.drifted([stack.name for stack in stacks])
     except CloudFailed:
         return report
-    if any(finding.verdict is Verdict.PAUSED for finding in report.findings):
+    if any(finding.verdict is DeployCheckVerdict.PAUSED for finding in report.findings):
         # A pause sets the services' desired task count to 0 on purpose, so that is not drift.
         services = [one for it in stacks for one in workloads_of(it.name, template_of(it))]
         drifted = [name for name in drifted if name not in {one.resource for one in services}]
     report = replace(report, drifted=tuple(drifted))
-    write_whole(shelf.health, msgspec.json.encode(report))
+    write_durably(shelf.health, msgspec.json.encode(report))
     return report
 
 
-def end_emulator(shelf: Shelf) -> None:
+def stop_emulator(shelf: DeployRunStore) -> None:
     """Stop the emulator of the ``local`` environment and everything that runs in it."""
-    end_local_aws(shelf.emulator)
+    stop_local_aws(shelf.emulator)
 
 
-def _confirm(place: Environment, cloud: Cloud) -> None:
+def _verify_account(place: Environment, cloud: AwsAccountClient) -> None:
     """Verify that ``cloud`` is connected to the account of ``place``.
 
     Raises:
@@ -183,7 +197,9 @@ def _confirm(place: Environment, cloud: Cloud) -> None:
         ) from None
 
 
-def _variables(place: Environment, shelf: Shelf, tell: Callable[[str], None]) -> dict[str, str]:
+def _target_variables(
+    place: Environment, shelf: DeployRunStore, tell: Callable[[str], None]
+) -> dict[str, str]:
     """Set and return the environment variables that select the target for boto3 and the CDK.
 
     For an emulated environment, this starts the emulator if necessary.
@@ -204,22 +220,22 @@ def _variables(place: Environment, shelf: Shelf, tell: Callable[[str], None]) ->
     return variables
 
 
-def _cloud(place: Environment, variables: dict[str, str]) -> Cloud:
+def _cloud(place: Environment, variables: dict[str, str]) -> AwsAccountClient:
     poll_s = LOOPBACK_POLL_S if place.emulated else POLL_S
-    return Cloud(boto3.Session(region_name=variables.get("AWS_REGION")), poll_s=poll_s)
+    return AwsAccountClient(boto3.Session(region_name=variables.get("AWS_REGION")), poll_s=poll_s)
 
 
-def _application(name: str, build: str, rehearsal: Sequence[str]) -> list[str]:
+def _synth_command(name: str, build: str, rehearsal: Sequence[str]) -> list[str]:
     return [sys.executable, "-m", "infra.app", *rehearsal, name, build]
 
 
-def _assembly(path: Path | None) -> Path | None:
+def _assembly_path(path: Path | None) -> Path | None:
     if path is not None and not (path / "manifest.json").is_file():
         raise Malformed(f"{path}: no assembly: it has no manifest.json")
     return path.resolve() if path is not None else None
 
 
-def _orphans(named: Sequence[str]) -> dict[str, list[str]]:
+def _parse_orphans(named: Sequence[str]) -> dict[str, list[str]]:
     found: dict[str, list[str]] = {}
     for text in named:
         stack, _, resource = text.partition(".")

@@ -10,21 +10,21 @@ import math
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from infra.deploy.plan import CostPart
+from infra.deploy.plan import CostItem
 
-__all__ = ["PRICED", "parts_of", "standing_usd"]
+__all__ = ["MONTHLY_PRICES_USD", "cost_breakdown", "idle_cost_usd"]
 
-HOURS = 730
+HOURS_PER_MONTH = 730
 VCPU_HOUR_USD = 0.04048
 GIB_HOUR_USD = 0.004445
 """Fargate price per GiB of memory per hour."""
 SHARD_HOUR_USD = 0.015
 """Price of one provisioned Kinesis shard per hour."""
-PRICED = {
-    "AWS::EC2::NatGateway": 0.045 * HOURS,
-    "AWS::EC2::VPCEndpoint": 0.01 * HOURS,
-    "AWS::ElasticLoadBalancingV2::LoadBalancer": 0.0225 * HOURS,
-    "AWS::EC2::EIP": 0.005 * HOURS,
+MONTHLY_PRICES_USD = {
+    "AWS::EC2::NatGateway": 0.045 * HOURS_PER_MONTH,
+    "AWS::EC2::VPCEndpoint": 0.01 * HOURS_PER_MONTH,
+    "AWS::ElasticLoadBalancingV2::LoadBalancer": 0.0225 * HOURS_PER_MONTH,
+    "AWS::EC2::EIP": 0.005 * HOURS_PER_MONTH,
     "AWS::KMS::Key": 1.0,
     "AWS::CloudWatch::Alarm": 0.10,
     "AWS::CloudWatch::CompositeAlarm": 0.50,
@@ -33,13 +33,13 @@ PRICED = {
     "AWS::Route53::HostedZone": 0.50,
     "AWS::ServiceDiscovery::PrivateDnsNamespace": 0.50,
     # An OpenSearch collection with a standby has at least two compute units.
-    "AWS::OpenSearchServerless::Collection": 2 * 0.24 * HOURS,
+    "AWS::OpenSearchServerless::Collection": 2 * 0.24 * HOURS_PER_MONTH,
 }
 """Fixed monthly price in dollars of one resource of each type."""
 GATEWAY = "AWS::EC2::NatGateway"
 SERVICE = "AWS::ECS::Service"
 STREAM = "AWS::Kinesis::Stream"
-NAMES = {
+DISPLAY_NAMES = {
     SERVICE: "tasks on Fargate",
     STREAM: "shards of Kinesis",
     GATEWAY: "NAT gateways",
@@ -56,7 +56,7 @@ NAMES = {
     "AWS::OpenSearchServerless::Collection": "OpenSearch collections",
 }
 """The display name of each resource type in the cost breakdown."""
-ENDS_WITH_A_PAUSE = frozenset({SERVICE, GATEWAY})
+REMOVED_ON_PAUSE = frozenset({SERVICE, GATEWAY})
 """Resource types that ``main.py deploy pause`` removes. None of them holds data or a name."""
 _FREE = (
     "AWS::IAM::",
@@ -83,12 +83,12 @@ _FREE = (
 )
 
 
-def standing_usd(template: dict[str, Any]) -> tuple[float, set[str]]:
+def idle_cost_usd(template: dict[str, Any]) -> tuple[float, set[str]]:
     """Return the idle cost in dollars per month, and the resource types that it excludes.
 
     Those are the types that are billed by usage or that have no price in this module.
     """
-    total = sum(usd for _, _, usd in _priced(template))
+    total = sum(usd for _, _, usd in _priced_resources(template))
     by_use = {
         kind
         for resource in template.get("Resources", {}).values()
@@ -98,20 +98,20 @@ def standing_usd(template: dict[str, Any]) -> tuple[float, set[str]]:
     return total, by_use
 
 
-def parts_of(templates: Iterable[dict[str, Any]]) -> tuple[CostPart, ...]:
+def cost_breakdown(templates: Iterable[dict[str, Any]]) -> tuple[CostItem, ...]:
     """Return the monthly idle cost by resource type, most expensive first."""
     counts: dict[str, float] = {}
     sums: dict[str, float] = {}
     for template in templates:
-        for kind, count, usd in _priced(template):
+        for kind, count, usd in _priced_resources(template):
             counts[kind] = counts.get(kind, 0) + count
             sums[kind] = sums.get(kind, 0.0) + usd
     parts = [
-        CostPart(
-            NAMES[kind],
+        CostItem(
+            DISPLAY_NAMES[kind],
             round(counts[kind]),
             round(usd, 2),
-            0.0 if kind in ENDS_WITH_A_PAUSE else round(usd, 2),
+            0.0 if kind in REMOVED_ON_PAUSE else round(usd, 2),
         )
         for kind, usd in sums.items()
         if usd
@@ -126,10 +126,10 @@ def _has_price(kind: str, resource: dict[str, Any]) -> bool:
     """
     if kind == STREAM:
         return "ShardCount" in (resource.get("Properties") or {})
-    return kind in PRICED or kind == SERVICE
+    return kind in MONTHLY_PRICES_USD or kind == SERVICE
 
 
-def _priced(template: dict[str, Any]) -> Iterator[tuple[str, float, float]]:
+def _priced_resources(template: dict[str, Any]) -> Iterator[tuple[str, float, float]]:
     """Yield the type, count and monthly dollar cost of each resource that has an idle cost."""
     resources: dict[str, dict[str, Any]] = template.get("Resources", {})
     for resource in resources.values():
@@ -142,12 +142,12 @@ def _priced(template: dict[str, Any]) -> Iterator[tuple[str, float, float]]:
             yield kind, count, count * _task_usd(properties, resources)
         elif kind == STREAM:
             count = _number(properties["ShardCount"], 1)
-            yield kind, count, count * SHARD_HOUR_USD * HOURS
+            yield kind, count, count * SHARD_HOUR_USD * HOURS_PER_MONTH
         elif kind != "AWS::EC2::VPCEndpoint":
-            yield kind, 1, PRICED[kind]
+            yield kind, 1, MONTHLY_PRICES_USD[kind]
         elif properties.get("VpcEndpointType") == "Interface":
             places = len(properties.get("SubnetIds") or ["one"])
-            yield kind, places, places * PRICED[kind]
+            yield kind, places, places * MONTHLY_PRICES_USD[kind]
 
 
 def _task_usd(service: dict[str, Any], resources: dict[str, dict[str, Any]]) -> float:
@@ -159,7 +159,7 @@ def _task_usd(service: dict[str, Any], resources: dict[str, dict[str, Any]]) -> 
         _number(task.get("Cpu"), 256) / 1024 * VCPU_HOUR_USD
         + _number(task.get("Memory"), 512) / 1024 * GIB_HOUR_USD
     )
-    return hour * HOURS
+    return hour * HOURS_PER_MONTH
 
 
 def _number(value: object, otherwise: float) -> float:

@@ -15,27 +15,27 @@ from typing import NamedTuple
 import structlog
 
 from engine.core.codec import Malformed
-from engine.stream.deploy_commands import DeployOrder, DeployVerb
+from engine.stream.deploy_commands import DeployCommand, DeployVerb
 from engine.stream.state import DeployRow
-from infra.deploy.journal import Shelf, default_root
+from infra.deploy.journal import DeployRunStore, default_root
 from infra.deploy.local_lock import holder_of
 from infra.deploy.source import REPOSITORY
-from infra.deploy.status_row import refused_row, row_of
-from infra.environments import NAMES, environment
-from infra.target import banner
+from infra.deploy.status_row import environment_row, unavailable_row
+from infra.environments import NAMES, load_environment
+from infra.target import describe_target
 
 __all__ = ["LocalDeployer"]
 
-LOOK_EVERY_S = 0.5
+POLL_INTERVAL_S = 0.5
 LOG = "panel.log"
 MAX_LOG_BYTES = 1 << 20
-LAST_BYTES = 4096
+TAIL_BYTES = 4096
 """How much of the end of a log is read to find its last line."""
 
 log = structlog.get_logger()
 
 
-class _Ordered(NamedTuple):
+class _StartedCommand(NamedTuple):
     """A deploy command that this deployer has started."""
 
     verb: DeployVerb
@@ -58,7 +58,7 @@ class LocalDeployer:
         self._root = root or default_root()
         self._rows: dict[str, DeployRow] = {}
         self._stamps: dict[str, tuple[object, ...]] = {}
-        self._ordered: dict[str, _Ordered] = {}
+        self._ordered: dict[str, _StartedCommand] = {}
         """The last command started for each environment."""
 
     @property
@@ -70,42 +70,46 @@ class LocalDeployer:
         """Poll the journals twice a second."""
         while True:
             await asyncio.to_thread(self.look)
-            await asyncio.sleep(LOOK_EVERY_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
 
     def look(self) -> None:
         """Refresh the status of the environments that have changed since the last poll."""
         rows = {}
         for name in NAMES:
-            shelf = Shelf(self._root, name)
+            shelf = DeployRunStore(self._root, name)
             ordered = self._ordered.get(name)
             at_work = (
                 ordered is not None and ordered.works and ordered.verb is not DeployVerb.HEALTH
             )
-            said = _said(shelf, ordered) if ordered is not None else ""
-            stamp = (said, *_stamp(shelf), at_work or holder_of(shelf.lock) is not None)
+            said = _last_output(shelf, ordered) if ordered is not None else ""
+            stamp = (
+                said,
+                *_change_fingerprint(shelf),
+                at_work or holder_of(shelf.lock) is not None,
+            )
             if name in self._rows and stamp == self._stamps.get(name):
                 rows[name] = self._rows[name]
                 continue
             self._stamps[name] = stamp
             try:
-                rows[name] = row_of(
-                    shelf, banner(environment(name)), busy=bool(stamp[-1]), said=said
+                rows[name] = environment_row(
+                    shelf, describe_target(load_environment(name)), busy=bool(stamp[-1]), said=said
                 )
             except Malformed as error:
                 # Remove the repository path, so that the file name fits into a table column.
-                rows[name] = refused_row(name, str(error).replace(f"{REPOSITORY}/", ""))
+                rows[name] = unavailable_row(name, str(error).replace(f"{REPOSITORY}/", ""))
         if any(rows[name] is not self._rows.get(name) for name in rows):
             self._rows = rows
 
-    async def order(self, order: DeployOrder) -> str:
+    async def order(self, order: DeployCommand) -> str:
         """Start the requested deploy command. Return the reason for a refusal, or ``""``."""
         if order.environment not in NAMES:
             return f"no such environment; there are {', '.join(NAMES)}"
         try:
-            environment(order.environment)
+            load_environment(order.environment)
         except Malformed as error:
             return str(error)
-        shelf = Shelf(self._root, order.environment).make()
+        shelf = DeployRunStore(self._root, order.environment).make()
         if order.verb is not DeployVerb.HEALTH and holder_of(shelf.lock) is not None:
             return f"a deployment of {order.environment} runs already"
         before = self._ordered.get(order.environment)
@@ -113,7 +117,7 @@ class LocalDeployer:
             return f"{before.verb.value} {order.environment} is still at work"
         return await asyncio.to_thread(self._start, shelf, order)
 
-    def _start(self, shelf: Shelf, order: DeployOrder) -> str:
+    def _start(self, shelf: DeployRunStore, order: DeployCommand) -> str:
         verb = "apply" if order.verb is DeployVerb.APPROVE else order.verb.value
         argv = [sys.executable, str(REPOSITORY / "main.py"), "deploy", verb, order.environment]
         argv += ["--state", str(self._root)]
@@ -137,12 +141,12 @@ class LocalDeployer:
             return str(error)
         newest = shelf.newest()
         number = newest.number if newest is not None else 0
-        self._ordered[order.environment] = _Ordered(order.verb, process, begins, number)
+        self._ordered[order.environment] = _StartedCommand(order.verb, process, begins, number)
         log.info("deploy_started", verb=verb, environment=order.environment, by=order.author)
         return ""
 
 
-def _stamp(shelf: Shelf) -> tuple[object, ...]:
+def _change_fingerprint(shelf: DeployRunStore) -> tuple[object, ...]:
     """Return a value that changes whenever the environment's files have new data."""
     newest = shelf.newest()
     files = [shelf.health, shelf.path / "good.json"]
@@ -154,7 +158,7 @@ def _stamp(shelf: Shelf) -> tuple[object, ...]:
     )
 
 
-def _said(shelf: Shelf, ordered: _Ordered) -> str:
+def _last_output(shelf: DeployRunStore, ordered: _StartedCommand) -> str:
     """Return a command's latest output line while it runs, or if it failed before starting a run."""
     code = ordered.process.poll()
     newest = shelf.newest()
@@ -163,8 +167,8 @@ def _said(shelf: Shelf, ordered: _Ordered) -> str:
     try:
         with (shelf.path / LOG).open("rb") as file:
             size = file.seek(0, os.SEEK_END)
-            file.seek(max(ordered.begins, size - LAST_BYTES))
-            lines = file.read(LAST_BYTES).decode(errors="replace").split("\n")
+            file.seek(max(ordered.begins, size - TAIL_BYTES))
+            lines = file.read(TAIL_BYTES).decode(errors="replace").split("\n")
     except OSError as error:
         return str(error)
     last = next((" ".join(line.split()) for line in reversed(lines) if line.strip()), "")

@@ -3,27 +3,27 @@
 import time
 from collections.abc import Callable, Mapping, Sequence
 
-from infra.deploy.cloud import Cloud, CloudFailed
-from infra.deploy.journal import Progress
-from infra.deploy.progress import ResourceEvent, StackProgress, left_s
-from infra.deploy.stack_status import StackFact, moves
+from infra.deploy.cloud import AwsAccountClient, CloudFailed
+from infra.deploy.journal import DeployProgress
+from infra.deploy.progress import ResourceEvent, StackProgress, estimate_remaining_s
+from infra.deploy.stack_status import StackStatus, is_in_progress
 
-__all__ = ["Follower"]
+__all__ = ["StackEventFollower"]
 
-BEFORE_S = 2.0
+CLOCK_SKEW_S = 2.0
 """Tolerated difference between CloudFormation's clock and the local one."""
 
 
-class Follower:
+class StackEventFollower:
     """Follows the events of some stacks from now on. Each call reports the new events."""
 
     def __init__(
         self,
-        cloud: Cloud,
+        cloud: AwsAccountClient,
         stacks: Sequence[str],
         planned: Mapping[str, Mapping[str, str]],
         expected_s: Mapping[str, float],
-        told: Callable[[Progress], None],
+        told: Callable[[DeployProgress], None],
     ) -> None:
         """Follow ``stacks`` and pass their progress to ``told``.
 
@@ -32,26 +32,26 @@ class Follower:
         """
         self._cloud = cloud
         self._told = told
-        self._since_s = time.time() - BEFORE_S
+        self._since_s = time.time() - CLOCK_SKEW_S
         self._stacks = [
             StackProgress(name, dict(planned.get(name, {})), expected_s.get(name, 0.0))
             for name in stacks
         ]
         self._known = {event.id for name in stacks for event in self._events(name)}
         """IDs of earlier events, which belong to another operation."""
-        self._seen: dict[str, StackFact] = {}
+        self._seen: dict[str, StackStatus] = {}
 
-    def __call__(self, facts: Sequence[StackFact]) -> None:
+    def __call__(self, facts: Sequence[StackStatus]) -> None:
         """Report the new events of the stacks that, according to ``facts``, changed or are in progress."""
         for stack in self._stacks:
             fact = next((fact for fact in facts if fact.name == stack.name), None)
-            if fact is not None and fact == self._seen.get(stack.name) and not moves(fact):
+            if fact is not None and fact == self._seen.get(stack.name) and not is_in_progress(fact):
                 continue
             if fact is not None:
                 self._seen[stack.name] = fact
             for event in self._events(stack.name):
                 if event.id not in self._known and stack.take(event):
-                    self._told(_line(stack, event))
+                    self._told(_progress_of(stack, event))
 
     def _events(self, name: str) -> list[ResourceEvent]:
         try:
@@ -69,9 +69,9 @@ class Follower:
         return ""
 
 
-def _line(stack: StackProgress, event: ResourceEvent) -> Progress:
-    left = round(left_s(stack, time.time()), 1)
-    return Progress(
+def _progress_of(stack: StackProgress, event: ResourceEvent) -> DeployProgress:
+    left = round(estimate_remaining_s(stack, time.time()), 1)
+    return DeployProgress(
         stack.name,
         event.logical,
         event.type,

@@ -3,36 +3,46 @@
 from collections.abc import Sequence
 
 from engine.incidents.postmortem.escaping import plain
-from infra.deploy.journal import Progress
-from infra.deploy.plan import Change, Cost, CostPart, Level, Plan
-from infra.deploy.run import Finding, Phase, Run, Verdict
+from infra.deploy.journal import DeployProgress
+from infra.deploy.plan import (
+    CostItem,
+    DeployPlan,
+    HazardLevel,
+    IdleCostEstimate,
+    PlannedResourceChange,
+)
+from infra.deploy.run import DeployCheckResult, DeployCheckVerdict, DeployPhase, DeployRunState
 
 __all__ = [
     "GLYPHS",
-    "bill_lines",
+    "cost_lines",
     "finding_line",
-    "paused_lines",
+    "paused_cost_lines",
     "plan_lines",
     "progress_line",
     "run_line",
-    "tally",
-    "turn_line",
+    "summarise_checks",
+    "transition_line",
 ]
 
 GLYPHS = {
-    Verdict.OK: "●",
-    Verdict.DEGRADED: "▲",
-    Verdict.CONTROL_PLANE_ONLY: "◐",
-    Verdict.NOT_CHECKED: "○",
-    Verdict.PAUSED: "‖",
-    Verdict.FAILED: "✖",
+    DeployCheckVerdict.OK: "●",
+    DeployCheckVerdict.DEGRADED: "▲",
+    DeployCheckVerdict.CONTROL_PLANE_ONLY: "◐",
+    DeployCheckVerdict.NOT_CHECKED: "○",
+    DeployCheckVerdict.PAUSED: "‖",
+    DeployCheckVerdict.FAILED: "✖",
 }
-LEVELS = {Level.DANGER: "✖ danger ", Level.WARNING: "▲ warning", Level.NOTE: "○ note   "}
+LEVELS = {
+    HazardLevel.DANGER: "✖ danger ",
+    HazardLevel.WARNING: "▲ warning",
+    HazardLevel.NOTE: "○ note   ",
+}
 _SIGNS = {"Add": "+", "Modify": "~", "Remove": "-", "Import": ">", "Dynamic": "?"}
-SHORT = 12
+SHORT_DIGEST_LENGTH = 12
 
 
-def finding_line(finding: Finding) -> str:
+def finding_line(finding: DeployCheckResult) -> str:
     """Format one check's result, with its verdict as a symbol and a word."""
     took = f"  {finding.latency_ms:.0f} ms" if finding.latency_ms else ""
     tries = f"  {finding.tries} tries" if finding.tries > 1 else ""
@@ -40,21 +50,23 @@ def finding_line(finding: Finding) -> str:
     return f"  {verdict:<20} {finding.name:<12} {plain(finding.evidence)}{took}{tries}"
 
 
-def tally(findings: Sequence[Finding]) -> str:
+def summarise_checks(findings: Sequence[DeployCheckResult]) -> str:
     """Summarise the checks by verdict, and name those that only verified the control plane."""
     counts = [
         f"{sum(finding.verdict is verdict for finding in findings)} {verdict.value}"
-        for verdict in Verdict
+        for verdict in DeployCheckVerdict
         if any(finding.verdict is verdict for finding in findings)
     ]
     unproven = [
-        finding.name for finding in findings if finding.verdict is Verdict.CONTROL_PLANE_ONLY
+        finding.name
+        for finding in findings
+        if finding.verdict is DeployCheckVerdict.CONTROL_PLANE_ONLY
     ]
     named = f"; proves nothing here: {', '.join(unproven)}" if unproven else ""
     return f"{len(findings)} checks: {', '.join(counts)}{named}"
 
 
-def progress_line(line: Progress) -> str:
+def progress_line(line: DeployProgress) -> str:
     """Format one CloudFormation resource event."""
     mark = "✖ " if line.status.endswith("_FAILED") or "ROLLBACK" in line.status else ""
     count = f"{line.done}/{line.total}" if line.total else ""
@@ -63,53 +75,53 @@ def progress_line(line: Progress) -> str:
     return f"  {line.stack:<20} {count:>6} {mark}{line.status} {line.resource}{left}{reason}"
 
 
-def turn_line(before: Run, after: Run) -> str:
+def transition_line(before: DeployRunState, after: DeployRunState) -> str:
     """Format a run's transition from one phase to the next."""
     said = f"run {after.number}: {before.phase.value} → {after.phase.value}"
-    if after.phase is Phase.APPROVAL:
-        return (
-            f"{said}, plan {after.plan[:SHORT]}, {after.changes} changes, {after.dangers} dangers"
-        )
+    if after.phase is DeployPhase.APPROVAL:
+        return f"{said}, plan {after.plan[:SHORT_DIGEST_LENGTH]}, {after.changes} changes, {after.dangers} dangers"
     if after.reason and after.reason != before.reason:
         remedy = f"; {after.remedy}" if after.remedy else ""
         return f"{said}: {after.reason}{remedy}"
     return said
 
 
-def run_line(run: Run, began: str) -> str:
+def run_line(run: DeployRunState, began: str) -> str:
     """Format one run for the run history."""
     mark = "●" if run.well else ("○" if not run.over else "✖")
-    if run.phase is Phase.ROLLED_BACK and not run.well:
+    if run.phase is DeployPhase.ROLLED_BACK and not run.well:
         mark = "▲"
     why = f"  {plain(run.reason)}" if run.reason else ""
-    plan = f"  plan {run.plan[:SHORT]}" if run.plan else ""
+    plan = f"  plan {run.plan[:SHORT_DIGEST_LENGTH]}" if run.plan else ""
     return (
         f"{run.number:>4}  {began}  {run.kind.value:<8} {mark} {run.phase.value:<11} "
         f"build {run.build}{plan}{why}"
     )
 
 
-def plan_lines(plan: Plan, digest: str) -> list[str]:
+def plan_lines(plan: DeployPlan, digest: str) -> list[str]:
     """Format a whole plan: its changes, hazards, cost and digest."""
-    lines = [f"target   {plan.target}", f"assembly {plan.assembly[:SHORT]}"]
+    lines = [f"target   {plan.target}", f"assembly {plan.assembly[:SHORT_DIGEST_LENGTH]}"]
     if not plan.stacks:
         lines.append("nothing to change: what is deployed is what the assembly says")
     for stack in plan.stacks:
         lines.append(f"{stack.name}{' (new)' if stack.new else ''}")
-        lines += [f"  {_change(change)}" for change in stack.changes]
+        lines += [f"  {_change_line(change)}" for change in stack.changes]
     if plan.hazards:
-        lines.append(f"hazards  {plan.at(Level.DANGER)} dangers, {plan.at(Level.WARNING)} warnings")
+        lines.append(
+            f"hazards  {plan.at(HazardLevel.DANGER)} dangers, {plan.at(HazardLevel.WARNING)} warnings"
+        )
         for hazard in plan.hazards:
             where = ".".join(filter(None, (hazard.stack, hazard.resource)))
             lines.append(f"  {LEVELS[hazard.level]} {hazard.kind:<11} {where}  {hazard.why}")
     else:
         lines.append("hazards  none")
-    lines += bill_lines(plan.cost)
+    lines += cost_lines(plan.cost)
     lines.append(f"plan     {digest}")
     return lines
 
 
-def bill_lines(cost: Cost) -> list[str]:
+def cost_lines(cost: IdleCostEstimate) -> list[str]:
     """Format the monthly idle cost: the total, then the breakdown, most expensive first."""
     said = (
         f"cost     {cost.after_usd:.0f} USD a month standing still at list price, now "
@@ -128,7 +140,7 @@ def bill_lines(cost: Cost) -> list[str]:
     return lines
 
 
-def paused_lines(parts: Sequence[CostPart]) -> list[str]:
+def paused_cost_lines(parts: Sequence[CostItem]) -> list[str]:
     """Format the monthly cost of a paused environment, with its breakdown."""
     left = [part for part in parts if part.paused_usd]
     total = sum(part.paused_usd for part in left)
@@ -136,7 +148,7 @@ def paused_lines(parts: Sequence[CostPart]) -> list[str]:
     return lines + [f"  {part.paused_usd:>8.2f}  {part.count} {part.what}" for part in left]
 
 
-def _change(change: Change) -> str:
+def _change_line(change: PlannedResourceChange) -> str:
     replaced = {"True": "  REPLACED", "Conditional": "  may be replaced"}.get(
         change.replacement, ""
     )

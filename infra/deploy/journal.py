@@ -16,19 +16,25 @@ import platformdirs
 
 from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
-from infra.deploy.machine import OutOfTurn, fold
-from infra.deploy.run import AnyEvent, Run
+from infra.deploy.machine import InvalidDeployTransition, replay_events
+from infra.deploy.run import AnyDeployEvent, DeployRunState
 
-__all__ = ["Line", "Progress", "RunFolder", "Shelf", "default_root"]
+__all__ = [
+    "DeployJournalLine",
+    "DeployProgress",
+    "DeployRunDirectory",
+    "DeployRunStore",
+    "default_root",
+]
 
 MAX_JOURNAL_BYTES = 8 << 20
 """Maximum size of a journal. A deployment of 200 resources writes a few hundred kilobytes."""
-KEPT_RUNS = 200
-KEPT_GOOD = 3
+MAX_KEPT_RUNS = 200
+MAX_KEPT_GOOD_RUNS = 3
 """Number of known good assemblies kept on this machine as rollback targets."""
 
 
-class Progress(msgspec.Struct, frozen=True, tag_field="event", tag="progress"):
+class DeployProgress(msgspec.Struct, frozen=True, tag_field="event", tag="progress"):
     """A progress update for display. It does not affect the run's state."""
 
     stack: str
@@ -41,16 +47,16 @@ class Progress(msgspec.Struct, frozen=True, tag_field="event", tag="progress"):
     left_s: float = 0.0
 
 
-class Line(msgspec.Struct, frozen=True):
+class DeployJournalLine(msgspec.Struct, frozen=True):
     """One line of a journal."""
 
     at_ms: int
     """Unix milliseconds."""
     pid: int
-    what: AnyEvent | Progress
+    what: AnyDeployEvent | DeployProgress
 
 
-_lines = msgspec.json.Decoder(Line)
+_lines = msgspec.json.Decoder(DeployJournalLine)
 
 
 def default_root() -> Path:
@@ -59,7 +65,7 @@ def default_root() -> Path:
 
 
 @dataclass(frozen=True)
-class RunFolder:
+class DeployRunDirectory:
     """The directory of one deployment run."""
 
     path: Path
@@ -94,7 +100,7 @@ class RunFolder:
         """The run's number."""
         return int(self.path.name)
 
-    def append(self, line: Line) -> None:
+    def append(self, line: DeployJournalLine) -> None:
         """Append a line to the journal.
 
         State machine events are synced to disk before this returns.
@@ -110,7 +116,7 @@ class RunFolder:
                 written = os.write(descriptor, data)
                 if written != len(data):
                     raise OSError(28, "the disk is full", str(self.events))
-                if not isinstance(line.what, Progress):
+                if not isinstance(line.what, DeployProgress):
                     os.fsync(descriptor)
             except OSError:
                 # Remove the partial line, so that it does not corrupt the next one.
@@ -119,7 +125,7 @@ class RunFolder:
         finally:
             os.close(descriptor)
 
-    def lines(self) -> list[Line]:
+    def lines(self) -> list[DeployJournalLine]:
         """Return all lines of the journal, ignoring an incomplete last line.
 
         Raises:
@@ -147,27 +153,27 @@ class RunFolder:
             data = file.read(MAX_JOURNAL_BYTES + 1)
             file.truncate(data.rfind(b"\n") + 1)
 
-    def run(self) -> Run:
+    def run(self) -> DeployRunState:
         """Replay the journal and return the run's current state.
 
         Raises:
             Malformed: The journal is unreadable, or is not a valid event sequence for one run.
         """
-        events = [line.what for line in self.lines() if not isinstance(line.what, Progress)]
+        events = [line.what for line in self.lines() if not isinstance(line.what, DeployProgress)]
         try:
-            return fold(events)
-        except OutOfTurn as error:
+            return replay_events(events)
+        except InvalidDeployTransition as error:
             raise Malformed(f"{self.events}: {error}") from None
 
 
-class _Good(msgspec.Struct, frozen=True):
+class _KnownGoodRuns(msgspec.Struct, frozen=True):
     """The numbers of the known good runs, newest first."""
 
     numbers: tuple[int, ...]
 
 
 @dataclass(frozen=True)
-class Shelf:
+class DeployRunStore:
     """The local records of all deployment runs of one environment."""
 
     root: Path
@@ -198,14 +204,14 @@ class Shelf:
         """Path of the health check latencies of the last good run (JSON)."""
         return self.path / "baseline.json"
 
-    def make(self) -> "Shelf":
+    def make(self) -> "DeployRunStore":
         """Create the environment's directory and return ``self``."""
         (self.path / "runs").mkdir(mode=0o700, parents=True, exist_ok=True)
         return self
 
-    def folder(self, number: int) -> RunFolder:
+    def folder(self, number: int) -> DeployRunDirectory:
         """Return the directory of run ``number``."""
-        return RunFolder(self.path / "runs" / str(number))
+        return DeployRunDirectory(self.path / "runs" / str(number))
 
     def numbers(self) -> list[int]:
         """Return the numbers of the stored runs, oldest first."""
@@ -215,12 +221,12 @@ class Shelf:
             return []
         return sorted(int(name) for name in names if name.isdigit())
 
-    def newest(self) -> RunFolder | None:
+    def newest(self) -> DeployRunDirectory | None:
         """Return the directory of the latest run, or None if there is none."""
         numbers = self.numbers()
         return self.folder(numbers[-1]) if numbers else None
 
-    def runs(self) -> Iterator[tuple[RunFolder, Run]]:
+    def runs(self) -> Iterator[tuple[DeployRunDirectory, DeployRunState]]:
         """Yield the directory and state of each run with a readable journal, newest first."""
         for number in reversed(self.numbers()):
             folder = self.folder(number)
@@ -229,7 +235,7 @@ class Shelf:
             except Malformed:
                 continue
 
-    def new(self, at_least: int = 1) -> RunFolder:
+    def new(self, at_least: int = 1) -> DeployRunDirectory:
         """Create and return the directory for the next run."""
         numbers = self.numbers()
         folder = self.folder(max([at_least, *(number + 1 for number in numbers[-1:])]))
@@ -247,7 +253,7 @@ class Shelf:
                 continue
             at_ms: dict[str, list[int]] = {}
             for line in lines:
-                if isinstance(line.what, Progress):
+                if isinstance(line.what, DeployProgress):
                     at_ms.setdefault(line.what.stack, []).append(line.at_ms)
             if at_ms:
                 return {name: (times[-1] - times[0]) / 1000 for name, times in at_ms.items()}
@@ -263,7 +269,7 @@ class Shelf:
         """
         file = self.path / "good.json"
         try:
-            numbers = msgspec.json.decode(file.read_bytes(), type=_Good).numbers
+            numbers = msgspec.json.decode(file.read_bytes(), type=_KnownGoodRuns).numbers
         except FileNotFoundError:
             return []
         except (OSError, msgspec.DecodeError) as error:
@@ -294,11 +300,11 @@ class Shelf:
         went_well = newest is not None and newest.well and newest.number == good
         return next((number for number in goods if number != good), good) if went_well else good
 
-    def keep(self, run: Run) -> None:
+    def keep(self, run: DeployRunState) -> None:
         """Record ``run`` as known good, and delete assemblies that are no longer rollback targets."""
         goods = [run.number, *(number for number in self.goods() if number != run.number)]
-        goods = goods[:KEPT_GOOD]
-        write_whole(self.path / "good.json", msgspec.json.encode(_Good(tuple(goods))))
+        goods = goods[:MAX_KEPT_GOOD_RUNS]
+        write_durably(self.path / "good.json", msgspec.json.encode(_KnownGoodRuns(tuple(goods))))
         self.prune(set(goods))
 
     def forget(self) -> None:
@@ -313,14 +319,14 @@ class Shelf:
         Keep the runs in ``wanted``.
         """
         numbers = self.numbers()
-        for number in numbers[:-KEPT_RUNS]:
+        for number in numbers[:-MAX_KEPT_RUNS]:
             if number not in wanted:
                 shutil.rmtree(self.folder(number).path, ignore_errors=True)
-        for number in numbers[-KEPT_RUNS:-1]:
+        for number in numbers[-MAX_KEPT_RUNS:-1]:
             if number not in wanted:
                 shutil.rmtree(self.folder(number).assembly, ignore_errors=True)
 
 
-def write_whole(path: Path, data: bytes) -> None:
+def write_durably(path: Path, data: bytes) -> None:
     """Replace a file's content with ``data`` and sync it to disk before returning."""
     replace_file(path, data, durable=True)

@@ -5,40 +5,50 @@ from collections.abc import Callable
 
 import msgspec
 
-from infra.deploy.assembly import GoodRecord, fetch_good, good_record, send_good
-from infra.deploy.cloud import Cloud
-from infra.deploy.journal import Line, RunFolder, Shelf, write_whole
+from infra.deploy.assembly import (
+    KnownGoodRecord,
+    download_known_good,
+    read_known_good,
+    upload_known_good,
+)
+from infra.deploy.cloud import AwsAccountClient
+from infra.deploy.journal import (
+    DeployJournalLine,
+    DeployRunDirectory,
+    DeployRunStore,
+    write_durably,
+)
 from infra.deploy.report import read_report
 from infra.deploy.run import (
-    AnyEvent,
-    Baked,
-    Began,
-    Checked,
-    Kind,
-    Planned,
-    Preflighted,
-    Run,
-    Succeeded,
-    Synthesised,
+    AnyDeployEvent,
+    AssemblySynthesised,
+    BakeCompleted,
+    DeployHealthChecked,
+    DeployKind,
+    DeployPlanned,
+    DeployRunState,
+    DeployStarted,
+    DeployStepSucceeded,
+    PreflightCompleted,
 )
 from infra.target import AwsClient
 
-__all__ = ["Good"]
+__all__ = ["KnownGoodStore"]
 
-TOOLKIT = "CDKToolkit"
+TOOLKIT_STACK = "CDKToolkit"
 
 
-class Good:
+class KnownGoodStore:
     """The last known good deployment of one environment."""
 
-    def __init__(self, cloud: Cloud, shelf: Shelf) -> None:
+    def __init__(self, cloud: AwsAccountClient, shelf: DeployRunStore) -> None:
         self._cloud = cloud
         self._shelf = shelf
 
     @property
     def bucket(self) -> str:
         """The name of the CDK's bucket, or ``""`` if the account is not bootstrapped."""
-        return self._cloud.outputs([TOOLKIT]).get("BucketName", "")
+        return self._cloud.outputs([TOOLKIT_STACK]).get("BucketName", "")
 
     @property
     def prefix(self) -> str:
@@ -58,32 +68,32 @@ class Good:
         """
         local = self._shelf.good()
         bucket = self.bucket
-        record = good_record(self._s3, bucket, self.prefix) if bucket else None
+        record = read_known_good(self._s3, bucket, self.prefix) if bucket else None
         if record is None:
             return local
         if local and self._shelf.folder(local).run().assembly == record.assembly:
             return local
         folder = self._shelf.new(at_least=record.run)
         tell(f"bringing the good assembly of run {record.run} from the account")
-        fetch_good(self._s3, bucket, self.prefix, record, folder.assembly)
-        _adopt(folder, record, self._shelf.environment, target)
+        download_known_good(self._s3, bucket, self.prefix, record, folder.assembly)
+        _import_run(folder, record, self._shelf.environment, target)
         self._shelf.keep(folder.run())
         return folder.number
 
-    def keep(self, run: Run, folder: RunFolder, now_ms: int) -> None:
+    def keep(self, run: DeployRunState, folder: DeployRunDirectory, now_ms: int) -> None:
         """Record ``run`` as the last known good one, first in S3 and then locally.
 
         Raises:
             ClientError: The upload failed.
             OSError: The local write failed.
         """
-        record = GoodRecord(run.number, run.assembly, run.build, now_ms)
+        record = KnownGoodRecord(run.number, run.assembly, run.build, now_ms)
         if bucket := self.bucket:
-            send_good(self._s3, bucket, self.prefix, folder.assembly, record)
+            upload_known_good(self._s3, bucket, self.prefix, folder.assembly, record)
         self._shelf.keep(run)
         # This run's measured latencies become the baseline for the next run.
         if (report := read_report(self._shelf)) is not None and report.build == run.build:
-            write_whole(self._shelf.baseline, msgspec.json.encode(report.measured_ms))
+            write_durably(self._shelf.baseline, msgspec.json.encode(report.measured_ms))
 
     def forget(self) -> None:
         """Delete the known good record after the environment has been destroyed."""
@@ -92,11 +102,13 @@ class Good:
         self._shelf.forget()
 
 
-def _adopt(folder: RunFolder, record: GoodRecord, environment: str, target: str) -> None:
+def _import_run(
+    folder: DeployRunDirectory, record: KnownGoodRecord, environment: str, target: str
+) -> None:
     """Write a minimal local journal for a run that was made on another machine."""
-    began = Began(
+    began = DeployStarted(
         number=folder.number,
-        kind=Kind.APPLY,
+        kind=DeployKind.APPLY,
         environment=environment,
         target=target,
         build=record.build,
@@ -104,14 +116,14 @@ def _adopt(folder: RunFolder, record: GoodRecord, environment: str, target: str)
         needs_name=False,
         bake_s=0,
     )
-    events: list[AnyEvent] = [
+    events: list[AnyDeployEvent] = [
         began,
-        Preflighted(()),
-        Synthesised(record.assembly),
-        Planned("", 0, (), 0),
-        Succeeded(),
-        Checked(()),
-        Baked(),
+        PreflightCompleted(()),
+        AssemblySynthesised(record.assembly),
+        DeployPlanned("", 0, (), 0),
+        DeployStepSucceeded(),
+        DeployHealthChecked(()),
+        BakeCompleted(),
     ]
     for event in events:
-        folder.append(Line(record.at_ms, os.getpid(), event))
+        folder.append(DeployJournalLine(record.at_ms, os.getpid(), event))

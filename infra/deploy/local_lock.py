@@ -11,10 +11,17 @@ from pathlib import Path
 
 import msgspec
 
-__all__ = ["Held", "Holder", "holder_of", "in_words", "local_lock", "read_holder"]
+__all__ = [
+    "DeployLockHeld",
+    "DeployLockHolder",
+    "describe_holder",
+    "holder_of",
+    "local_lock",
+    "read_holder",
+]
 
 
-class Holder(msgspec.Struct, frozen=True):
+class DeployLockHolder(msgspec.Struct, frozen=True):
     """The process that holds a deployment lock."""
 
     who: str
@@ -26,16 +33,16 @@ class Holder(msgspec.Struct, frozen=True):
     """Renewal counter, which gives each renewal a different ETag."""
 
 
-class Held(Exception):
+class DeployLockHeld(Exception):
     """Another process is deploying this environment. The message identifies it."""
 
 
 @contextmanager
-def local_lock(path: Path, holder: Holder) -> Generator[None]:
+def local_lock(path: Path, holder: DeployLockHolder) -> Generator[None]:
     """Hold this machine's deployment lock inside the context.
 
     Raises:
-        Held: Another process on this machine holds the lock.
+        DeployLockHeld: Another process on this machine holds the lock.
     """
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -43,7 +50,9 @@ def local_lock(path: Path, holder: Holder) -> Generator[None]:
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            raise Held(f"another deployment runs on this machine: {_told(path)}") from None
+            raise DeployLockHeld(
+                f"another deployment runs on this machine: {_describe_lock(path)}"
+            ) from None
         os.ftruncate(descriptor, 0)
         os.pwrite(descriptor, msgspec.json.encode(holder), 0)
         yield
@@ -52,7 +61,7 @@ def local_lock(path: Path, holder: Holder) -> Generator[None]:
         os.close(descriptor)
 
 
-def holder_of(path: Path) -> Holder | None:
+def holder_of(path: Path) -> DeployLockHolder | None:
     """Return the current holder of this machine's lock, or None if the lock is free."""
     try:
         descriptor = os.open(path, os.O_RDWR | os.O_CLOEXEC)
@@ -68,22 +77,22 @@ def holder_of(path: Path) -> Holder | None:
         os.close(descriptor)
 
 
-def _told(path: Path) -> str:
+def _describe_lock(path: Path) -> str:
     try:
         holder = read_holder(path.read_bytes())
     except OSError:
         holder = None
-    return in_words(holder) if holder else "it has not said who it is"
+    return describe_holder(holder) if holder else "it has not said who it is"
 
 
-def read_holder(data: bytes) -> Holder | None:
+def read_holder(data: bytes) -> DeployLockHolder | None:
     """Parse a lock's content, or return None if it is empty or invalid."""
     try:
-        return msgspec.json.decode(data, type=Holder)
+        return msgspec.json.decode(data, type=DeployLockHolder)
     except msgspec.DecodeError:
         return None
 
 
-def in_words(holder: Holder) -> str:
+def describe_holder(holder: DeployLockHolder) -> str:
     """Describe a lock holder by user, process ID and run number."""
     return f"{holder.who}, pid {holder.pid}, run {holder.run}"

@@ -14,43 +14,43 @@ from dataclasses import dataclass, replace
 from typing import assert_never
 
 from infra.deploy.run import (
-    UNTOUCHED,
-    AnyEvent,
-    Approved,
-    Baked,
-    Began,
-    Broke,
-    Checked,
-    Finding,
-    Kind,
-    Phase,
-    Planned,
-    Preflighted,
-    Run,
-    Stopped,
-    Succeeded,
-    Synthesised,
-    Verdict,
+    PRE_CHANGE_PHASES,
+    AnyDeployEvent,
+    AssemblySynthesised,
+    BakeCompleted,
+    DeployApproved,
+    DeployCheckResult,
+    DeployCheckVerdict,
+    DeployHealthChecked,
+    DeployKind,
+    DeployPhase,
+    DeployPlanned,
+    DeployRunState,
+    DeployStarted,
+    DeployStepFailed,
+    DeployStepSucceeded,
+    DeployStopped,
+    PreflightCompleted,
 )
 
 __all__ = [
     "MAX_ROLLBACKS",
     "ApplyStacks",
-    "AskApproval",
     "CheckHealth",
+    "DeployAction",
     "DestroyStacks",
-    "Effect",
+    "InvalidDeployTransition",
     "MakePlan",
-    "Nothing",
-    "OutOfTurn",
-    "ReturnToGood",
+    "RequestPlanApproval",
+    "RollBackToKnownGood",
+    "RunFinished",
     "RunPreflight",
-    "Synthesise",
+    "SynthesiseAssembly",
     "WatchAlarms",
-    "begin",
-    "due",
-    "fold",
-    "step",
+    "apply_event",
+    "initial_state",
+    "next_action",
+    "replay_events",
 ]
 
 MAX_ROLLBACKS = 2
@@ -60,7 +60,7 @@ A failed rollback is retried once after stuck stacks are recovered. Then the run
 """
 
 
-class OutOfTurn(ValueError):
+class InvalidDeployTransition(ValueError):
     """An event is invalid in the run's current phase, because of a bug or an edited journal."""
 
 
@@ -73,7 +73,7 @@ class RunPreflight:
 
 
 @dataclass(frozen=True)
-class Synthesise:
+class SynthesiseAssembly:
     """Action: synthesise and store the cloud assembly."""
 
 
@@ -83,7 +83,7 @@ class MakePlan:
 
 
 @dataclass(frozen=True)
-class AskApproval:
+class RequestPlanApproval:
     """Action: wait for a user to approve the plan."""
 
     plan: str
@@ -111,7 +111,7 @@ class WatchAlarms:
 
 
 @dataclass(frozen=True)
-class ReturnToGood:
+class RollBackToKnownGood:
     """Action: deploy the assembly of the known good run."""
 
     good: int
@@ -125,54 +125,60 @@ class DestroyStacks:
 
 
 @dataclass(frozen=True)
-class Nothing:
+class RunFinished:
     """No action, because the run has ended."""
 
 
-Effect = (
+DeployAction = (
     RunPreflight
-    | Synthesise
+    | SynthesiseAssembly
     | MakePlan
-    | AskApproval
+    | RequestPlanApproval
     | ApplyStacks
     | CheckHealth
     | WatchAlarms
-    | ReturnToGood
+    | RollBackToKnownGood
     | DestroyStacks
-    | Nothing
+    | RunFinished
 )
 
 
-def due(run: Run) -> Effect:
+def next_action(run: DeployRunState) -> DeployAction:
     """Return the next action, which depends only on the run's state."""
     match run.phase:
-        case Phase.PREFLIGHT:
+        case DeployPhase.PREFLIGHT:
             return RunPreflight()
-        case Phase.SYNTHESIS:
-            return Synthesise()
-        case Phase.PLAN:
+        case DeployPhase.SYNTHESIS:
+            return SynthesiseAssembly()
+        case DeployPhase.PLAN:
             return MakePlan()
-        case Phase.APPROVAL:
-            return AskApproval(run.plan, run.needs_name)
-        case Phase.APPLY:
+        case DeployPhase.APPROVAL:
+            return RequestPlanApproval(run.plan, run.needs_name)
+        case DeployPhase.APPLY:
             return ApplyStacks(run.plan, run.stacks)
-        case Phase.HEALTH | Phase.RECHECK:
+        case DeployPhase.HEALTH | DeployPhase.RECHECK:
             return CheckHealth()
-        case Phase.BAKE:
+        case DeployPhase.BAKE:
             return WatchAlarms(run.bake_s)
-        case Phase.ROLLBACK:
-            return ReturnToGood(run.good, run.rollbacks > 1)
-        case Phase.DESTROY:
+        case DeployPhase.ROLLBACK:
+            return RollBackToKnownGood(run.good, run.rollbacks > 1)
+        case DeployPhase.DESTROY:
             return DestroyStacks()
-        case Phase.DONE | Phase.ROLLED_BACK | Phase.DESTROYED | Phase.REFUSED | Phase.FAILED:
-            return Nothing()
+        case (
+            DeployPhase.DONE
+            | DeployPhase.ROLLED_BACK
+            | DeployPhase.DESTROYED
+            | DeployPhase.REFUSED
+            | DeployPhase.FAILED
+        ):
+            return RunFinished()
         case _:
             assert_never(run.phase)
 
 
-def begin(event: Began) -> Run:
+def initial_state(event: DeployStarted) -> DeployRunState:
     """Return the initial state of the run that ``event`` starts."""
-    return Run(
+    return DeployRunState(
         number=event.number,
         kind=event.kind,
         environment=event.environment,
@@ -185,155 +191,172 @@ def begin(event: Began) -> Run:
     )
 
 
-def step(run: Run, event: AnyEvent) -> tuple[Run, Effect]:
+def apply_event(run: DeployRunState, event: AnyDeployEvent) -> tuple[DeployRunState, DeployAction]:
     """Return the run's state after ``event``, and the next action.
 
     Raises:
-        OutOfTurn: The event is invalid in the run's current phase.
+        InvalidDeployTransition: The event is invalid in the run's current phase.
     """
-    after = _after(run, event)
-    return after, due(after)
+    after = _transition(run, event)
+    return after, next_action(after)
 
 
-def fold(events: list[AnyEvent]) -> Run:
+def replay_events(events: list[AnyDeployEvent]) -> DeployRunState:
     """Replay a journal's ``events`` and return the resulting state.
 
     Raises:
-        OutOfTurn: The events are not a valid sequence for one run.
+        InvalidDeployTransition: The events are not a valid sequence for one run.
     """
-    if not events or not isinstance(events[0], Began):
-        raise OutOfTurn("a journal begins with `began`")
-    run = begin(events[0])
+    if not events or not isinstance(events[0], DeployStarted):
+        raise InvalidDeployTransition("a journal begins with `began`")
+    run = initial_state(events[0])
     for event in events[1:]:
-        run = _after(run, event)
+        run = _transition(run, event)
     return run
 
 
-def _after(run: Run, event: AnyEvent) -> Run:
+def _transition(run: DeployRunState, event: AnyDeployEvent) -> DeployRunState:
     match event:
-        case Stopped(reason) if not run.over:
-            return _stopped(run, reason)
-        case Broke() if not run.over:
-            return _broken(run, event)
-        case Approved() | Preflighted() | Synthesised() | Planned():
+        case DeployStopped(reason) if not run.over:
+            return _after_stop(run, reason)
+        case DeployStepFailed() if not run.over:
+            return _after_failure(run, event)
+        case DeployApproved() | PreflightCompleted() | AssemblySynthesised() | DeployPlanned():
             return _before_changes(run, event)
-        case Succeeded() | Checked() | Baked():
-            return _changing(run, event)
+        case DeployStepSucceeded() | DeployHealthChecked() | BakeCompleted():
+            return _during_changes(run, event)
         case _:
-            raise _out_of_turn(run, event)
+            raise _invalid_transition(run, event)
 
 
-def _before_changes(run: Run, event: Approved | Preflighted | Synthesised | Planned) -> Run:
+def _before_changes(
+    run: DeployRunState,
+    event: DeployApproved | PreflightCompleted | AssemblySynthesised | DeployPlanned,
+) -> DeployRunState:
     match run.phase, event:
-        case Phase.PREFLIGHT, Preflighted(findings):
-            return _looked(run, findings)
-        case Phase.SYNTHESIS, Synthesised(assembly):
-            return _with(run, phase=Phase.PLAN, assembly=assembly)
-        case Phase.PLAN, Planned():
-            return _planned(run, event)
-        case Phase.APPROVAL, Approved():
-            return _approved(run, event)
+        case DeployPhase.PREFLIGHT, PreflightCompleted(findings):
+            return _after_preflight(run, findings)
+        case DeployPhase.SYNTHESIS, AssemblySynthesised(assembly):
+            return _with(run, phase=DeployPhase.PLAN, assembly=assembly)
+        case DeployPhase.PLAN, DeployPlanned():
+            return _after_plan(run, event)
+        case DeployPhase.APPROVAL, DeployApproved():
+            return _after_approval(run, event)
         case _:
-            raise _out_of_turn(run, event)
+            raise _invalid_transition(run, event)
 
 
-def _changing(run: Run, event: Succeeded | Checked | Baked) -> Run:
+def _during_changes(
+    run: DeployRunState, event: DeployStepSucceeded | DeployHealthChecked | BakeCompleted
+) -> DeployRunState:
     match run.phase, event:
-        case Phase.APPLY, Succeeded():
-            return _with(run, phase=Phase.HEALTH)
-        case Phase.HEALTH, Checked(findings):
-            return _checked(run, findings)
-        case Phase.BAKE, Baked(alarms):
+        case DeployPhase.APPLY, DeployStepSucceeded():
+            return _with(run, phase=DeployPhase.HEALTH)
+        case DeployPhase.HEALTH, DeployHealthChecked(findings):
+            return _after_health(run, findings)
+        case DeployPhase.BAKE, BakeCompleted(alarms):
             if alarms:
-                return _back(run, f"alarm while baking: {', '.join(alarms)}")
-            return _with(run, phase=Phase.DONE)
-        case Phase.ROLLBACK, Succeeded():
-            return _with(run, phase=Phase.RECHECK)
-        case Phase.RECHECK, Checked(findings):
-            return _rechecked(run, findings)
-        case Phase.DESTROY, Succeeded():
-            return _with(run, phase=Phase.DESTROYED)
+                return _start_rollback(run, f"alarm while baking: {', '.join(alarms)}")
+            return _with(run, phase=DeployPhase.DONE)
+        case DeployPhase.ROLLBACK, DeployStepSucceeded():
+            return _with(run, phase=DeployPhase.RECHECK)
+        case DeployPhase.RECHECK, DeployHealthChecked(findings):
+            return _after_recheck(run, findings)
+        case DeployPhase.DESTROY, DeployStepSucceeded():
+            return _with(run, phase=DeployPhase.DESTROYED)
         case _:
-            raise _out_of_turn(run, event)
+            raise _invalid_transition(run, event)
 
 
-def _out_of_turn(run: Run, event: AnyEvent) -> OutOfTurn:
-    return OutOfTurn(f"{type(event).__name__} cannot follow while {run.phase.value}")
+def _invalid_transition(run: DeployRunState, event: AnyDeployEvent) -> InvalidDeployTransition:
+    return InvalidDeployTransition(f"{type(event).__name__} cannot follow while {run.phase.value}")
 
 
-def _with(run: Run, **changes: object) -> Run:
+def _with(run: DeployRunState, **changes: object) -> DeployRunState:
     return replace(run, **changes)  # type: ignore[arg-type] # each caller names fields of Run
 
 
-def _looked(run: Run, findings: tuple[Finding, ...]) -> Run:
-    bad = [finding for finding in findings if finding.verdict is Verdict.FAILED]
+def _after_preflight(
+    run: DeployRunState, findings: tuple[DeployCheckResult, ...]
+) -> DeployRunState:
+    bad = [finding for finding in findings if finding.verdict is DeployCheckVerdict.FAILED]
     if bad:
         reason = "; ".join(f"{finding.name}: {finding.evidence}" for finding in bad)
-        return _with(run, phase=Phase.REFUSED, reason=reason)
+        return _with(run, phase=DeployPhase.REFUSED, reason=reason)
     match run.kind:
-        case Kind.DESTROY:
-            return _with(run, phase=Phase.DESTROY)
-        case Kind.ROLLBACK:
+        case DeployKind.DESTROY:
+            return _with(run, phase=DeployPhase.DESTROY)
+        case DeployKind.ROLLBACK:
             if not run.good:
                 return _with(
-                    run, phase=Phase.REFUSED, reason="no run was ever good here: nothing to go to"
+                    run,
+                    phase=DeployPhase.REFUSED,
+                    reason="no run was ever good here: nothing to go to",
                 )
-            return _with(run, phase=Phase.ROLLBACK, rollbacks=1)
-        case Kind.PLAN | Kind.APPLY:
-            return _with(run, phase=Phase.SYNTHESIS)
+            return _with(run, phase=DeployPhase.ROLLBACK, rollbacks=1)
+        case DeployKind.PLAN | DeployKind.APPLY:
+            return _with(run, phase=DeployPhase.SYNTHESIS)
 
 
-def _planned(run: Run, plan: Planned) -> Run:
+def _after_plan(run: DeployRunState, plan: DeployPlanned) -> DeployRunState:
     run = _with(run, plan=plan.plan, changes=plan.changes, stacks=plan.stacks, dangers=plan.dangers)
-    if run.kind is Kind.PLAN or (run.needs_approval and plan.changes):
-        return _with(run, phase=Phase.APPROVAL)
+    if run.kind is DeployKind.PLAN or (run.needs_approval and plan.changes):
+        return _with(run, phase=DeployPhase.APPROVAL)
     # A plan without changes needs no approval. The health checks still run.
-    return _with(run, phase=Phase.APPLY, approved_by="" if plan.changes else "nothing changes")
-
-
-def _approved(run: Run, event: Approved) -> Run:
-    if event.plan != run.plan:
-        raise OutOfTurn(f"the approval names plan {event.plan[:12]}, this is {run.plan[:12]}")
-    if run.needs_name and event.typed_name != run.environment:
-        raise OutOfTurn(f"{run.environment} is approved by typing its name")
-    # Approval turns a ``plan`` run into an ``apply`` run.
-    return _with(run, phase=Phase.APPLY, kind=Kind.APPLY, approved_by=event.by)
-
-
-def _failures(findings: tuple[Finding, ...]) -> str:
-    return "; ".join(
-        f"{finding.name}: {finding.evidence}"
-        for finding in findings
-        if finding.verdict is Verdict.FAILED
+    return _with(
+        run, phase=DeployPhase.APPLY, approved_by="" if plan.changes else "nothing changes"
     )
 
 
-def _checked(run: Run, findings: tuple[Finding, ...]) -> Run:
+def _after_approval(run: DeployRunState, event: DeployApproved) -> DeployRunState:
+    if event.plan != run.plan:
+        raise InvalidDeployTransition(
+            f"the approval names plan {event.plan[:12]}, this is {run.plan[:12]}"
+        )
+    if run.needs_name and event.typed_name != run.environment:
+        raise InvalidDeployTransition(f"{run.environment} is approved by typing its name")
+    # Approval turns a ``plan`` run into an ``apply`` run.
+    return _with(run, phase=DeployPhase.APPLY, kind=DeployKind.APPLY, approved_by=event.by)
+
+
+def _failures(findings: tuple[DeployCheckResult, ...]) -> str:
+    return "; ".join(
+        f"{finding.name}: {finding.evidence}"
+        for finding in findings
+        if finding.verdict is DeployCheckVerdict.FAILED
+    )
+
+
+def _after_health(run: DeployRunState, findings: tuple[DeployCheckResult, ...]) -> DeployRunState:
     run = _with(run, findings=findings)
     failures = _failures(findings)
-    return _back(run, f"health: {failures}") if failures else _with(run, phase=Phase.BAKE)
+    return (
+        _start_rollback(run, f"health: {failures}")
+        if failures
+        else _with(run, phase=DeployPhase.BAKE)
+    )
 
 
-def _rechecked(run: Run, findings: tuple[Finding, ...]) -> Run:
+def _after_recheck(run: DeployRunState, findings: tuple[DeployCheckResult, ...]) -> DeployRunState:
     run = _with(run, findings=findings)
     failures = _failures(findings)
     if not failures:
-        return _with(run, phase=Phase.ROLLED_BACK)
+        return _with(run, phase=DeployPhase.ROLLED_BACK)
     return _with(
         run,
-        phase=Phase.FAILED,
+        phase=DeployPhase.FAILED,
         reason=f"{run.reason or 'rollback'}; after the rollback: {failures}",
         remedy=f"main.py deploy health {run.environment} shows what is wrong with what was good",
     )
 
 
-def _back(run: Run, reason: str) -> Run:
+def _start_rollback(run: DeployRunState, reason: str) -> DeployRunState:
     """Enter the rollback phase, or fail if there is no known good run."""
     if run.good:
-        return _with(run, phase=Phase.ROLLBACK, reason=reason, rollbacks=run.rollbacks + 1)
+        return _with(run, phase=DeployPhase.ROLLBACK, reason=reason, rollbacks=run.rollbacks + 1)
     return _with(
         run,
-        phase=Phase.FAILED,
+        phase=DeployPhase.FAILED,
         reason=f"{reason} (no earlier run was good: there is nothing to go back to)",
         remedy=(
             f"mend it and run main.py deploy apply {run.environment} again, "
@@ -342,25 +365,25 @@ def _back(run: Run, reason: str) -> Run:
     )
 
 
-def _stopped(run: Run, reason: str) -> Run:
-    if run.phase in UNTOUCHED:
-        return _with(run, phase=Phase.REFUSED, reason=reason)
-    return _with(run, phase=Phase.FAILED, reason=f"stopped in {run.phase.value}: {reason}")
+def _after_stop(run: DeployRunState, reason: str) -> DeployRunState:
+    if run.phase in PRE_CHANGE_PHASES:
+        return _with(run, phase=DeployPhase.REFUSED, reason=reason)
+    return _with(run, phase=DeployPhase.FAILED, reason=f"stopped in {run.phase.value}: {reason}")
 
 
-def _broken(run: Run, event: Broke) -> Run:
+def _after_failure(run: DeployRunState, event: DeployStepFailed) -> DeployRunState:
     """Return the run's state after a step has failed."""
     match run.phase:
-        case phase if phase in UNTOUCHED:
-            return _with(run, phase=Phase.REFUSED, reason=event.reason, remedy=event.remedy)
-        case Phase.APPLY | Phase.HEALTH | Phase.BAKE:
-            return _back(run, f"{run.phase.value}: {event.reason}")
-        case Phase.ROLLBACK if run.rollbacks < MAX_ROLLBACKS:
+        case phase if phase in PRE_CHANGE_PHASES:
+            return _with(run, phase=DeployPhase.REFUSED, reason=event.reason, remedy=event.remedy)
+        case DeployPhase.APPLY | DeployPhase.HEALTH | DeployPhase.BAKE:
+            return _start_rollback(run, f"{run.phase.value}: {event.reason}")
+        case DeployPhase.ROLLBACK if run.rollbacks < MAX_ROLLBACKS:
             return _with(run, rollbacks=run.rollbacks + 1)
         case _:
             return _with(
                 run,
-                phase=Phase.FAILED,
+                phase=DeployPhase.FAILED,
                 reason="; ".join(filter(None, (run.reason, f"{run.phase.value}: {event.reason}"))),
                 remedy=event.remedy or f"main.py deploy {run.kind.value} {run.environment}",
             )

@@ -14,17 +14,17 @@ from typing import Any, NamedTuple
 from infra.deploy.cost import GATEWAY, SERVICE
 
 __all__ = [
-    "Rest",
-    "Step",
-    "Workload",
+    "EcsWorkload",
+    "PauseState",
+    "PauseStep",
+    "pause_state_of",
     "pause_steps",
-    "rest_of",
     "without_gateways",
     "workloads_of",
 ]
 
 Template = dict[str, Any]
-_ORDER = (
+_STOP_ORDER = (
     ("engine and agents", frozenset({"engine", "agent"})),
     ("actuator", frozenset({"actuator"})),
     ("bus", frozenset({"bus"})),
@@ -34,7 +34,7 @@ _ORDER = (
 Any other task is a monitored service.
 """
 _WATCHED = "watched services"
-STOPPED_BY_HAND = "actuator"
+MANUALLY_STOPPED_ROLE = "actuator"
 """Operators stop the actuator to disable remediation (docs/aws.md).
 
 That does not count as a pause.
@@ -42,7 +42,7 @@ That does not count as a pause.
 
 
 @dataclass(frozen=True)
-class Workload:
+class EcsWorkload:
     """One ECS service in an assembly."""
 
     resource: str
@@ -55,14 +55,14 @@ class Workload:
     """The desired task count when the environment is not paused."""
 
 
-class Step(NamedTuple):
+class PauseStep(NamedTuple):
     """A group of ECS services whose tasks stop or start together."""
 
     name: str
-    workloads: tuple[Workload, ...]
+    workloads: tuple[EcsWorkload, ...]
 
 
-class Rest(StrEnum):
+class PauseState(StrEnum):
     """Whether an environment is paused."""
 
     NONE = "awake"
@@ -71,7 +71,7 @@ class Rest(StrEnum):
     WHOLE = "paused"
 
 
-def workloads_of(stack: str, template: Template) -> list[Workload]:
+def workloads_of(stack: str, template: Template) -> list[EcsWorkload]:
     """Return the ECS services in a stack's template."""
     resources: Mapping[str, Template] = template.get("Resources", {})
 
@@ -87,7 +87,7 @@ def workloads_of(stack: str, template: Template) -> list[Workload]:
         containers = referred(properties.get("TaskDefinition")).get("ContainerDefinitions") or [{}]
         command = containers[0].get("Command") or [""]
         found.append(
-            Workload(
+            EcsWorkload(
                 f"{stack}.{logical}",
                 str(referred(properties.get("Cluster")).get("ClusterName", "")),
                 str(properties.get("ServiceName", "")),
@@ -98,24 +98,25 @@ def workloads_of(stack: str, template: Template) -> list[Workload]:
     return found
 
 
-def pause_steps(workloads: Sequence[Workload]) -> list[Step]:
+def pause_steps(workloads: Sequence[EcsWorkload]) -> list[PauseStep]:
     """Return the steps of a pause in order. A resume runs them in reverse."""
     steps = [
-        Step(name, tuple(one for one in workloads if one.role in roles)) for name, roles in _ORDER
+        PauseStep(name, tuple(one for one in workloads if one.role in roles))
+        for name, roles in _STOP_ORDER
     ]
-    known = frozenset().union(*(roles for _, roles in _ORDER))
-    steps.append(Step(_WATCHED, tuple(one for one in workloads if one.role not in known)))
+    known = frozenset().union(*(roles for _, roles in _STOP_ORDER))
+    steps.append(PauseStep(_WATCHED, tuple(one for one in workloads if one.role not in known)))
     return [step for step in steps if step.workloads]
 
 
-def rest_of(wanted: Mapping[str, int]) -> Rest:
+def pause_state_of(wanted: Mapping[str, int]) -> PauseState:
     """Return the pause state, given each ECS service's desired task count."""
     resting = {name for name, count in wanted.items() if not count}
     if resting and len(resting) == len(wanted):
-        return Rest.WHOLE
-    if any(not name.endswith(f"-{STOPPED_BY_HAND}") for name in resting):
-        return Rest.HALF
-    return Rest.NONE
+        return PauseState.WHOLE
+    if any(not name.endswith(f"-{MANUALLY_STOPPED_ROLE}") for name in resting):
+        return PauseState.HALF
+    return PauseState.NONE
 
 
 def without_gateways(template: Template) -> Template:
@@ -130,11 +131,11 @@ def without_gateways(template: Template) -> Template:
     left = {
         name: resource
         for name, resource in resources.items()
-        if name not in gone and not _leads_to(resource, gone)
+        if name not in gone and not _routes_to(resource, gone)
     }
     return {**template, "Resources": left}
 
 
-def _leads_to(resource: Template, gateways: set[str]) -> bool:
+def _routes_to(resource: Template, gateways: set[str]) -> bool:
     target = (resource.get("Properties") or {}).get("NatGatewayId")
     return isinstance(target, dict) and target.get("Ref") in gateways

@@ -13,19 +13,19 @@ import msgspec
 from engine.core.codec import digest_of
 
 __all__ = [
-    "Change",
-    "Cost",
-    "CostPart",
+    "CostItem",
+    "DeployPlan",
     "Hazard",
-    "Level",
-    "Plan",
+    "HazardLevel",
+    "IdleCostEstimate",
+    "PlannedResourceChange",
     "StackPlan",
     "changes_of",
-    "digest",
+    "deploy_plan_digest",
 ]
 
 
-class Level(StrEnum):
+class HazardLevel(StrEnum):
     """The severity of a hazard."""
 
     DANGER = "danger"
@@ -37,7 +37,7 @@ class Level(StrEnum):
 class Hazard(msgspec.Struct, frozen=True):
     """A risk that a user should review before approving a plan."""
 
-    level: Level
+    level: HazardLevel
     kind: str
     """One of: replacement, deletion, permission, cost, protection, stuck, setting."""
     stack: str
@@ -45,7 +45,7 @@ class Hazard(msgspec.Struct, frozen=True):
     why: str
 
 
-class Change(msgspec.Struct, frozen=True):
+class PlannedResourceChange(msgspec.Struct, frozen=True):
     """A planned change to one resource."""
 
     logical: str
@@ -65,10 +65,10 @@ class StackPlan(msgspec.Struct, frozen=True):
 
     name: str
     new: bool
-    changes: tuple[Change, ...]
+    changes: tuple[PlannedResourceChange, ...]
 
 
-class CostPart(msgspec.Struct, frozen=True):
+class CostItem(msgspec.Struct, frozen=True):
     """One line of the monthly idle cost breakdown."""
 
     what: str
@@ -78,7 +78,7 @@ class CostPart(msgspec.Struct, frozen=True):
     """The monthly cost that remains while the environment is paused."""
 
 
-class Cost(msgspec.Struct, frozen=True, omit_defaults=True):
+class IdleCostEstimate(msgspec.Struct, frozen=True, omit_defaults=True):
     """The cost of idle resources, in US dollars per month at list price.
 
     Fields with default values are not serialised, so plans made before ``parts`` existed keep their digest.
@@ -89,7 +89,7 @@ class Cost(msgspec.Struct, frozen=True, omit_defaults=True):
     budget_usd: float
     by_use: tuple[str, ...]
     """Resource types that are billed by usage or have no known price."""
-    parts: tuple[CostPart, ...] = ()
+    parts: tuple[CostItem, ...] = ()
     """The breakdown of ``after_usd``, most expensive first."""
     used: tuple[str, ...] = ()
     """Descriptions of the Bedrock resources that are billed by usage, with their prices."""
@@ -100,7 +100,7 @@ class Cost(msgspec.Struct, frozen=True, omit_defaults=True):
         return sum(part.paused_usd for part in self.parts)
 
 
-class Plan(msgspec.Struct, frozen=True):
+class DeployPlan(msgspec.Struct, frozen=True):
     """A deployment plan: everything that an approval covers."""
 
     environment: str
@@ -109,27 +109,27 @@ class Plan(msgspec.Struct, frozen=True):
     stacks: tuple[StackPlan, ...]
     """The stacks that have changes, in dependency order."""
     hazards: tuple[Hazard, ...]
-    cost: Cost
+    cost: IdleCostEstimate
 
     @property
     def changes(self) -> int:
         """Number of resources that the plan changes."""
         return sum(len(stack.changes) for stack in self.stacks)
 
-    def at(self, level: Level) -> int:
+    def at(self, level: HazardLevel) -> int:
         """Return the number of hazards with the severity ``level``."""
         return sum(hazard.level is level for hazard in self.hazards)
 
 
-def digest(plan: Plan) -> str:
+def deploy_plan_digest(plan: DeployPlan) -> str:
     """Return the hexadecimal digest that approves the plan. Saving and loading do not change it."""
     # Round-trip first, because an integer in a float field is written as an integer but read as a
     # float.
-    kept = msgspec.json.decode(msgspec.json.encode(plan), type=Plan)
+    kept = msgspec.json.decode(msgspec.json.encode(plan), type=DeployPlan)
     return digest_of("deploy plan", msgspec.json.encode(kept, order="deterministic")).hex()
 
 
-def changes_of(described: list[dict[str, Any]]) -> tuple[Change, ...]:
+def changes_of(described: list[dict[str, Any]]) -> tuple[PlannedResourceChange, ...]:
     """Return the changes from all pages of a ``DescribeChangeSet`` response, sorted by logical ID."""
     found = []
     for entry in described:
@@ -137,21 +137,21 @@ def changes_of(described: list[dict[str, Any]]) -> tuple[Change, ...]:
         if not change:
             continue
         found.append(
-            Change(
+            PlannedResourceChange(
                 logical=change["LogicalResourceId"],
                 type=change["ResourceType"],
                 action=change["Action"],
                 replacement=change.get("Replacement", ""),
                 policy=change.get("PolicyAction", ""),
                 properties=tuple(
-                    sorted({_property(detail) for detail in change.get("Details", ())})
+                    sorted({_property_name(detail) for detail in change.get("Details", ())})
                 ),
             )
         )
     return tuple(sorted(found, key=lambda change: change.logical))
 
 
-def _property(detail: dict[str, Any]) -> str:
+def _property_name(detail: dict[str, Any]) -> str:
     target = detail.get("Target", {})
     name = target.get("Name") or target.get("Attribute") or "?"
     return str(name)

@@ -4,15 +4,21 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from infra.deploy.assembly import StackOf, digest_of_folder, stacks_of, template_of
-from infra.deploy.cloud import Cloud
-from infra.deploy.hazards import cost_of, hazards_of, settings_in_vain
-from infra.deploy.plan import Change, Cost, Plan, StackPlan
+from infra.deploy.assembly import AssemblyStack, assembly_digest, stacks_of, template_of
+from infra.deploy.cloud import AwsAccountClient
+from infra.deploy.hazards import cost_of, hazards_of, ineffective_settings
+from infra.deploy.plan import DeployPlan, IdleCostEstimate, PlannedResourceChange, StackPlan
 from infra.deploy.template_diff import changes_between
 from infra.environments import Environment
-from infra.target import banner
+from infra.target import describe_target
 
-__all__ = ["change_set_name", "compare", "names_of", "read_plan", "way_back_name"]
+__all__ = [
+    "change_set_name",
+    "plan_from_templates",
+    "read_plan",
+    "rollback_change_set_name",
+    "stack_names",
+]
 
 Template = dict[str, Any]
 
@@ -22,19 +28,19 @@ def change_set_name(run: int) -> str:
     return f"incident-commander-run-{run}"
 
 
-def way_back_name(run: int) -> str:
+def rollback_change_set_name(run: int) -> str:
     """Return the name of the change sets that roll back run ``run``."""
     return f"{change_set_name(run)}-back"
 
 
 def read_plan(
-    cloud: Cloud,
+    cloud: AwsAccountClient,
     environment: Environment,
     assembly: Path,
     digest: str,
     change_set: str,
     before: dict[str, str],
-) -> Plan:
+) -> DeployPlan:
     """Read the prepared change sets and return the plan.
 
     Args:
@@ -51,10 +57,12 @@ def read_plan(
     stacks = stacks_of(assembly)
     changes = {stack.name: cloud.changes(stack.name, change_set) for stack in stacks}
     templates = _templates(cloud, stacks, before)
-    return _judged(environment, digest, changes, templates, before)
+    return _build_plan(environment, digest, changes, templates, before)
 
 
-def compare(cloud: Cloud, environment: Environment, assembly: Path) -> Plan:
+def plan_from_templates(
+    cloud: AwsAccountClient, environment: Environment, assembly: Path
+) -> DeployPlan:
     """Return a plan made by comparing templates, which needs only read permissions.
 
     This plan cannot be approved, because it has no change sets to execute.
@@ -66,11 +74,11 @@ def compare(cloud: Cloud, environment: Environment, assembly: Path) -> Plan:
     before = {stack.name: cloud.fact(stack.name).status for stack in stacks}
     templates = _templates(cloud, stacks, before)
     changes = {name: changes_between(old, new) for name, (old, new) in templates.items()}
-    return _judged(environment, digest_of_folder(assembly), changes, templates, before)
+    return _build_plan(environment, assembly_digest(assembly), changes, templates, before)
 
 
 def _templates(
-    cloud: Cloud, stacks: Sequence[StackOf], before: Mapping[str, str]
+    cloud: AwsAccountClient, stacks: Sequence[AssemblyStack], before: Mapping[str, str]
 ) -> dict[str, tuple[Template, Template]]:
     """Return the deployed template and the new template of each stack."""
     return {
@@ -87,24 +95,28 @@ def _is_new(name: str, before: Mapping[str, str]) -> bool:
     return before.get(name, "") in ("", "REVIEW_IN_PROGRESS")
 
 
-def _judged(
+def _build_plan(
     environment: Environment,
     digest: str,
-    changes: Mapping[str, tuple[Change, ...]],
+    changes: Mapping[str, tuple[PlannedResourceChange, ...]],
     templates: Mapping[str, tuple[Template, Template]],
     before: dict[str, str],
-) -> Plan:
+) -> DeployPlan:
     """Build the plan from the changes, with its hazards and cost."""
     plans = [
         StackPlan(name, _is_new(name, before), found) for name, found in changes.items() if found
     ]
     cost = cost_of(templates, environment.budget_usd_per_month)
     # The emulator is free, so it gets no cost hazards.
-    charged = Cost(0.0, 0.0, cost.budget_usd, ()) if environment.emulated else cost
-    hazards = hazards_of(plans, templates, before, charged) + settings_in_vain(environment.owner)
-    return Plan(environment.name, banner(environment), digest, tuple(plans), hazards, cost)
+    charged = IdleCostEstimate(0.0, 0.0, cost.budget_usd, ()) if environment.emulated else cost
+    hazards = hazards_of(plans, templates, before, charged) + ineffective_settings(
+        environment.owner
+    )
+    return DeployPlan(
+        environment.name, describe_target(environment), digest, tuple(plans), hazards, cost
+    )
 
 
-def names_of(stacks: Sequence[StackPlan]) -> tuple[str, ...]:
+def stack_names(stacks: Sequence[StackPlan]) -> tuple[str, ...]:
     """Return the names of the planned stacks, in order."""
     return tuple(stack.name for stack in stacks)

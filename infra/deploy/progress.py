@@ -2,10 +2,10 @@
 
 from dataclasses import dataclass, field
 
-__all__ = ["ResourceEvent", "StackProgress", "left_s"]
+__all__ = ["ResourceEvent", "StackProgress", "estimate_remaining_s"]
 
 _STACK = "AWS::CloudFormation::Stack"
-TYPICAL_S = {
+TYPICAL_DURATION_S = {
     "AWS::EC2::NatGateway": 100.0,
     "AWS::ECS::Service": 120.0,
     "AWS::OpenSearchServerless::Collection": 240.0,
@@ -15,8 +15,8 @@ TYPICAL_S = {
     "AWS::IAM::Role": 20.0,
 }
 """Approximate durations on real AWS, used until a stack's own rate of progress is known."""
-OTHERWISE_S = 10.0
-PACE_S = 5.0
+DEFAULT_DURATION_S = 10.0
+MIN_SAMPLE_S = 5.0
 """Elapsed time needed to trust the measured rate.
 
 Resources that finish sooner are the quick ones.
@@ -76,7 +76,7 @@ class StackProgress:
         return self.status.endswith(("_COMPLETE", "_FAILED")) and "CLEANUP" not in self.status
 
 
-def left_s(stack: StackProgress, now_s: float) -> float:
+def estimate_remaining_s(stack: StackProgress, now_s: float) -> float:
     """Estimate the remaining seconds of a stack's operation.
 
     Use the stack's previous duration if it is known. Otherwise scale the typical durations of the
@@ -88,7 +88,10 @@ def left_s(stack: StackProgress, now_s: float) -> float:
     gone_s = max(0.0, now_s - stack.began_s) if stack.began_s else 0.0
     if stack.expected_s:
         return max(1.0, stack.expected_s - gone_s)
-    weights = {name: TYPICAL_S.get(kind, OTHERWISE_S) for name, kind in stack.planned.items()}
+    weights = {
+        name: TYPICAL_DURATION_S.get(kind, DEFAULT_DURATION_S)
+        for name, kind in stack.planned.items()
+    }
     rest = sum(weight for name, weight in weights.items() if name not in stack.done)
     done = sum(weights.values()) - rest
-    return rest * (gone_s / done if done and gone_s > PACE_S else 1.0)
+    return rest * (gone_s / done if done and gone_s > MIN_SAMPLE_S else 1.0)

@@ -3,8 +3,8 @@
 import msgspec
 
 from engine.core.codec import Malformed
-from infra.deploy.journal import Shelf
-from infra.deploy.run import Finding
+from infra.deploy.journal import DeployRunStore
+from infra.deploy.run import DeployCheckResult
 
 __all__ = ["HealthReport", "read_report"]
 
@@ -15,14 +15,14 @@ class HealthReport(msgspec.Struct, frozen=True):
     at_ms: int
     environment: str
     build: str
-    findings: tuple[Finding, ...]
+    findings: tuple[DeployCheckResult, ...]
     measured_ms: dict[str, float]
     """The best latency measured for each target."""
     drifted: tuple[str, ...] | None = None
     """The resources that have drifted from their templates. None if drift was not checked."""
 
 
-def read_report(shelf: Shelf) -> HealthReport | None:
+def read_report(shelf: DeployRunStore) -> HealthReport | None:
     """Return the latest health report, or None if there is none.
 
     Raises:

@@ -9,29 +9,29 @@ from enum import StrEnum
 import msgspec
 
 __all__ = [
-    "ENDS",
-    "UNTOUCHED",
-    "AnyEvent",
-    "Approved",
-    "Baked",
-    "Began",
-    "Broke",
-    "Checked",
-    "Event",
-    "Finding",
-    "Kind",
-    "Phase",
-    "Planned",
-    "Preflighted",
-    "Run",
-    "Stopped",
-    "Succeeded",
-    "Synthesised",
-    "Verdict",
+    "FINAL_PHASES",
+    "PRE_CHANGE_PHASES",
+    "AnyDeployEvent",
+    "AssemblySynthesised",
+    "BakeCompleted",
+    "DeployApproved",
+    "DeployCheckResult",
+    "DeployCheckVerdict",
+    "DeployEvent",
+    "DeployHealthChecked",
+    "DeployKind",
+    "DeployPhase",
+    "DeployPlanned",
+    "DeployRunState",
+    "DeployStarted",
+    "DeployStepFailed",
+    "DeployStepSucceeded",
+    "DeployStopped",
+    "PreflightCompleted",
 ]
 
 
-class Kind(StrEnum):
+class DeployKind(StrEnum):
     """The operation that a deployment run performs."""
 
     PLAN = "plan"
@@ -40,7 +40,7 @@ class Kind(StrEnum):
     DESTROY = "destroy"
 
 
-class Phase(StrEnum):
+class DeployPhase(StrEnum):
     """The phase of a deployment run."""
 
     PREFLIGHT = "pre-flight"
@@ -62,16 +62,24 @@ class Phase(StrEnum):
     """The run failed after making changes and needs an operator. ``remedy`` has the next step."""
 
 
-ENDS = frozenset(
-    {Phase.DONE, Phase.ROLLED_BACK, Phase.DESTROYED, Phase.REFUSED, Phase.FAILED},
+FINAL_PHASES = frozenset(
+    {
+        DeployPhase.DONE,
+        DeployPhase.ROLLED_BACK,
+        DeployPhase.DESTROYED,
+        DeployPhase.REFUSED,
+        DeployPhase.FAILED,
+    },
 )
 
 
-UNTOUCHED = frozenset({Phase.PREFLIGHT, Phase.SYNTHESIS, Phase.PLAN, Phase.APPROVAL})
+PRE_CHANGE_PHASES = frozenset(
+    {DeployPhase.PREFLIGHT, DeployPhase.SYNTHESIS, DeployPhase.PLAN, DeployPhase.APPROVAL}
+)
 """The phases in which nothing has been changed yet."""
 
 
-class Verdict(StrEnum):
+class DeployCheckVerdict(StrEnum):
     """The verdict of a pre-flight or health check."""
 
     OK = "ok"
@@ -86,25 +94,25 @@ class Verdict(StrEnum):
     FAILED = "failed"
 
 
-class Finding(msgspec.Struct, frozen=True):
+class DeployCheckResult(msgspec.Struct, frozen=True):
     """The result of one pre-flight or health check."""
 
     name: str
-    verdict: Verdict
+    verdict: DeployCheckVerdict
     evidence: str
     latency_ms: float = 0.0
     tries: int = 1
 
 
-class Event(msgspec.Struct, frozen=True, tag_field="event"):
+class DeployEvent(msgspec.Struct, frozen=True, tag_field="event"):
     """Base class of the events in a deployment run."""
 
 
-class Began(Event, frozen=True, tag="began"):
+class DeployStarted(DeployEvent, frozen=True, tag="began"):
     """Event: a user requested the run."""
 
     number: int
-    kind: Kind
+    kind: DeployKind
     environment: str
     target: str
     """A description of the target's account, region and endpoint."""
@@ -118,20 +126,20 @@ class Began(Event, frozen=True, tag="began"):
     """The run to roll back to if this one fails, or 0 if there is no known good run."""
 
 
-class Preflighted(Event, frozen=True, tag="pre-flight"):
+class PreflightCompleted(DeployEvent, frozen=True, tag="pre-flight"):
     """Event: the pre-flight checks finished with these results."""
 
-    findings: tuple[Finding, ...]
+    findings: tuple[DeployCheckResult, ...]
 
 
-class Synthesised(Event, frozen=True, tag="synthesised"):
+class AssemblySynthesised(DeployEvent, frozen=True, tag="synthesised"):
     """Event: the cloud assembly was synthesised and stored."""
 
     assembly: str
     """Hexadecimal digest of all the assembly's files."""
 
 
-class Planned(Event, frozen=True, tag="planned"):
+class DeployPlanned(DeployEvent, frozen=True, tag="planned"):
     """Event: the plan was created."""
 
     plan: str
@@ -142,7 +150,7 @@ class Planned(Event, frozen=True, tag="planned"):
     dangers: int
 
 
-class Approved(Event, frozen=True, tag="approved"):
+class DeployApproved(DeployEvent, frozen=True, tag="approved"):
     """Event: a user approved one specific plan."""
 
     plan: str
@@ -150,17 +158,17 @@ class Approved(Event, frozen=True, tag="approved"):
     typed_name: str = ""
 
 
-class Succeeded(Event, frozen=True, tag="succeeded"):
+class DeployStepSucceeded(DeployEvent, frozen=True, tag="succeeded"):
     """Event: an apply, rollback or destroy step succeeded."""
 
 
-class Checked(Event, frozen=True, tag="checked"):
+class DeployHealthChecked(DeployEvent, frozen=True, tag="checked"):
     """Event: the health checks finished with these results."""
 
-    findings: tuple[Finding, ...]
+    findings: tuple[DeployCheckResult, ...]
 
 
-class Baked(Event, frozen=True, tag="baked"):
+class BakeCompleted(DeployEvent, frozen=True, tag="baked"):
     """Event: the bake period ended, or an alarm fired during it."""
 
     alarms: tuple[str, ...] = ()
@@ -168,29 +176,29 @@ class Baked(Event, frozen=True, tag="baked"):
     """Number of alarms that were watched."""
 
 
-class Broke(Event, frozen=True, tag="broke"):
+class DeployStepFailed(DeployEvent, frozen=True, tag="broke"):
     """Event: the current step failed."""
 
     reason: str
     remedy: str = ""
 
 
-class Stopped(Event, frozen=True, tag="stopped"):
+class DeployStopped(DeployEvent, frozen=True, tag="stopped"):
     """Event: a user stopped the run, or a later run superseded it."""
 
     reason: str
 
 
 @dataclass(frozen=True)
-class Run:
+class DeployRunState:
     """The current state of a deployment run."""
 
     number: int = 0
-    kind: Kind = Kind.APPLY
+    kind: DeployKind = DeployKind.APPLY
     environment: str = ""
     target: str = ""
     build: str = ""
-    phase: Phase = Phase.PREFLIGHT
+    phase: DeployPhase = DeployPhase.PREFLIGHT
     needs_approval: bool = True
     needs_name: bool = True
     bake_s: int = 0
@@ -201,7 +209,7 @@ class Run:
     dangers: int = 0
     stacks: tuple[str, ...] = ()
     approved_by: str = ""
-    findings: tuple[Finding, ...] = ()
+    findings: tuple[DeployCheckResult, ...] = ()
     """The results of the latest health checks."""
     rollbacks: int = 0
     """Number of rollback attempts so far."""
@@ -213,31 +221,31 @@ class Run:
     @property
     def over(self) -> bool:
         """Whether the run has ended."""
-        return self.phase in ENDS
+        return self.phase in FINAL_PHASES
 
     @property
     def well(self) -> bool:
         """Whether the run achieved what was requested."""
         match self.kind:
-            case Kind.PLAN:
-                return self.phase is Phase.APPROVAL
-            case Kind.APPLY:
-                return self.phase is Phase.DONE
-            case Kind.ROLLBACK:
-                return self.phase is Phase.ROLLED_BACK
-            case Kind.DESTROY:
-                return self.phase is Phase.DESTROYED
+            case DeployKind.PLAN:
+                return self.phase is DeployPhase.APPROVAL
+            case DeployKind.APPLY:
+                return self.phase is DeployPhase.DONE
+            case DeployKind.ROLLBACK:
+                return self.phase is DeployPhase.ROLLED_BACK
+            case DeployKind.DESTROY:
+                return self.phase is DeployPhase.DESTROYED
 
 
-AnyEvent = (
-    Began
-    | Preflighted
-    | Synthesised
-    | Planned
-    | Approved
-    | Succeeded
-    | Checked
-    | Baked
-    | Broke
-    | Stopped
+AnyDeployEvent = (
+    DeployStarted
+    | PreflightCompleted
+    | AssemblySynthesised
+    | DeployPlanned
+    | DeployApproved
+    | DeployStepSucceeded
+    | DeployHealthChecked
+    | BakeCompleted
+    | DeployStepFailed
+    | DeployStopped
 )

@@ -11,21 +11,21 @@ from botocore.exceptions import BotoCoreError, ClientError
 from engine.config.loader import read_settings
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import STATE_BYTES
-from engine.core.io.command_output import json_in
-from engine.incidents.runbooks.directory import MAX_BYTES, walk
-from engine.incidents.runbooks.encoding import decoded
-from engine.llm.prompt import clean
-from infra.deploy.cloud import Cloud, CloudFailed
-from infra.environments import WATCHED
-from infra.names import RUNBOOKS, Names
+from engine.core.io.command_output import parse_json_output
+from engine.incidents.runbooks.directory import MAX_BYTES, list_runbook_files
+from engine.incidents.runbooks.encoding import decode_text
+from engine.llm.prompt import sanitize_text
+from infra.deploy.cloud import AwsAccountClient, CloudFailed
+from infra.environments import SWARM_SETTINGS_DIR
+from infra.names import RUNBOOKS_PREFIX, ResourceNames
 
-__all__ = ["Base", "publish", "publish_runbooks"]
+__all__ = ["KnowledgeBaseTarget", "publish_runbooks", "sync_runbooks"]
 
-KNOWN = "runbooks.json"
+INDEX_KEY = "runbooks.json"
 """Key of the index in the archive bucket, which maps each uploaded runbook's name to its digest."""
 
 
-class Base(NamedTuple):
+class KnowledgeBaseTarget(NamedTuple):
     """A knowledge base, its data source and the bucket that it reads from."""
 
     name: str
@@ -33,7 +33,9 @@ class Base(NamedTuple):
     bucket: str
 
 
-def publish_runbooks(cloud: Cloud, names: Names, tell: Callable[[str], None]) -> None:
+def publish_runbooks(
+    cloud: AwsAccountClient, names: ResourceNames, tell: Callable[[str], None]
+) -> None:
     """Sync the swarm's runbooks to the environment's knowledge base, and report any failure.
 
     A failure does not fail the deployment, because runbook search can still use the files directly.
@@ -41,7 +43,7 @@ def publish_runbooks(cloud: Cloud, names: Names, tell: Callable[[str], None]) ->
     place = names.environment
     if not place.owner.knowledge_base:
         return
-    settings_file = WATCHED / place.name / "swarm.toml"
+    settings_file = SWARM_SETTINGS_DIR / place.name / "swarm.toml"
     try:
         settings, _, _ = read_settings(settings_file)
         if settings.runbooks is None:
@@ -50,13 +52,17 @@ def publish_runbooks(cloud: Cloud, names: Names, tell: Callable[[str], None]) ->
         made = cloud.outputs([names.stack("Bedrock")])
         if "RunbookSourceId" not in made:
             return  # This assembly has no knowledge base.
-        base = Base(made["KnowledgeBaseId"], made["RunbookSourceId"], names.archive_bucket)
-        tell(f"knowledge base: {publish(cloud, base, settings.runbooks.beside(settings_file))}")
+        base = KnowledgeBaseTarget(
+            made["KnowledgeBaseId"], made["RunbookSourceId"], names.archive_bucket
+        )
+        tell(
+            f"knowledge base: {sync_runbooks(cloud, base, settings.runbooks.beside(settings_file))}"
+        )
     except (Malformed, CloudFailed, ClientError, BotoCoreError, OSError) as error:
         tell(f"knowledge base: runbooks are not up to date ({error}); apply again")
 
 
-def publish(cloud: Cloud, base: Base, folder: Path) -> str:
+def sync_runbooks(cloud: AwsAccountClient, base: KnowledgeBaseTarget, folder: Path) -> str:
     """Upload the changes in the directory ``folder``, start an ingestion job and return a summary.
 
     Raises:
@@ -65,34 +71,36 @@ def publish(cloud: Cloud, base: Base, folder: Path) -> str:
         OSError: A file is unreadable.
     """
     s3 = cloud.client("s3")
-    texts = {name: _text(folder / name) for name in walk(folder).files}
+    texts = {name: _redacted_text(folder / name) for name in list_runbook_files(folder).files}
     now = {name: sha256(text).hexdigest() for name, text in texts.items()}
-    known = _known(cloud, base.bucket)
+    known = _published_digests(cloud, base.bucket)
     changed = [name for name, digest in now.items() if known.get(name) != digest]
     gone = known.keys() - now.keys()
     if not changed and not gone:
         return f"{len(now)} runbooks, as before"
     for name in changed:
-        s3.put_object(Bucket=base.bucket, Key=RUNBOOKS + name, Body=texts[name])
+        s3.put_object(Bucket=base.bucket, Key=RUNBOOKS_PREFIX + name, Body=texts[name])
     for name in gone:
-        s3.delete_object(Bucket=base.bucket, Key=RUNBOOKS + name)
+        s3.delete_object(Bucket=base.bucket, Key=RUNBOOKS_PREFIX + name)
     cloud.client("bedrock-agent").start_ingestion_job(
         knowledgeBaseId=base.name, dataSourceId=base.source
     )
     # Write the index last, so that an interrupted sync is repeated next time.
-    s3.put_object(Bucket=base.bucket, Key=KNOWN, Body=json.dumps(now).encode())
+    s3.put_object(Bucket=base.bucket, Key=INDEX_KEY, Body=json.dumps(now).encode())
     return f"{len(now)} runbooks, {len(changed)} of them new or changed, {len(gone)} gone"
 
 
-def _text(path: Path) -> bytes:
+def _redacted_text(path: Path) -> bytes:
     with path.open("rb") as file:
-        return clean(decoded(file.read(MAX_BYTES))).encode()
+        return sanitize_text(decode_text(file.read(MAX_BYTES))).encode()
 
 
-def _known(cloud: Cloud, bucket: str) -> Mapping[str, str]:
+def _published_digests(cloud: AwsAccountClient, bucket: str) -> Mapping[str, str]:
     s3 = cloud.client("s3")
     try:
-        found = json_in(s3.get_object(Bucket=bucket, Key=KNOWN)["Body"].read(STATE_BYTES))
+        found = parse_json_output(
+            s3.get_object(Bucket=bucket, Key=INDEX_KEY)["Body"].read(STATE_BYTES)
+        )
     except ClientError as error:
         if error.response.get("Error", {}).get("Code") in ("NoSuchKey", "404"):
             return {}

@@ -18,38 +18,53 @@ from botocore.exceptions import BotoCoreError, ClientError
 from engine.core.codec import Malformed
 from infra.deploy.account_lock import AccountLock
 from infra.deploy.cdk import CdkFailed
-from infra.deploy.cloud import Cloud, CloudFailed
-from infra.deploy.formatting import turn_line
-from infra.deploy.journal import Line, Progress, RunFolder, Shelf
-from infra.deploy.local_lock import Holder, local_lock
-from infra.deploy.machine import (
-    AskApproval,
-    Effect,
-    Nothing,
-    RunPreflight,
-    begin,
-    due,
-    step,
+from infra.deploy.cloud import AwsAccountClient, CloudFailed
+from infra.deploy.formatting import transition_line
+from infra.deploy.journal import (
+    DeployJournalLine,
+    DeployProgress,
+    DeployRunDirectory,
+    DeployRunStore,
 )
-from infra.deploy.plan import Plan, digest
-from infra.deploy.run import UNTOUCHED, AnyEvent, Approved, Began, Broke, Kind, Phase, Run, Stopped
-from infra.deploy.source import Source
-from infra.deploy.steps import Steps
-from infra.environments import Approval, Environment
-from infra.target import banner
+from infra.deploy.local_lock import DeployLockHolder, local_lock
+from infra.deploy.machine import (
+    DeployAction,
+    RequestPlanApproval,
+    RunFinished,
+    RunPreflight,
+    apply_event,
+    initial_state,
+    next_action,
+)
+from infra.deploy.plan import DeployPlan, deploy_plan_digest
+from infra.deploy.run import (
+    PRE_CHANGE_PHASES,
+    AnyDeployEvent,
+    DeployApproved,
+    DeployKind,
+    DeployPhase,
+    DeployRunState,
+    DeployStarted,
+    DeployStepFailed,
+    DeployStopped,
+)
+from infra.deploy.source import SourceRevision
+from infra.deploy.steps import DeployStepExecutor
+from infra.environments import DeployApprovalPolicy, Environment
+from infra.target import describe_target
 
-__all__ = ["Asker", "Conductor", "Desired", "who"]
+__all__ = ["ApprovalPrompt", "DeploymentRequest", "DeploymentRunner", "user_at_host"]
 
-DIGITS = 12
+MIN_DIGEST_DIGITS = 12
 """Minimum number of digits of the plan's digest that an approval must give."""
-_WORLD = (CdkFailed, Malformed, ClientError, BotoCoreError)
+_EXTERNAL_ERRORS = (CdkFailed, Malformed, ClientError, BotoCoreError)
 
 
 @dataclass(frozen=True)
-class Desired:
+class DeploymentRequest:
     """The deployment operation that a user requested."""
 
-    kind: Kind
+    kind: DeployKind
     approve: str = ""
     """The digest of the approved plan, or at least its first twelve digits."""
     typed_name: str = ""
@@ -58,25 +73,25 @@ class Desired:
     """The run to roll back to. 0 selects the last good run before the current deployment."""
 
 
-Asker = Callable[[Plan, str], Approved | Stopped | None]
+ApprovalPrompt = Callable[[DeployPlan, str], DeployApproved | DeployStopped | None]
 """A function that shows a plan and its digest and returns the user's decision.
 
 It returns None if there is no user to ask.
 """
 
 
-class Conductor:
+class DeploymentRunner:
     """Executes the deployment runs of one environment from this machine, one at a time."""
 
     def __init__(
         self,
         environment: Environment,
-        shelf: Shelf,
-        cloud: Cloud,
-        source: Source,
-        steps: Callable[[Callable[[Progress], None]], Steps],
+        shelf: DeployRunStore,
+        cloud: AwsAccountClient,
+        source: SourceRevision,
+        steps: Callable[[Callable[[DeployProgress], None]], DeployStepExecutor],
         tell: Callable[[str], None],
-        ask: Asker,
+        ask: ApprovalPrompt,
     ) -> None:
         """Set up the runner. ``steps`` creates the step executor from a progress callback."""
         self._place = environment
@@ -86,13 +101,13 @@ class Conductor:
         self._steps = steps(self._append)
         self._tell = tell
         self._ask = ask
-        self._desired = Desired(Kind.PLAN)
+        self._desired = DeploymentRequest(DeployKind.PLAN)
         self._held = ExitStack()
         self._account_lock: AccountLock | None = None
-        self.folder = RunFolder(shelf.path)
-        self.run = Run()
+        self.folder = DeployRunDirectory(shelf.path)
+        self.run = DeployRunState()
 
-    def conduct(self, desired: Desired) -> Run:
+    def conduct(self, desired: DeploymentRequest) -> DeployRunState:
         """Start the requested run or resume an unfinished one.
 
         Return it when it ends or needs approval.
@@ -103,41 +118,44 @@ class Conductor:
             OSError: The journal cannot be written. The run stays at its last recorded event.
         """
         self._desired = desired
-        holder = Holder(who(), os.getpid(), 0, _now_ms())
+        holder = DeployLockHolder(user_at_host(), os.getpid(), 0, _now_ms())
         with local_lock(self._shelf.lock, holder), self._held:
             if not self._takes_up():
                 self._begin()
             try:
                 self._go_on()
             except KeyboardInterrupt:
-                if self.run.phase in UNTOUCHED and self.run.phase is not Phase.APPROVAL:
-                    self._happened(Stopped("interrupted before anything was changed"))
+                if (
+                    self.run.phase in PRE_CHANGE_PHASES
+                    and self.run.phase is not DeployPhase.APPROVAL
+                ):
+                    self._happened(DeployStopped("interrupted before anything was changed"))
                 raise
         return self.run
 
     def _begin(self) -> None:
         self._lock_account()
-        target = banner(self._place)
+        target = describe_target(self._place)
         good = self._steps.good.find(target, self._tell)
-        if self._desired.kind is Kind.ROLLBACK:
+        if self._desired.kind is DeployKind.ROLLBACK:
             good = self._shelf.before(good, self._desired.to)
         folder = self._shelf.new(at_least=good + 1)
-        returns = self._desired.kind is Kind.ROLLBACK and good
+        returns = self._desired.kind is DeployKind.ROLLBACK and good
         approval = self._place.approval
-        began = Began(
+        began = DeployStarted(
             number=folder.number,
             kind=self._desired.kind,
             environment=self._place.name,
             target=target,
             build=self._shelf.folder(good).run().build if returns else self._source.build,
-            needs_approval=approval is not Approval.NONE,
-            needs_name=approval is Approval.TYPED_NAME,
+            needs_approval=approval is not DeployApprovalPolicy.NONE,
+            needs_name=approval is DeployApprovalPolicy.TYPED_NAME,
             bake_s=self._place.bake_s,
             good=good,
         )
-        self.folder, self.run = folder, begin(began)
+        self.folder, self.run = folder, initial_state(began)
         self._append(began)
-        self._tell(f"run {folder.number}: {desired_words(began)}")
+        self._tell(f"run {folder.number}: {describe_run(began)}")
 
     def _takes_up(self) -> bool:
         """Resume the latest run if it is unfinished, or close it if the request supersedes it.
@@ -153,29 +171,37 @@ class Conductor:
             return False
         self.folder, self.run = folder, run
         desired = self._desired
-        if run.phase is Phase.APPROVAL and desired.kind is Kind.APPLY and self._is_asked(run):
-            self._tell(f"run {run.number}: its plan {run.plan[:DIGITS]} is approved")
+        if (
+            run.phase is DeployPhase.APPROVAL
+            and desired.kind is DeployKind.APPLY
+            and self._is_asked(run)
+        ):
+            self._tell(f"run {run.number}: its plan {run.plan[:MIN_DIGEST_DIGITS]} is approved")
             return True
-        if run.phase in UNTOUCHED:
-            self._happened(Stopped("a later run takes its place"))
+        if run.phase in PRE_CHANGE_PHASES:
+            self._happened(DeployStopped("a later run takes its place"))
             return False
-        if desired.kind is Kind.DESTROY:
-            self._happened(Stopped("everything is taken away"))
+        if desired.kind is DeployKind.DESTROY:
+            self._happened(DeployStopped("everything is taken away"))
             return False
-        if desired.kind is Kind.PLAN:
+        if desired.kind is DeployKind.PLAN:
             raise Malformed(
                 f"run {run.number} is unfinished, in {run.phase.value}: "
                 f"main.py deploy apply {run.environment} goes on with it"
             )
         self._tell(f"run {run.number} was left in {run.phase.value}: going on with it")
-        if desired.kind is Kind.ROLLBACK and run.phase in (Phase.APPLY, Phase.HEALTH, Phase.BAKE):
-            self._happened(Broke("a person asked for the rollback"))
+        if desired.kind is DeployKind.ROLLBACK and run.phase in (
+            DeployPhase.APPLY,
+            DeployPhase.HEALTH,
+            DeployPhase.BAKE,
+        ):
+            self._happened(DeployStepFailed("a person asked for the rollback"))
         return True
 
     # --- executing steps --------------------------------------------------------------------------
 
     def _go_on(self) -> None:
-        while not isinstance(effect := due(self.run), Nothing):
+        while not isinstance(effect := next_action(self.run), RunFinished):
             if not isinstance(effect, RunPreflight):
                 self._lock_account()
             event = self._done(effect)
@@ -183,18 +209,18 @@ class Conductor:
                 return
             self._happened(event)
 
-    def _done(self, effect: Effect) -> AnyEvent | None:
+    def _done(self, effect: DeployAction) -> AnyDeployEvent | None:
         """Execute ``effect`` and return the resulting event, or None if it needs user approval."""
-        if isinstance(effect, AskApproval):
+        if isinstance(effect, RequestPlanApproval):
             return self._approval()
         if self._account_lock is not None and self._account_lock.lost.is_set():
-            return Broke("the account's lock was lost: somebody else may deploy")
+            return DeployStepFailed("the account's lock was lost: somebody else may deploy")
         try:
             return self._steps.do(effect, self.run, self.folder)
         except CloudFailed as error:
-            return Broke(str(error), self._remedy(error))
-        except _WORLD as error:
-            return Broke(str(error))
+            return DeployStepFailed(str(error), self._remedy(error))
+        except _EXTERNAL_ERRORS as error:
+            return DeployStepFailed(str(error))
 
     def _remedy(self, error: CloudFailed) -> str:
         """Return instructions for continuing a stuck rollback, or ``""`` if nothing is stuck."""
@@ -206,53 +232,53 @@ class Conductor:
             f"main.py deploy rollback {self._place.name} {given_up}"
         )
 
-    def _happened(self, event: AnyEvent) -> None:
+    def _happened(self, event: AnyDeployEvent) -> None:
         """Write ``event`` to the journal, then advance the run's state."""
         before = self.run
-        after, _ = step(before, event)
+        after, _ = apply_event(before, event)
         self._append(event)
         self.run = after
         if after.phase is not before.phase:
-            self._tell(turn_line(before, after))
+            self._tell(transition_line(before, after))
 
-    def _append(self, what: AnyEvent | Progress) -> None:
-        self.folder.append(Line(_now_ms(), os.getpid(), what))
+    def _append(self, what: AnyDeployEvent | DeployProgress) -> None:
+        self.folder.append(DeployJournalLine(_now_ms(), os.getpid(), what))
 
     def _lock_account(self) -> None:
         """Acquire the account lock for the rest of the run, if the CDK's bucket exists yet."""
         good = self._steps.good
         if self._account_lock is not None or not (bucket := good.bucket):
             return
-        holder = Holder(who(), os.getpid(), self.run.number, _now_ms())
+        holder = DeployLockHolder(user_at_host(), os.getpid(), self.run.number, _now_ms())
         lock = AccountLock(self._cloud.client("s3"), bucket, f"{good.prefix}/lock.json", holder)
         self._account_lock = self._held.enter_context(lock.held())
 
     # --- approval -------------------------------------------------------------------------------
 
-    def _approval(self) -> Approved | Stopped | Broke | None:
-        plan = msgspec.json.decode(self.folder.plan.read_bytes(), type=Plan)
-        if digest(plan) != self.run.plan:
-            return Broke(f"{self.folder.plan} is not the plan of this run any more")
+    def _approval(self) -> DeployApproved | DeployStopped | DeployStepFailed | None:
+        plan = msgspec.json.decode(self.folder.plan.read_bytes(), type=DeployPlan)
+        if deploy_plan_digest(plan) != self.run.plan:
+            return DeployStepFailed(f"{self.folder.plan} is not the plan of this run any more")
         desired = self._desired
-        if desired.kind is Kind.PLAN:
+        if desired.kind is DeployKind.PLAN:
             return None
         if not desired.approve:
             return self._ask(plan, self.run.plan)
         if not self._is_asked(self.run):
-            return Stopped(
-                f"the plan is {self.run.plan[:DIGITS]} now, not {desired.approve[:DIGITS]}: "
+            return DeployStopped(
+                f"the plan is {self.run.plan[:MIN_DIGEST_DIGITS]} now, not {desired.approve[:MIN_DIGEST_DIGITS]}: "
                 "look at it again"
             )
         if self.run.needs_name and desired.typed_name != self._place.name:
-            return Stopped(f"{self._place.name} is approved by its name too: --confirm NAME")
-        return Approved(self.run.plan, who(), desired.typed_name)
+            return DeployStopped(f"{self._place.name} is approved by its name too: --confirm NAME")
+        return DeployApproved(self.run.plan, user_at_host(), desired.typed_name)
 
-    def _is_asked(self, run: Run) -> bool:
+    def _is_asked(self, run: DeployRunState) -> bool:
         asked = self._desired.approve
-        return len(asked) >= DIGITS and run.plan.startswith(asked)
+        return len(asked) >= MIN_DIGEST_DIGITS and run.plan.startswith(asked)
 
 
-def who() -> str:
+def user_at_host() -> str:
     """Return the current user as ``user@host``, for display."""
     try:
         user = getpass.getuser()
@@ -261,7 +287,7 @@ def who() -> str:
     return f"{user}@{socket.gethostname()}"
 
 
-def desired_words(began: Began) -> str:
+def describe_run(began: DeployStarted) -> str:
     """Describe a run's operation, build and target in one line."""
     return f"{began.kind.value} build {began.build} → {began.target}"
 

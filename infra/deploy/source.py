@@ -5,14 +5,23 @@ import subprocess
 from pathlib import Path
 from typing import NamedTuple
 
-__all__ = ["REPOSITORY", "Source", "source_of"]
+__all__ = ["REPOSITORY", "SourceRevision", "source_of"]
 
 REPOSITORY = Path(__file__).resolve().parents[2]
-DEPLOYED = ("engine", "infra", "controlroom", "chaos", "lab", "assets", "main.py", "requirements")
+DEPLOYED_PATHS = (
+    "engine",
+    "infra",
+    "controlroom",
+    "chaos",
+    "lab",
+    "assets",
+    "main.py",
+    "requirements",
+)
 """The paths that go into the image. They are hashed for the build ID when git is unavailable."""
 
 
-class Source(NamedTuple):
+class SourceRevision(NamedTuple):
     """The revision of the code in a working tree."""
 
     build: str
@@ -22,22 +31,22 @@ class Source(NamedTuple):
     versioned: bool
 
 
-def source_of(repository: Path) -> Source:
+def source_of(repository: Path) -> SourceRevision:
     """Return the revision of the code in ``repository``."""
     commit = _git(repository, "rev-parse", "HEAD").strip().decode()
     if not commit:
-        return Source(f"files-{_digest_of_files(repository)[:12]}", (), versioned=False)
+        return SourceRevision(f"files-{_digest_of_files(repository)[:12]}", (), versioned=False)
     names = _git(repository, "status", "--porcelain", "-z", "--untracked-files=normal")
     changed = tuple(entry[3:] for entry in names.decode(errors="replace").split("\0") if entry)
     if not changed:
-        return Source(commit[:12], (), versioned=True)
+        return SourceRevision(commit[:12], (), versioned=True)
     differs = hashlib.sha256(_git(repository, "diff", "HEAD", "--binary"))
     for name in changed:
         path = repository / name
         if path.is_file():
             differs.update(name.encode())
             differs.update(path.read_bytes())
-    return Source(f"{commit[:12]}-{differs.hexdigest()[:8]}", changed, versioned=True)
+    return SourceRevision(f"{commit[:12]}-{differs.hexdigest()[:8]}", changed, versioned=True)
 
 
 def _git(repository: Path, *arguments: str) -> bytes:
@@ -52,7 +61,7 @@ def _git(repository: Path, *arguments: str) -> bytes:
 
 def _digest_of_files(repository: Path) -> str:
     digest = hashlib.sha256()
-    for name in DEPLOYED:
+    for name in DEPLOYED_PATHS:
         root = repository / name
         for path in sorted([root, *root.rglob("*")]):
             if path.is_file() and "__pycache__" not in path.parts:

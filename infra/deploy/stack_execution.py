@@ -8,18 +8,26 @@ seconds. On the emulator, that waiting took 50 of 58 s for nine stacks that were
 import time
 from collections.abc import Sequence
 
-from infra.deploy.assembly import StackOf
-from infra.deploy.cloud import SETTLE_S, Cloud
-from infra.deploy.follow import Follower
-from infra.deploy.run import Broke, Succeeded
-from infra.deploy.stack_status import Judgement, judge, removable, startable
+from infra.deploy.assembly import AssemblyStack
+from infra.deploy.cloud import SETTLE_TIMEOUT_S, AwsAccountClient
+from infra.deploy.follow import StackEventFollower
+from infra.deploy.run import DeployStepFailed, DeployStepSucceeded
+from infra.deploy.stack_status import (
+    ApplyStatus,
+    evaluate_apply,
+    removable_stacks,
+    startable_stacks,
+)
 
-__all__ = ["carry_out", "take_away"]
+__all__ = ["delete_stacks", "execute_change_sets"]
 
 
-def carry_out(
-    cloud: Cloud, stacks: Sequence[StackOf], change_set: str, follower: Follower
-) -> Succeeded | Broke:
+def execute_change_sets(
+    cloud: AwsAccountClient,
+    stacks: Sequence[AssemblyStack],
+    change_set: str,
+    follower: StackEventFollower,
+) -> DeployStepSucceeded | DeployStepFailed:
     """Execute the change set named ``change_set`` in each stack, in dependency order.
 
     It is safe to call this again after a crash: change sets that were already executed are skipped.
@@ -29,24 +37,26 @@ def carry_out(
     """
     known = {stack.name: stack for stack in stacks}
     needs = {name: stack.after for name, stack in known.items()}
-    deadline = time.monotonic() + SETTLE_S
+    deadline = time.monotonic() + SETTLE_TIMEOUT_S
     while time.monotonic() < deadline:
         facts = [cloud.fact(name, change_set) for name in known]
         follower(facts)
-        judgement, reason = judge(facts)
-        if judgement is Judgement.APPLIED:
-            return Succeeded()
-        if judgement is Judgement.FAILED:
-            return Broke(follower.first_failure or reason)
-        ready = startable(facts, needs)
+        judgement, reason = evaluate_apply(facts)
+        if judgement is ApplyStatus.APPLIED:
+            return DeployStepSucceeded()
+        if judgement is ApplyStatus.FAILED:
+            return DeployStepFailed(follower.first_failure or reason)
+        ready = startable_stacks(facts, needs)
         for name in ready:
             cloud.execute(name, change_set, protected=known[name].protected)
         if not ready:
             time.sleep(cloud.poll_s)
-    return Broke(f"CloudFormation did not come to an end in {SETTLE_S:.0f} s")
+    return DeployStepFailed(f"CloudFormation did not come to an end in {SETTLE_TIMEOUT_S:.0f} s")
 
 
-def take_away(cloud: Cloud, stacks: Sequence[StackOf], follower: Follower) -> Succeeded | Broke:
+def delete_stacks(
+    cloud: AwsAccountClient, stacks: Sequence[AssemblyStack], follower: StackEventFollower
+) -> DeployStepSucceeded | DeployStepFailed:
     """Delete ``stacks`` in reverse dependency order, skipping those that no longer exist.
 
     Raises:
@@ -54,21 +64,21 @@ def take_away(cloud: Cloud, stacks: Sequence[StackOf], follower: Follower) -> Su
     """
     needs = {stack.name: stack.after for stack in stacks}
     asked: set[str] = set()
-    deadline = time.monotonic() + SETTLE_S
+    deadline = time.monotonic() + SETTLE_TIMEOUT_S
     while time.monotonic() < deadline:
         facts = [cloud.fact(name) for name in needs]
         follower(facts)
         left = [fact for fact in facts if fact.status]
         if not left:
-            return Succeeded()
+            return DeployStepSucceeded()
         if failed := [it for it in left if it.name in asked and it.status == "DELETE_FAILED"]:
             names = ", ".join(f"{fact.name} ({fact.reason or fact.status})" for fact in failed)
-            return Broke(f"{names}: still there; {follower.first_failure}")
+            return DeployStepFailed(f"{names}: still there; {follower.first_failure}")
         # A stack that an earlier attempt left partly deleted is retried once.
-        ready = [name for name in removable(left, needs) if name not in asked]
+        ready = [name for name in removable_stacks(left, needs) if name not in asked]
         for name in ready:
             cloud.begin_delete(name)
         asked.update(ready)
         if not ready:
             time.sleep(cloud.poll_s)
-    return Broke(f"CloudFormation did not come to an end in {SETTLE_S:.0f} s")
+    return DeployStepFailed(f"CloudFormation did not come to an end in {SETTLE_TIMEOUT_S:.0f} s")

@@ -7,14 +7,23 @@ from collections.abc import Mapping, Sequence
 from enum import StrEnum
 from typing import NamedTuple
 
-__all__ = ["Judgement", "StackFact", "Way", "judge", "moves", "removable", "startable", "way_out"]
+__all__ = [
+    "ApplyStatus",
+    "StackRecoveryAction",
+    "StackStatus",
+    "evaluate_apply",
+    "is_in_progress",
+    "recovery_action",
+    "removable_stacks",
+    "startable_stacks",
+]
 
 ROLLED_BACK = frozenset(
     {"UPDATE_ROLLBACK_COMPLETE", "ROLLBACK_COMPLETE", "IMPORT_ROLLBACK_COMPLETE"}
 )
 
 
-class Way(StrEnum):
+class StackRecoveryAction(StrEnum):
     """The action needed before a stack can be updated."""
 
     NONE = "nothing"
@@ -24,7 +33,7 @@ class Way(StrEnum):
     DELETE_AGAIN = "delete it again"
 
 
-class StackFact(NamedTuple):
+class StackStatus(NamedTuple):
     """The status that CloudFormation reports for one stack."""
 
     name: str
@@ -35,24 +44,24 @@ class StackFact(NamedTuple):
     """Whether the plan's change set exists and has not been executed yet."""
 
 
-def way_out(status: str) -> Way:
+def recovery_action(status: str) -> StackRecoveryAction:
     """Return the action needed before a stack with this status can be updated."""
     if status == "REVIEW_IN_PROGRESS" or not status:
-        return Way.NONE
+        return StackRecoveryAction.NONE
     if status.endswith("_IN_PROGRESS"):
-        return Way.WAIT
+        return StackRecoveryAction.WAIT
     if status in ("ROLLBACK_COMPLETE", "ROLLBACK_FAILED", "CREATE_FAILED"):
-        return Way.DELETE
+        return StackRecoveryAction.DELETE
     if status == "UPDATE_ROLLBACK_FAILED":
-        return Way.CONTINUE
+        return StackRecoveryAction.CONTINUE
     if status == "DELETE_FAILED":
-        return Way.DELETE_AGAIN
+        return StackRecoveryAction.DELETE_AGAIN
     # UPDATE_FAILED only results from --disable-rollback, which is never used here. An update fixes
     # it.
-    return Way.NONE
+    return StackRecoveryAction.NONE
 
 
-class Judgement(StrEnum):
+class ApplyStatus(StrEnum):
     """The overall progress of a plan's stacks."""
 
     APPLIED = "applied"
@@ -61,30 +70,30 @@ class Judgement(StrEnum):
     FAILED = "failed"
 
 
-def judge(facts: Sequence[StackFact]) -> tuple[Judgement, str]:
+def evaluate_apply(facts: Sequence[StackStatus]) -> tuple[ApplyStatus, str]:
     """Return the overall progress of a plan's stacks and, if they failed, the reason.
 
     An executed change set no longer exists, so its absence distinguishes "done" from "not started".
     """
-    if any(moves(fact) for fact in facts):
-        return Judgement.MOVING, ""
+    if any(is_in_progress(fact) for fact in facts):
+        return ApplyStatus.MOVING, ""
     if failed := [fact for fact in facts if _failed(fact)]:
-        return Judgement.FAILED, "; ".join(
+        return ApplyStatus.FAILED, "; ".join(
             f"{fact.name} is in {fact.status}: {fact.reason or 'no reason was given'}"
             for fact in failed
         )
     missing = [fact.name for fact in facts if not fact.status and not fact.pending]
     if missing:
         return (
-            Judgement.FAILED,
+            ApplyStatus.FAILED,
             f"{', '.join(missing)}: neither the stack nor its change set exists",
         )
     if any(fact.pending for fact in facts):
-        return Judgement.PENDING, ""
-    return Judgement.APPLIED, ""
+        return ApplyStatus.PENDING, ""
+    return ApplyStatus.APPLIED, ""
 
 
-def startable(facts: Sequence[StackFact], needs: Mapping[str, Sequence[str]]) -> list[str]:
+def startable_stacks(facts: Sequence[StackStatus], needs: Mapping[str, Sequence[str]]) -> list[str]:
     """Return the stacks whose change sets can be executed now. Return none after any failure.
 
     Args:
@@ -93,15 +102,17 @@ def startable(facts: Sequence[StackFact], needs: Mapping[str, Sequence[str]]) ->
     """
     if any(_failed(fact) for fact in facts):
         return []
-    unfinished = {fact.name for fact in facts if fact.pending or moves(fact)}
+    unfinished = {fact.name for fact in facts if fact.pending or is_in_progress(fact)}
     return [
         fact.name
         for fact in facts
-        if fact.pending and not moves(fact) and not unfinished & set(needs.get(fact.name, ()))
+        if fact.pending
+        and not is_in_progress(fact)
+        and not unfinished & set(needs.get(fact.name, ()))
     ]
 
 
-def removable(facts: Sequence[StackFact], needs: Mapping[str, Sequence[str]]) -> list[str]:
+def removable_stacks(facts: Sequence[StackStatus], needs: Mapping[str, Sequence[str]]) -> list[str]:
     """Return the stacks that have no remaining dependents and no operation in progress.
 
     Args:
@@ -110,13 +121,13 @@ def removable(facts: Sequence[StackFact], needs: Mapping[str, Sequence[str]]) ->
     """
     there = [fact for fact in facts if fact.status]
     carrying = {need for fact in there for need in needs.get(fact.name, ())}
-    return [fact.name for fact in there if fact.name not in carrying and not moves(fact)]
+    return [fact.name for fact in there if fact.name not in carrying and not is_in_progress(fact)]
 
 
-def moves(fact: StackFact) -> bool:
+def is_in_progress(fact: StackStatus) -> bool:
     """Check whether a CloudFormation operation is in progress on the stack."""
     return fact.status.endswith("_IN_PROGRESS") and fact.status != "REVIEW_IN_PROGRESS"
 
 
-def _failed(fact: StackFact) -> bool:
+def _failed(fact: StackStatus) -> bool:
     return not fact.pending and (fact.status in ROLLED_BACK or fact.status.endswith("_FAILED"))

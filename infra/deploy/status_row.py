@@ -7,29 +7,38 @@ import msgspec
 
 from engine.core.codec import Malformed
 from engine.stream.state import DeployRow, Health
-from infra.deploy.journal import Line, Progress, RunFolder, Shelf
-from infra.deploy.plan import Level, Plan
+from infra.deploy.journal import (
+    DeployJournalLine,
+    DeployProgress,
+    DeployRunDirectory,
+    DeployRunStore,
+)
+from infra.deploy.plan import DeployPlan, HazardLevel
 from infra.deploy.report import HealthReport, read_report
-from infra.deploy.run import Finding, Phase, Run, Verdict
+from infra.deploy.run import DeployCheckResult, DeployCheckVerdict, DeployPhase, DeployRunState
 
-__all__ = ["refused_row", "row_of"]
+__all__ = ["environment_row", "unavailable_row"]
 
 SHOWN_RUNS = 12
 SHOWN_HAZARDS = 40
 EMULATED = "local"
 """The name of the emulated environment, which costs nothing."""
-_OF_VERDICT = {
-    Verdict.OK: Health.OK,
-    Verdict.DEGRADED: Health.WARN,
-    Verdict.FAILED: Health.BROKEN,
-    Verdict.CONTROL_PLANE_ONLY: Health.UNKNOWN,
-    Verdict.NOT_CHECKED: Health.UNKNOWN,
-    Verdict.PAUSED: Health.UNKNOWN,
+_VERDICT_HEALTH = {
+    DeployCheckVerdict.OK: Health.OK,
+    DeployCheckVerdict.DEGRADED: Health.WARN,
+    DeployCheckVerdict.FAILED: Health.BROKEN,
+    DeployCheckVerdict.CONTROL_PLANE_ONLY: Health.UNKNOWN,
+    DeployCheckVerdict.NOT_CHECKED: Health.UNKNOWN,
+    DeployCheckVerdict.PAUSED: Health.UNKNOWN,
 }
-_OF_LEVEL = {Level.DANGER: Health.BROKEN, Level.WARNING: Health.WARN, Level.NOTE: Health.UNKNOWN}
+_LEVEL_HEALTH = {
+    HazardLevel.DANGER: Health.BROKEN,
+    HazardLevel.WARNING: Health.WARN,
+    HazardLevel.NOTE: Health.UNKNOWN,
+}
 
 
-def row_of(shelf: Shelf, target: str, *, busy: bool, said: str = "") -> DeployRow:
+def environment_row(shelf: DeployRunStore, target: str, *, busy: bool, said: str = "") -> DeployRow:
     """Return the current status of an environment. ``said`` is the deploy command's latest output.
 
     Raises:
@@ -38,10 +47,10 @@ def row_of(shelf: Shelf, target: str, *, busy: bool, said: str = "") -> DeployRo
     report = read_report(shelf)
     newest = shelf.newest()
     lines = newest.lines() if newest is not None and newest.events.exists() else []
-    run = newest.run() if newest is not None and lines else Run()
-    waits = run.phase is Phase.APPROVAL
+    run = newest.run() if newest is not None and lines else DeployRunState()
+    waits = run.phase is DeployPhase.APPROVAL
     good = shelf.good()
-    returned = run.phase is Phase.ROLLED_BACK and run.good
+    returned = run.phase is DeployPhase.ROLLED_BACK and run.good
     return DeployRow(
         environment=shelf.environment,
         target=target,
@@ -59,15 +68,15 @@ def row_of(shelf: Shelf, target: str, *, busy: bool, said: str = "") -> DeployRo
         checked_ms=report.at_ms if report is not None else 0,
         drift=_drift(report),
         drifted=None if report is None or report.drifted is None else bool(report.drifted),
-        hazards=_hazards(newest) if newest is not None else (),
-        stacks=_stacks(lines),
-        checks=_checks(report.findings) if report is not None else (),
-        history=_history(shelf),
+        hazards=_hazard_lines(newest) if newest is not None else (),
+        stacks=_stack_lines(lines),
+        checks=_check_lines(report.findings) if report is not None else (),
+        history=_history_lines(shelf),
         back=shelf.before(good, 0) if good else 0,
     )
 
 
-def refused_row(name: str, why: str) -> DeployRow:
+def unavailable_row(name: str, why: str) -> DeployRow:
     """Return the row for an environment that cannot be deployed to, with the reason."""
     return DeployRow(
         environment=name,
@@ -88,10 +97,12 @@ def refused_row(name: str, why: str) -> DeployRow:
     )
 
 
-def _phase(run: Run, report: HealthReport | None) -> str:
+def _phase(run: DeployRunState, report: HealthReport | None) -> str:
     """Return the latest run's phase, or "paused" if the run has ended and the environment is paused."""
-    paused = report is not None and any(it.verdict is Verdict.PAUSED for it in report.findings)
-    return Verdict.PAUSED.value if run.over and paused else run.phase.value
+    paused = report is not None and any(
+        it.verdict is DeployCheckVerdict.PAUSED for it in report.findings
+    )
+    return DeployCheckVerdict.PAUSED.value if run.over and paused else run.phase.value
 
 
 def _health(report: HealthReport | None) -> Health:
@@ -99,9 +110,9 @@ def _health(report: HealthReport | None) -> Health:
     if report is None:
         return Health.UNKNOWN
     verdicts = {finding.verdict for finding in report.findings}
-    for verdict in (Verdict.FAILED, Verdict.DEGRADED, Verdict.OK):
+    for verdict in (DeployCheckVerdict.FAILED, DeployCheckVerdict.DEGRADED, DeployCheckVerdict.OK):
         if verdict in verdicts:
-            return _OF_VERDICT[verdict]
+            return _VERDICT_HEALTH[verdict]
     return Health.UNKNOWN
 
 
@@ -111,9 +122,9 @@ def _drift(report: HealthReport | None) -> str:
     return ", ".join(report.drifted) or "none"
 
 
-def _hazards(folder: RunFolder) -> tuple[str, ...]:
+def _hazard_lines(folder: DeployRunDirectory) -> tuple[str, ...]:
     try:
-        plan = msgspec.json.decode(folder.plan.read_bytes(), type=Plan)
+        plan = msgspec.json.decode(folder.plan.read_bytes(), type=DeployPlan)
     except FileNotFoundError:
         return ()
     except (OSError, msgspec.DecodeError) as error:
@@ -124,7 +135,7 @@ def _hazards(folder: RunFolder) -> tuple[str, ...]:
     if plan.environment != EMULATED:
         standing = f"; standing still it costs {cost.after_usd:.0f} USD a month, budget {cost.budget_usd:.0f}"
     shown = [
-        f"{_OF_LEVEL[hazard.level].value} {hazard.kind} "
+        f"{_LEVEL_HEALTH[hazard.level].value} {hazard.kind} "
         f"{'.'.join(filter(None, (hazard.stack, hazard.resource)))}: {hazard.why}"
         for hazard in plan.hazards[:SHOWN_HAZARDS]
     ]
@@ -132,16 +143,16 @@ def _hazards(folder: RunFolder) -> tuple[str, ...]:
     return (changed + standing, *shown, *([f"warn and {more} more"] if more else []))
 
 
-def _stacks(lines: Sequence[Line]) -> tuple[str, ...]:
+def _stack_lines(lines: Sequence[DeployJournalLine]) -> tuple[str, ...]:
     """Return the latest progress line of each stack, in the order in which the stacks started."""
-    last: dict[str, Progress] = {}
+    last: dict[str, DeployProgress] = {}
     for line in lines:
-        if isinstance(line.what, Progress):
+        if isinstance(line.what, DeployProgress):
             last[line.what.stack] = line.what
-    return tuple(_stack(progress) for progress in last.values())
+    return tuple(_stack_line(progress) for progress in last.values())
 
 
-def _stack(line: Progress) -> str:
+def _stack_line(line: DeployProgress) -> str:
     bad = line.status.endswith("_FAILED") or "ROLLBACK" in line.status
     done = line.resource == line.stack and line.status.endswith("_COMPLETE")
     word = Health.BROKEN if bad else Health.OK if done else Health.WARN
@@ -151,18 +162,18 @@ def _stack(line: Progress) -> str:
     return f"{word.value} {line.stack}{count} {line.status}{what}{left}"
 
 
-def _checks(findings: Sequence[Finding]) -> tuple[str, ...]:
+def _check_lines(findings: Sequence[DeployCheckResult]) -> tuple[str, ...]:
     """Return a line for each check, which includes the verdict unless it is OK."""
     return tuple(
-        f"{_OF_VERDICT[finding.verdict].value} {finding.name}: "
-        + (f"{finding.verdict.value}, " if finding.verdict is not Verdict.OK else "")
+        f"{_VERDICT_HEALTH[finding.verdict].value} {finding.name}: "
+        + (f"{finding.verdict.value}, " if finding.verdict is not DeployCheckVerdict.OK else "")
         + finding.evidence
         + (f", {finding.latency_ms:.0f} ms" if finding.latency_ms else "")
         for finding in findings
     )
 
 
-def _history(shelf: Shelf) -> tuple[str, ...]:
+def _history_lines(shelf: DeployRunStore) -> tuple[str, ...]:
     told = []
     for place, (folder, run) in enumerate(shelf.runs()):
         if place == SHOWN_RUNS:

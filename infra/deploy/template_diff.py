@@ -7,40 +7,46 @@ resource, so such replacements are reported as conditional.
 
 from typing import Any
 
-from infra.deploy.plan import Change
+from infra.deploy.plan import PlannedResourceChange
 
 __all__ = ["changes_between"]
 
 Template = dict[str, Any]
-SILENT = frozenset({"Metadata", "DependsOn", "Properties"})
+SKIPPED_ATTRIBUTES = frozenset({"Metadata", "DependsOn", "Properties"})
 """Resource attributes that do not change a resource, or that are compared property by property."""
 
 
-def changes_between(old: Template, new: Template) -> tuple[Change, ...]:
+def changes_between(old: Template, new: Template) -> tuple[PlannedResourceChange, ...]:
     """Return the changes from the ``old`` template to the ``new`` one, sorted by logical ID."""
     before: dict[str, Template] = old.get("Resources", {})
     after: dict[str, Template] = new.get("Resources", {})
     found = []
     for logical in sorted({*before, *after}):
         if logical not in before:
-            found.append(Change(logical, _kind(after[logical]), "Add"))
+            found.append(PlannedResourceChange(logical, _resource_type(after[logical]), "Add"))
         elif logical not in after:
             policy = str(before[logical].get("DeletionPolicy", "Delete"))
-            found.append(Change(logical, _kind(before[logical]), "Remove", policy=policy))
-        elif differing := _differing(before[logical], after[logical]):
-            kind = _kind(after[logical])
-            replaced = "True" if kind != _kind(before[logical]) else "Conditional"
-            found.append(Change(logical, kind, "Modify", replaced, properties=differing))
+            found.append(
+                PlannedResourceChange(
+                    logical, _resource_type(before[logical]), "Remove", policy=policy
+                )
+            )
+        elif differing := _changed_properties(before[logical], after[logical]):
+            kind = _resource_type(after[logical])
+            replaced = "True" if kind != _resource_type(before[logical]) else "Conditional"
+            found.append(
+                PlannedResourceChange(logical, kind, "Modify", replaced, properties=differing)
+            )
     return tuple(found)
 
 
-def _kind(resource: Template) -> str:
+def _resource_type(resource: Template) -> str:
     return str(resource.get("Type", ""))
 
 
-def _differing(old: Template, new: Template) -> tuple[str, ...]:
+def _changed_properties(old: Template, new: Template) -> tuple[str, ...]:
     """Return the sorted names of the properties and attributes that differ."""
     before, after = old.get("Properties") or {}, new.get("Properties") or {}
     names = {name for name in {*before, *after} if before.get(name) != after.get(name)}
-    names |= {name for name in {*old, *new} - SILENT if old.get(name) != new.get(name)}
+    names |= {name for name in {*old, *new} - SKIPPED_ATTRIBUTES if old.get(name) != new.get(name)}
     return tuple(sorted(names))

@@ -9,16 +9,16 @@ import json
 from collections.abc import Mapping
 from datetime import datetime
 
-__all__ = ["Unreadable", "alarms_in"]
+__all__ = ["InvalidAlarmPayload", "parse_alarms"]
 
 STATES = ("ALARM", "OK", "INSUFFICIENT_DATA")
 SERVICE_LABELS = ("service", "service_name", "app", "deployment", "container", "job")
 """The labels that can name a Prometheus alert's service. The first one present is used."""
 MAX_ALARMS = 100
 """Maximum number of alarms in one message. A sender with more must split them into groups."""
-MAX_NAME = 200
+MAX_NAME_LENGTH = 200
 """Maximum length of a name in characters, which is the engine's limit."""
-FORMS = (
+FORMAT_HINT = (
     'post what Alertmanager, Grafana or CloudWatch send, or {"AlarmName": "checkout is slow", '
     '"NewStateValue": "ALARM" or "OK", "StateChangeTime": "2026-01-31T12:00:00Z", "Service": "checkout"}'
 )
@@ -26,58 +26,62 @@ FORMS = (
 Alarm = dict[str, object]
 
 
-class Unreadable(ValueError):
+class InvalidAlarmPayload(ValueError):
     """The posted payload is not a valid alarm. The message describes the problem."""
 
 
-def alarms_in(posted: Mapping[str, object]) -> tuple[list[Alarm], list[str]]:
+def parse_alarms(posted: Mapping[str, object]) -> tuple[list[Alarm], list[str]]:
     """Return the valid alarms in a message, and an error message for each invalid one.
 
     Raises:
-        Unreadable: The message contains no valid alarm.
+        InvalidAlarmPayload: The message contains no valid alarm.
     """
     alerts = posted.get("alerts")
     if not isinstance(alerts, list):
-        return [_of_cloudwatch(posted)], []
+        return [_from_cloudwatch(posted)], []
     if not 0 < len(alerts) <= MAX_ALARMS:
-        raise Unreadable(f"alerts has {len(alerts)} items; send 1 to {MAX_ALARMS} at once")
+        raise InvalidAlarmPayload(f"alerts has {len(alerts)} items; send 1 to {MAX_ALARMS} at once")
     found: list[Alarm] = []
     wrong: list[str] = []
     for place, alert in enumerate(alerts):
         try:
-            found.append(_of_alertmanager(alert))
-        except Unreadable as error:
+            found.append(_from_alertmanager(alert))
+        except InvalidAlarmPayload as error:
             wrong.append(f"alerts[{place}]: {error}")
     if not found:
-        raise Unreadable("; ".join(wrong[:3]))
+        raise InvalidAlarmPayload("; ".join(wrong[:3]))
     return found, wrong
 
 
-def _of_alertmanager(alert: object) -> Alarm:
+def _from_alertmanager(alert: object) -> Alarm:
     """Convert one alert in Alertmanager's webhook format, which Grafana also uses."""
     if not isinstance(alert, Mapping) or not isinstance(alert.get("labels"), Mapping):
-        raise Unreadable("has no labels")
+        raise InvalidAlarmPayload("has no labels")
     labels: Mapping[str, object] = alert["labels"]
     service = next((str(labels[name]) for name in SERVICE_LABELS if labels.get(name)), "")
     if not service:
-        raise Unreadable(f"no label names its service: add one of {', '.join(SERVICE_LABELS)}")
+        raise InvalidAlarmPayload(
+            f"no label names its service: add one of {', '.join(SERVICE_LABELS)}"
+        )
     status = alert.get("status")
     if status not in ("firing", "resolved"):
-        raise Unreadable(f"status is {str(status)[:40]!r} instead of 'firing' or 'resolved'")
-    begun = _time(alert.get("startsAt"), "startsAt")
+        raise InvalidAlarmPayload(
+            f"status is {str(status)[:40]!r} instead of 'firing' or 'resolved'"
+        )
+    begun = _parse_time(alert.get("startsAt"), "startsAt")
     # Go encodes a missing end time as the zero time, which is before the start.
-    ended = _time(alert["endsAt"], "endsAt") if alert.get("endsAt") else begun
-    name = _name(labels.get("alertname"), "labels.alertname")
+    ended = _parse_time(alert["endsAt"], "endsAt") if alert.get("endsAt") else begun
+    name = _valid_name(labels.get("alertname"), "labels.alertname")
     return {
         "AlarmName": name,
         "NewStateValue": "ALARM" if status == "firing" else "OK",
         "StateChangeTime": (begun if status == "firing" else max(begun, ended)).isoformat(),
-        "Service": _name(service, "the service's label"),
-        "Fingerprint": str(alert.get("fingerprint") or name)[:MAX_NAME],
+        "Service": _valid_name(service, "the service's label"),
+        "Fingerprint": str(alert.get("fingerprint") or name)[:MAX_NAME_LENGTH],
     }
 
 
-def _of_cloudwatch(posted: Mapping[str, object]) -> Alarm:
+def _from_cloudwatch(posted: Mapping[str, object]) -> Alarm:
     """Validate a CloudWatch alarm, bare or from SNS or EventBridge, and return it unchanged."""
     alarm = dict(posted)
     if isinstance(alarm.get("Message"), str):
@@ -86,42 +90,48 @@ def _of_cloudwatch(posted: Mapping[str, object]) -> Alarm:
         except (ValueError, RecursionError):
             inner = None
         if not isinstance(inner, dict):
-            raise Unreadable("Message holds no JSON object: it is no alarm of CloudWatch")
+            raise InvalidAlarmPayload("Message holds no JSON object: it is no alarm of CloudWatch")
         alarm = inner
     detail = alarm.get("detail")
     if isinstance(detail, Mapping):
         told = detail.get("state")
         state: Mapping[str, object] = told if isinstance(told, Mapping) else {}
-        _check(detail.get("alarmName"), state.get("value"), state.get("timestamp"))
+        _validate_fields(detail.get("alarmName"), state.get("value"), state.get("timestamp"))
     elif "AlarmName" in alarm:
-        _check(alarm["AlarmName"], alarm.get("NewStateValue"), alarm.get("StateChangeTime"))
+        _validate_fields(
+            alarm["AlarmName"], alarm.get("NewStateValue"), alarm.get("StateChangeTime")
+        )
         for field in ("Service", "Fingerprint"):
             if field in alarm:
-                _name(alarm[field], field)
+                _valid_name(alarm[field], field)
     else:
-        keys = ", ".join(sorted(alarm)[:6])[:MAX_NAME]
-        raise Unreadable(f"no known form of an alarm (it has: {keys or 'nothing'}); {FORMS}")
+        keys = ", ".join(sorted(alarm)[:6])[:MAX_NAME_LENGTH]
+        raise InvalidAlarmPayload(
+            f"no known form of an alarm (it has: {keys or 'nothing'}); {FORMAT_HINT}"
+        )
     return alarm
 
 
-def _check(name: object, state: object, at: object) -> None:
-    _name(name, "AlarmName")
+def _validate_fields(name: object, state: object, at: object) -> None:
+    _valid_name(name, "AlarmName")
     if state not in STATES:
-        raise Unreadable(f"NewStateValue is {str(state)[:40]!r} instead of {' or '.join(STATES)}")
-    _time(at, "StateChangeTime")
+        raise InvalidAlarmPayload(
+            f"NewStateValue is {str(state)[:40]!r} instead of {' or '.join(STATES)}"
+        )
+    _parse_time(at, "StateChangeTime")
 
 
-def _name(found: object, field: str) -> str:
-    if not isinstance(found, str) or not 0 < len(found) <= MAX_NAME:
-        raise Unreadable(f"{field} is no text of 1 to {MAX_NAME} characters")
+def _valid_name(found: object, field: str) -> str:
+    if not isinstance(found, str) or not 0 < len(found) <= MAX_NAME_LENGTH:
+        raise InvalidAlarmPayload(f"{field} is no text of 1 to {MAX_NAME_LENGTH} characters")
     return found
 
 
-def _time(found: object, field: str) -> datetime:
+def _parse_time(found: object, field: str) -> datetime:
     try:
         at = datetime.fromisoformat(found) if isinstance(found, str) else None
     except ValueError:
         at = None
     if at is None or at.tzinfo is None:
-        raise Unreadable(f"{field} is no time with its zone, like 2026-01-31T12:00:00Z")
+        raise InvalidAlarmPayload(f"{field} is no time with its zone, like 2026-01-31T12:00:00Z")
     return at

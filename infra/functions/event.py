@@ -8,13 +8,13 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-__all__ = ["Event", "body_of", "header", "reply"]
+__all__ = ["ApiGatewayEvent", "body_of", "header_value", "json_response"]
 
-Event = Mapping[str, Any]
+ApiGatewayEvent = Mapping[str, Any]
 """An API Gateway event as JSON, in payload format 2.0."""
 
 
-def header(event: Event, name: str) -> str:
+def header_value(event: ApiGatewayEvent, name: str) -> str:
     """Return the value of the header with the lower-case ``name``, or ``""``.
 
     Matching ignores case.
@@ -25,7 +25,7 @@ def header(event: Event, name: str) -> str:
     return next((str(value) for key, value in headers.items() if str(key).lower() == name), "")
 
 
-def body_of(event: Event, limit: int) -> bytes | None:
+def body_of(event: ApiGatewayEvent, limit: int) -> bytes | None:
     """Return the request body, or None if it is missing, invalid or longer than ``limit`` bytes."""
     text = event.get("body")
     if not isinstance(text, str) or len(text) > 2 * limit + 4:
@@ -40,7 +40,7 @@ def body_of(event: Event, limit: int) -> bytes | None:
     return content if len(content) <= limit else None
 
 
-def reply(status: int, body: Mapping[str, object]) -> dict[str, object]:
+def json_response(status: int, body: Mapping[str, object]) -> dict[str, object]:
     """Return a JSON response that must not be cached."""
     return {
         "statusCode": status,

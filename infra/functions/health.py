@@ -10,18 +10,18 @@ import sys
 import time
 from collections.abc import Callable
 
-from infra.functions.event import Event, reply
+from infra.functions.event import ApiGatewayEvent, json_response
 from infra.functions.heartbeat import dynamodb, last_heartbeat_ms
 
 __all__ = ["handler"]
 
 
-def handler(_event: Event, _context: object) -> dict[str, object]:
+def handler(_event: ApiGatewayEvent, _context: object) -> dict[str, object]:
     """Run the checks and return the health of the whole environment."""
     checks = {
-        "ledger": _checked(_ledger),
-        "state": _checked(_state),
-        "engine": _checked(_engine),
+        "ledger": _run_check(_check_ledger_table),
+        "state": _run_check(_check_state_table),
+        "engine": _run_check(_check_engine),
     }
     if os.environ.get("REHEARSAL") == "unhealthy":
         checks["rehearsal"] = {"ok": False, "evidence": "this build was deployed to be unhealthy"}
@@ -34,10 +34,10 @@ def handler(_event: Event, _context: object) -> dict[str, object]:
     }
     # A metric filter counts the degraded lines for the alarm that triggers a rollback.
     sys.stdout.write(json.dumps({"event": "health", **answer}) + "\n")
-    return reply(200 if well else 503, answer)
+    return json_response(200 if well else 503, answer)
 
 
-def _checked(check: Callable[[], str]) -> dict[str, object]:
+def _run_check(check: Callable[[], str]) -> dict[str, object]:
     """Run ``check`` and return its result and latency. An exception becomes the evidence."""
     began = time.perf_counter()
     try:
@@ -51,7 +51,7 @@ def _checked(check: Callable[[], str]) -> dict[str, object]:
     }
 
 
-def _ledger() -> str:
+def _check_ledger_table() -> str:
     """Check that the ledger table is readable."""
     table = os.environ["LEDGER_TABLE"]
     # No cluster uses this key. Any response shows that the table exists and may be read.
@@ -63,14 +63,14 @@ def _ledger() -> str:
     return f"{table} answered, {'an' if 'Item' in answer else 'no'} item"
 
 
-def _state() -> str:
+def _check_state_table() -> str:
     """Check that the state table, which holds short-lived data, is readable."""
     table = os.environ["STATE_TABLE"]
     dynamodb().get_item(TableName=table, Key={"key": {"S": "health"}}, ConsistentRead=True)
     return f"{table} answered"
 
 
-def _engine() -> str:
+def _check_engine() -> str:
     """Report the age of the engine's last heartbeat.
 
     A missing heartbeat is not a failure, because a deployment checks health before its engine has

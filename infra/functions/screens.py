@@ -8,41 +8,43 @@ import json
 import os
 import time
 
-from infra.functions.event import Event, header
+from infra.functions.event import ApiGatewayEvent, header_value
 from infra.functions.heartbeat import last_heartbeat_ms
-from infra.functions.secret import is_token
+from infra.functions.secret import is_valid_token
 
 __all__ = ["handler"]
 
-CONNECTION_S = 2 * 3600
+CONNECTION_TTL_S = 2 * 3600
 """API Gateway closes every connection after two hours."""
-MAX_MESSAGE = 4096
+MAX_MESSAGE_LENGTH = 4096
 
 
-def handler(event: Event, _context: object) -> dict[str, object]:
+def handler(event: ApiGatewayEvent, _context: object) -> dict[str, object]:
     """Handle a WebSocket connect, disconnect or message event."""
     request = event.get("requestContext", {})
     identity, route = str(request.get("connectionId", "")), str(request.get("routeKey", ""))
     match route:
         case "$connect":
-            if not is_token(header(event, "authorization")):
+            if not is_valid_token(header_value(event, "authorization")):
                 return {
                     "statusCode": 401,
                     "body": "authorization: Bearer TOKEN is missing or wrong",
                 }
-            _remember(identity)
+            _store_connection(identity)
             return {"statusCode": 200, "body": ""}
         case "$disconnect":
-            _forget(identity)
+            _delete_connection(identity)
             return {"statusCode": 200, "body": ""}
         case _:
-            return {"statusCode": 200, "body": json.dumps(_answer(event.get("body")))}
+            return {"statusCode": 200, "body": json.dumps(_handle_message(event.get("body")))}
 
 
-def _answer(text: object) -> dict[str, object]:
+def _handle_message(text: object) -> dict[str, object]:
     """Return the reply to ``{"ask": "ping", "id": …}`` or ``{"ask": "state", "id": …}``."""
     try:
-        asked = json.loads(text) if isinstance(text, str) and len(text) <= MAX_MESSAGE else None
+        asked = (
+            json.loads(text) if isinstance(text, str) and len(text) <= MAX_MESSAGE_LENGTH else None
+        )
     except (ValueError, RecursionError):
         asked = None
     if not isinstance(asked, dict):
@@ -52,30 +54,30 @@ def _answer(text: object) -> dict[str, object]:
         case "ping":
             return known | {"answer": "pong"}
         case "state":
-            return known | {"answer": "state", "engine": _engine()}
+            return known | {"answer": "state", "engine": _engine_heartbeat()}
         case _:
             return known | {"error": "ask for ping or state"}
 
 
-def _engine() -> dict[str, str] | None:
+def _engine_heartbeat() -> dict[str, str] | None:
     """Return the engine's last heartbeat, or None if there is none."""
     at_ms = last_heartbeat_ms()
     return None if at_ms is None else {"at_ms": str(at_ms)}
 
 
-def _remember(identity: str) -> None:
+def _store_connection(identity: str) -> None:
     import boto3
 
     boto3.client("dynamodb").put_item(
         TableName=os.environ["STATE_TABLE"],
         Item={
             "key": {"S": f"connection/{identity}"},
-            "expires_at": {"N": str(int(time.time()) + CONNECTION_S)},
+            "expires_at": {"N": str(int(time.time()) + CONNECTION_TTL_S)},
         },
     )
 
 
-def _forget(identity: str) -> None:
+def _delete_connection(identity: str) -> None:
     import boto3
 
     boto3.client("dynamodb").delete_item(

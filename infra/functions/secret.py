@@ -5,7 +5,7 @@ import hmac
 import os
 from functools import cache
 
-__all__ = ["is_signed", "is_token", "signature"]
+__all__ = ["has_valid_signature", "is_valid_token", "request_signature"]
 
 MAX_AGE_S = 300
 """Maximum age of a signed request. An older one is rejected as a replay."""
@@ -19,21 +19,23 @@ def _secret() -> bytes:
     return str(answer["SecretString"]).encode()
 
 
-def signature(secret: bytes, sent_at_s: int, body: bytes) -> str:
+def request_signature(secret: bytes, sent_at_s: int, body: bytes) -> str:
     """Return the hexadecimal HMAC-SHA256 (RFC 2104) of the timestamp and the body."""
     return hmac.new(secret, b"%d." % sent_at_s + body, hashlib.sha256).hexdigest()
 
 
-def is_signed(shown: str, sent_at: str, body: bytes, now_s: float) -> bool:
+def has_valid_signature(shown: str, sent_at: str, body: bytes, now_s: float) -> bool:
     """Check whether ``shown`` is a valid signature of ``body`` with a recent timestamp."""
     if not (sent_at.isascii() and sent_at.isdecimal() and len(sent_at) <= 12):
         return False
     if abs(now_s - int(sent_at)) > MAX_AGE_S:
         return False
-    return shown.isascii() and hmac.compare_digest(signature(_secret(), int(sent_at), body), shown)
+    return shown.isascii() and hmac.compare_digest(
+        request_signature(_secret(), int(sent_at), body), shown
+    )
 
 
-def is_token(shown: str) -> bool:
+def is_valid_token(shown: str) -> bool:
     """Check whether the header value ``shown`` is ``Bearer`` followed by the secret."""
     kind, _, token = shown.partition(" ")
     return kind == "Bearer" and hmac.compare_digest(_secret(), token.encode())

@@ -9,34 +9,40 @@ import json
 import os
 import time
 
-from infra.functions.alarm_formats import Unreadable, alarms_in
-from infra.functions.event import Event, body_of, header, reply
-from infra.functions.secret import is_signed
+from infra.functions.alarm_formats import InvalidAlarmPayload, parse_alarms
+from infra.functions.event import ApiGatewayEvent, body_of, header_value, json_response
+from infra.functions.secret import has_valid_signature
 
 __all__ = ["handler"]
 
-MAX_BODY = 128 * 1024
+MAX_BODY_BYTES = 128 * 1024
 """Maximum body size. SNS accepts 256 KiB, and JSON grows when it is nested in JSON."""
 
 
-def handler(event: Event, _context: object) -> dict[str, object]:
+def handler(event: ApiGatewayEvent, _context: object) -> dict[str, object]:
     """Validate a request and publish its alarms to SNS, or return an error response."""
-    body = body_of(event, MAX_BODY)
+    body = body_of(event, MAX_BODY_BYTES)
     if body is None:
-        return reply(413, {"error": f"the body is missing or longer than {MAX_BODY} bytes"})
-    if not is_signed(header(event, "x-signature"), header(event, "x-sent-at"), body, time.time()):
-        return reply(401, {"error": "x-signature does not fit the body, or x-sent-at is too old"})
+        return json_response(
+            413, {"error": f"the body is missing or longer than {MAX_BODY_BYTES} bytes"}
+        )
+    if not has_valid_signature(
+        header_value(event, "x-signature"), header_value(event, "x-sent-at"), body, time.time()
+    ):
+        return json_response(
+            401, {"error": "x-signature does not fit the body, or x-sent-at is too old"}
+        )
     try:
         alarm = json.loads(body)
     except (ValueError, RecursionError):
-        return reply(400, {"error": "the body is not JSON"})
+        return json_response(400, {"error": "the body is not JSON"})
     if not isinstance(alarm, dict):
-        return reply(400, {"error": "the body is not a JSON object"})
+        return json_response(400, {"error": "the body is not a JSON object"})
 
     try:
-        alarms, refused = alarms_in(alarm)
-    except Unreadable as error:
-        return reply(400, {"error": str(error)})
+        alarms, refused = parse_alarms(alarm)
+    except InvalidAlarmPayload as error:
+        return json_response(400, {"error": str(error)})
 
     import boto3
 
@@ -47,4 +53,4 @@ def handler(event: Event, _context: object) -> dict[str, object]:
         sns.publish(TopicArn=topic, Message=json.dumps(each, separators=(",", ":")))["MessageId"]
         for each in alarms
     ]
-    return reply(202, {"accepted": sent[0], "alarms": len(sent), "refused": refused})
+    return json_response(202, {"accepted": sent[0], "alarms": len(sent), "refused": refused})

@@ -9,17 +9,17 @@ Most code needs only ``LocalAws``::
 from infra.localaws.local import (
     LocalAws,
     LocalAwsFailed,
-    Running,
-    end_local_aws,
+    RunningEmulator,
     find_local_aws,
     start_local_aws,
+    stop_local_aws,
 )
 
 __all__ = [
     "LocalAws",
     "LocalAwsFailed",
-    "Running",
-    "end_local_aws",
+    "RunningEmulator",
     "find_local_aws",
     "start_local_aws",
+    "stop_local_aws",
 ]

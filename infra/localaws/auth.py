@@ -15,19 +15,26 @@ from typing import Any
 from urllib.parse import parse_qs
 
 from engine.core.io.files import replace_file
-from engine.core.net.access import Listen
+from engine.core.net.access import ListenConfig
 
-__all__ = ["HEADER", "Asked", "guarded", "new_token", "objection_to", "token_of"]
+__all__ = [
+    "TOKEN_HEADER",
+    "EmulatorRequestInfo",
+    "new_token",
+    "rejection_reason",
+    "token_of",
+    "with_token_auth",
+]
 
-HEADER = "x-amz-security-token"
+TOKEN_HEADER = "x-amz-security-token"
 """The header that carries the token. Presigned URLs carry it as a query parameter."""
-HEALTH = "/_ministack/health"
+HEALTH_PATH = "/_ministack/health"
 """Path of the unauthenticated health endpoint.
 
 It only identifies the emulator to the process that started it.
 """
 TOKEN_FILE = "session-token"  # noqa: S105 - a file's name
-LOCAL_NAMES = ".localhost"
+LOCALHOST_SUFFIX = ".localhost"
 """Suffix of the emulator's API host names.
 
 Browsers and resolvers keep it on this machine (RFC 6761, 6.3).
@@ -57,7 +64,7 @@ def token_of(folder: Path) -> str:
 
 
 @dataclass(frozen=True)
-class Asked:
+class EmulatorRequestInfo:
     """The parts of a request that the access check uses."""
 
     method: str
@@ -67,17 +74,17 @@ class Asked:
     """The header values, by lower-case name."""
 
 
-def objection_to(asked: Asked, token: str) -> str:
+def rejection_reason(asked: EmulatorRequestInfo, token: str) -> str:
     """Return why the emulator must reject a request, or ``""`` if the request is allowed."""
     hosts = asked.headers.get("host", ())
-    if len(hosts) != 1 or not _is_ours(hosts[0]):
+    if len(hosts) != 1 or not _is_local_host(hosts[0]):
         return "this emulator does not answer to that host name"
     if "origin" in asked.headers:
         return "web pages may not ask this emulator"
-    if (asked.method, asked.path) == ("GET", HEALTH):
+    if (asked.method, asked.path) == ("GET", HEALTH_PATH):
         return ""
     shown = (
-        *asked.headers.get(HEADER, ()),
+        *asked.headers.get(TOKEN_HEADER, ()),
         # An ECS task sends the token in this header when it requests its role's credentials.
         *asked.headers.get("authorization", ()),
         *parse_qs(asked.query).get("X-Amz-Security-Token", ()),
@@ -89,40 +96,40 @@ def objection_to(asked: Asked, token: str) -> str:
     return ""
 
 
-def _is_ours(host: str) -> bool:
+def _is_local_host(host: str) -> bool:
     name = host.partition(":")[0].lower()
-    return Listen().answers_to(host) or name.endswith(LOCAL_NAMES)
+    return ListenConfig().answers_to(host) or name.endswith(LOCALHOST_SUFFIX)
 
 
-def guarded(application: Application, token: str) -> Application:
+def with_token_auth(application: Application, token: str) -> Application:
     """Wrap an ASGI ``application`` so that it receives only authorised requests."""
 
     async def guard(scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] not in ("http", "websocket"):
             await application(scope, receive, send)
             return
-        asked = _asked(scope)
-        why = objection_to(asked, token)
+        asked = _request_info(scope)
+        why = rejection_reason(asked, token)
         if not why:
             await application(scope, receive, send)
         elif scope["type"] == "websocket":
             await receive()
             await send({"type": "websocket.close", "code": 1008, "reason": why})
         else:
-            await _refuse(send, why, json_is_spoken="x-amz-target" in asked.headers)
+            await _send_access_denied(send, why, json_is_spoken="x-amz-target" in asked.headers)
 
     return guard
 
 
-def _asked(scope: Scope) -> Asked:
+def _request_info(scope: Scope) -> EmulatorRequestInfo:
     headers: dict[str, list[str]] = {}
     for name, value in scope["headers"]:
         headers.setdefault(name.decode("latin-1").lower(), []).append(value.decode("latin-1"))
     query = scope.get("query_string", b"").decode("latin-1")
-    return Asked(scope.get("method", ""), scope["path"], query, headers)
+    return EmulatorRequestInfo(scope.get("method", ""), scope["path"], query, headers)
 
 
-async def _refuse(send: Send, why: str, *, json_is_spoken: bool) -> None:
+async def _send_access_denied(send: Send, why: str, *, json_is_spoken: bool) -> None:
     """Send AccessDenied as JSON or XML, whichever the client uses, so that it can show the reason."""
     if json_is_spoken:
         media, text = b"application/json", json.dumps({"__type": "AccessDenied", "message": why})

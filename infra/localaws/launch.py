@@ -14,12 +14,12 @@ from pathlib import Path
 
 import msgspec
 
-from engine.core.process.parent_watch import dying_with
+from engine.core.process.parent_watch import die_with_parent_hook
 from infra.localaws.auth import new_token
 
-__all__ = ["LOG", "Birth", "LocalAwsFailed"]
+__all__ = ["LOG", "EmulatorLaunch", "LocalAwsFailed"]
 
-READY_WITHIN_S = 60.0
+READY_TIMEOUT_S = 60.0
 """Startup timeout. Startup takes about a second on an idle machine (measured 0.8-1.1 s)."""
 LOG = "emulator.log"
 REPOSITORY = Path(__file__).resolve().parents[2]
@@ -29,7 +29,7 @@ class LocalAwsFailed(Exception):
     """The emulator did not start. The message points to its log."""
 
 
-class _Health(msgspec.Struct):
+class _EmulatorHealth(msgspec.Struct):
     """The field that is read from the emulator's health endpoint."""
 
     edition: str = ""
@@ -42,7 +42,7 @@ def _free_port() -> int:
 
 
 @dataclass(frozen=True)
-class Birth:
+class EmulatorLaunch:
     """One attempt to start an emulator."""
 
     folder: Path
@@ -51,7 +51,7 @@ class Birth:
     """A unique ID that the health endpoint echoes, to detect another process on the port."""
 
     @classmethod
-    def of(cls, folder: Path) -> "Birth":
+    def of(cls, folder: Path) -> "EmulatorLaunch":
         """Prepare a launch: create the directory ``folder``, write a new token and pick a free port."""
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         new_token(folder)
@@ -71,7 +71,7 @@ class Birth:
                 stdout=output,
                 stderr=output,
                 cwd=REPOSITORY,
-                preexec_fn=dying_with(os.getpid()),
+                preexec_fn=die_with_parent_hook(os.getpid()),
                 start_new_session=True,
             )
 
@@ -98,13 +98,13 @@ class Birth:
         Raises:
             LocalAwsFailed: Neither happened in time.
         """
-        deadline = time.monotonic() + READY_WITHIN_S
+        deadline = time.monotonic() + READY_TIMEOUT_S
         # The emulator is a separate process with no readiness signal, so poll its health endpoint.
         while lives():
             if self._answers():
                 return True
             if time.monotonic() > deadline:
-                raise LocalAwsFailed(f"the emulator did not answer within {READY_WITHIN_S:.0f} s")
+                raise LocalAwsFailed(f"the emulator did not answer within {READY_TIMEOUT_S:.0f} s")
             time.sleep(0.05)
         return False
 
@@ -114,5 +114,5 @@ class Birth:
             contextlib.suppress(OSError, msgspec.DecodeError),
             urllib.request.urlopen(page, timeout=2) as answer,
         ):
-            return msgspec.json.decode(answer.read(), type=_Health).edition == self.name
+            return msgspec.json.decode(answer.read(), type=_EmulatorHealth).edition == self.name
         return False

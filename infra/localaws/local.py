@@ -2,7 +2,7 @@
 
 There are two modes. ``LocalAws``, for tests, stops at the end of its context or when its parent
 dies. ``start_local_aws``, for ``main.py deploy``, starts an emulator that outlives the command.
-That one is found by its directory and stopped with ``end_local_aws``.
+That one is found by its directory and stopped with ``stop_local_aws``.
 """
 
 import asyncio
@@ -21,17 +21,17 @@ import msgspec
 from engine.core.io.files import replace_file
 from infra.environments import LOCAL_ACCOUNT
 from infra.localaws.auth import token_of
-from infra.localaws.launch import LOG, Birth, LocalAwsFailed
+from infra.localaws.launch import LOG, EmulatorLaunch, LocalAwsFailed
 from infra.target import AwsClient
-from infra.tools import node
+from infra.tools import node_binary
 
 __all__ = [
     "LocalAws",
     "LocalAwsFailed",
-    "Running",
-    "end_local_aws",
+    "RunningEmulator",
     "find_local_aws",
     "start_local_aws",
+    "stop_local_aws",
 ]
 
 REGION = "us-east-1"
@@ -40,12 +40,12 @@ STOP_GRACE_S = 3.0
 
 Ministack does not exit by itself once a Lambda has run (measured).
 """
-RECORD = "emulator.json"
+RECORD_FILE = "emulator.json"
 START_TRIES = 3
 """Number of start attempts, because another process can take the port just after it is chosen."""
 
 
-class _Record(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class _EmulatorRecord(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The process record of a detached emulator, stored in its directory."""
 
     pid: int
@@ -58,7 +58,7 @@ class _Record(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 @dataclass(frozen=True)
-class Running:
+class RunningEmulator:
     """A running emulator that accepts requests."""
 
     folder: Path
@@ -101,7 +101,7 @@ class Running:
             # The CDK's template validation takes half of the synthesis time. The tests validate
             # these same templates, and deployments to a real account always do.
             "CDK_VALIDATION": "false",
-            "JSII_NODE": str(node()),
+            "JSII_NODE": str(node_binary()),
         }
 
     def client(self, service: str) -> AwsClient:
@@ -129,23 +129,23 @@ class LocalAws:
         self._folder = folder
         self._process: subprocess.Popen[bytes] | None = None
 
-    async def __aenter__(self) -> Running:
+    async def __aenter__(self) -> RunningEmulator:
         """Start the emulator and wait until it responds.
 
         Raises:
             LocalAwsFailed: The emulator did not start.
         """
         for _ in range(START_TRIES):
-            birth = Birth.of(self._folder)
+            birth = EmulatorLaunch.of(self._folder)
             self._process = process = birth.tied()
             try:
-                came = await asyncio.to_thread(birth.ready, partial(_runs, process))
+                came = await asyncio.to_thread(birth.ready, partial(_is_running, process))
             except BaseException:
-                await asyncio.to_thread(_end, process)
+                await asyncio.to_thread(_terminate, process)
                 raise
             if came:
-                return Running(self._folder, process.pid, birth.port)
-        raise LocalAwsFailed(_why_not(self._folder))
+                return RunningEmulator(self._folder, process.pid, birth.port)
+        raise LocalAwsFailed(_failure_message(self._folder))
 
     async def __aexit__(
         self,
@@ -155,10 +155,10 @@ class LocalAws:
     ) -> None:
         """Stop the emulator and all of its tasks."""
         if self._process is not None:
-            await asyncio.to_thread(_end, self._process)
+            await asyncio.to_thread(_terminate, self._process)
 
 
-def start_local_aws(folder: Path) -> Running:
+def start_local_aws(folder: Path) -> RunningEmulator:
     """Return the emulator in ``folder``, starting it if needed. It outlives this process.
 
     Raises:
@@ -168,52 +168,52 @@ def start_local_aws(folder: Path) -> Running:
     if found is not None:
         return found
     for _ in range(START_TRIES):
-        birth = Birth.of(folder)
+        birth = EmulatorLaunch.of(folder)
         pid = birth.kept()
-        started = _started(pid)
+        started = _start_ticks(pid)
         if started is None:
             continue
-        record = _Record(pid, started, birth.port)
-        replace_file(folder / RECORD, msgspec.json.encode(record))
+        record = _EmulatorRecord(pid, started, birth.port)
+        replace_file(folder / RECORD_FILE, msgspec.json.encode(record))
         try:
-            came = birth.ready(partial(_lives, record))
+            came = birth.ready(partial(_is_alive, record))
         except BaseException:
-            end_local_aws(folder)
+            stop_local_aws(folder)
             raise
         if came:
-            return Running(folder, pid, birth.port)
-    end_local_aws(folder)
-    raise LocalAwsFailed(_why_not(folder))
+            return RunningEmulator(folder, pid, birth.port)
+    stop_local_aws(folder)
+    raise LocalAwsFailed(_failure_message(folder))
 
 
-def find_local_aws(folder: Path) -> Running | None:
+def find_local_aws(folder: Path) -> RunningEmulator | None:
     """Return the emulator that ``start_local_aws`` started in ``folder``, or None if it is not running."""
-    record = _record(folder)
-    if record is None or not _lives(record):
+    record = _read_record(folder)
+    if record is None or not _is_alive(record):
         return None
-    return Running(folder, record.pid, record.port)
+    return RunningEmulator(folder, record.pid, record.port)
 
 
-def end_local_aws(folder: Path) -> bool:
+def stop_local_aws(folder: Path) -> bool:
     """Stop the emulator in ``folder`` and all of its tasks. Return False if it was not running."""
-    record = _record(folder)
+    record = _read_record(folder)
     if record is None:
         return False
-    lived = _lives(record)
+    lived = _is_alive(record)
     if lived:
         _signal(record, signal.SIGTERM)
         deadline = time.monotonic() + STOP_GRACE_S
-        while time.monotonic() < deadline and _lives(record):
+        while time.monotonic() < deadline and _is_alive(record):
             time.sleep(0.05)
         _signal(record, signal.SIGKILL)
         # Its Lambda processes exit by themselves shortly after the emulator does.
-        while time.monotonic() < deadline + STOP_GRACE_S and _works_in(folder):
+        while time.monotonic() < deadline + STOP_GRACE_S and _has_process_in(folder):
             time.sleep(0.05)
-    (folder / RECORD).unlink(missing_ok=True)
+    (folder / RECORD_FILE).unlink(missing_ok=True)
     return lived
 
 
-def _works_in(folder: Path) -> bool:
+def _has_process_in(folder: Path) -> bool:
     """Check whether any process runs a file from ``folder``, as the emulator's Lambdas do."""
     inside = f"\0{folder}/".encode()
     for command in Path("/proc").glob("[0-9]*/cmdline"):
@@ -223,15 +223,15 @@ def _works_in(folder: Path) -> bool:
     return False
 
 
-def _record(folder: Path) -> _Record | None:
+def _read_record(folder: Path) -> _EmulatorRecord | None:
     """Read the emulator record in ``folder``. Return None if it is missing or invalid."""
     try:
-        return msgspec.json.decode((folder / RECORD).read_bytes(), type=_Record)
+        return msgspec.json.decode((folder / RECORD_FILE).read_bytes(), type=_EmulatorRecord)
     except (OSError, msgspec.DecodeError):
         return None
 
 
-def _started(pid: int) -> int | None:
+def _start_ticks(pid: int) -> int | None:
     """Return a process's start time in clock ticks since boot, or None if it is not running."""
     try:
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
@@ -240,22 +240,22 @@ def _started(pid: int) -> int | None:
     return None if fields[0] in "ZX" else int(fields[19])
 
 
-def _lives(record: _Record) -> bool:
-    return _started(record.pid) == record.started
+def _is_alive(record: _EmulatorRecord) -> bool:
+    return _start_ticks(record.pid) == record.started
 
 
-def _signal(record: _Record, number: signal.Signals) -> None:
+def _signal(record: _EmulatorRecord, number: signal.Signals) -> None:
     """Send a signal to the recorded process, but not to another process that has reused its PID."""
-    if _lives(record):
+    if _is_alive(record):
         with contextlib.suppress(ProcessLookupError):
             os.kill(record.pid, number)
 
 
-def _runs(process: subprocess.Popen[bytes]) -> bool:
+def _is_running(process: subprocess.Popen[bytes]) -> bool:
     return process.poll() is None
 
 
-def _end(process: subprocess.Popen[bytes]) -> None:
+def _terminate(process: subprocess.Popen[bytes]) -> None:
     """Send SIGTERM, wait for the grace period, then send SIGKILL."""
     process.terminate()
     try:
@@ -265,7 +265,7 @@ def _end(process: subprocess.Popen[bytes]) -> None:
         process.wait()
 
 
-def _why_not(folder: Path) -> str:
+def _failure_message(folder: Path) -> str:
     try:
         last = (folder / LOG).read_text(errors="replace").strip().splitlines()[-1:]
     except OSError:

@@ -11,47 +11,54 @@ from typing import NamedTuple
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from engine.core.aws.clients import code_of
+from engine.core.aws.clients import error_code
 from engine.core.aws.metrics_publisher import CERTIFICATE, CLUSTER, HEARTBEAT_KEY
 from engine.core.codec import Malformed
 from engine.core.types import AuthorId, Digest
-from engine.stream.saved_engines import Engines, Known
-from infra.deploy.cloud import Cloud, CloudFailed
+from engine.stream.saved_engines import SavedEngine, SavedEngines
+from infra.deploy.cloud import AwsAccountClient, CloudFailed
 from infra.environments import ACCOUNTS_FILE, NAMES, Environment
-from infra.names import Names
-from infra.operator_key import own_entry
+from infra.names import ResourceNames
+from infra.operator_key import local_operator_entry
 
-__all__ = ["Heard", "NotThere", "acquaint", "before_founding", "hear", "port_of"]
+__all__ = [
+    "DeployedEngineIdentity",
+    "EngineNotDeployed",
+    "operator_setup_hint",
+    "read_engine_identity",
+    "register_engine",
+    "tunnel_port",
+]
 
-SILENT_S = 60.0
+MAX_HEARTBEAT_AGE_S = 60.0
 """Maximum heartbeat age, the same as in the health check. A live engine sends one every 15 s."""
 FIRST_PORT = 8710
 
 
-class NotThere(CloudFailed):
+class EngineNotDeployed(CloudFailed):
     """Nothing is deployed, or no engine has ever sent a heartbeat."""
 
 
-class Heard(NamedTuple):
+class DeployedEngineIdentity(NamedTuple):
     """The cluster ID and TLS certificate that an engine publishes in its heartbeat."""
 
     cluster: Digest
     certificate: str
 
 
-def port_of(place: Environment) -> int:
+def tunnel_port(place: Environment) -> int:
     """Return the local port of the tunnel to ``place``. It is fixed, so that it can be saved."""
     return FIRST_PORT + NAMES.index(place.name)
 
 
-def hear(cloud: Cloud, place: Environment) -> Heard:
+def read_engine_identity(cloud: AwsAccountClient, place: Environment) -> DeployedEngineIdentity:
     """Read the engine's identity from its latest heartbeat.
 
     Raises:
-        NotThere: Nothing is deployed.
+        EngineNotDeployed: Nothing is deployed.
         CloudFailed: The heartbeat is stale, or the build is too old to accept UI clients.
     """
-    names = Names(place)
+    names = ResourceNames(place)
     try:
         item = (
             cloud.client("dynamodb")
@@ -61,39 +68,45 @@ def hear(cloud: Cloud, place: Environment) -> Heard:
             .get("Item")
         )
     except (ClientError, BotoCoreError) as error:
-        if isinstance(error, ClientError) and code_of(error) == "ResourceNotFoundException":
-            raise NotThere(f"nothing is deployed: main.py deploy apply {place.name}") from None
+        if isinstance(error, ClientError) and error_code(error) == "ResourceNotFoundException":
+            raise EngineNotDeployed(
+                f"nothing is deployed: main.py deploy apply {place.name}"
+            ) from None
         raise CloudFailed(f"the engine's heartbeat cannot be read: {error}") from None
     if item is None:
-        raise NotThere(f"no engine was heard there yet: main.py deploy health {place.name}")
+        raise EngineNotDeployed(
+            f"no engine was heard there yet: main.py deploy health {place.name}"
+        )
     silent_s = time.time() - int(item["at_ms"]["N"]) / 1000
-    if silent_s > SILENT_S:
+    if silent_s > MAX_HEARTBEAT_AGE_S:
         raise CloudFailed(
             f"the engine was last heard {silent_s / 60:.0f} minutes ago: main.py deploy health "
             f"{place.name} says why; after a pause: main.py deploy resume {place.name}"
         )
     if CERTIFICATE not in item:
         raise CloudFailed(f"its build lets no screens in: main.py deploy apply {place.name}")
-    return Heard(Digest(bytes.fromhex(item[CLUSTER]["S"])), item[CERTIFICATE]["S"])
+    return DeployedEngineIdentity(Digest(bytes.fromhex(item[CLUSTER]["S"])), item[CERTIFICATE]["S"])
 
 
-def acquaint(place: Environment, heard: Heard, engines: Engines) -> None:
+def register_engine(
+    place: Environment, heard: DeployedEngineIdentity, engines: SavedEngines
+) -> None:
     """Save the engine of ``place`` under the environment's prefix, for later use with ``--connect``.
 
     Raises:
         Malformed: The swarm does not have this user's key. The message explains how to add it.
     """
-    name, url = Names(place).prefix, f"wss://127.0.0.1:{port_of(place)}"
+    name, url = ResourceNames(place).prefix, f"wss://127.0.0.1:{tunnel_port(place)}"
     before = engines.read(name) if name in engines.names() else None
-    person = before.person if before is not None else _person(place, engines)
-    known = Known(url, person, heard.cluster, heard.certificate)
+    person = before.person if before is not None else _operator_name(place, engines)
+    known = SavedEngine(url, person, heard.cluster, heard.certificate)
     if known != before:
         engines.describe(name, known)
 
 
-def _person(place: Environment, engines: Engines) -> AuthorId:
+def _operator_name(place: Environment, engines: SavedEngines) -> AuthorId:
     """Return the name under which this user was an operator when the swarm was bootstrapped."""
-    user, key = own_entry(place, engines)
+    user, key = local_operator_entry(place, engines)
     for name, known in place.owner.operators.items():
         if known == key:
             return AuthorId(name)
@@ -111,9 +124,9 @@ def _person(place: Environment, engines: Engines) -> AuthorId:
     )
 
 
-def before_founding(place: Environment, engines: Engines) -> str:
+def operator_setup_hint(place: Environment, engines: SavedEngines) -> str:
     """Explain how this user can become an initial operator, or return ``""`` if already one."""
-    user, key = own_entry(place, engines)
+    user, key = local_operator_entry(place, engines)
     if place.emulated or key in place.owner.operators.values():
         return ""
     return (

@@ -21,20 +21,20 @@ from typing import Any, NamedTuple
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from engine.core.aws.clients import code_of
-from infra.deploy.cloud import Cloud, CloudFailed
-from infra.names import FORWARDING, STREAM_PORT, Names
+from engine.core.aws.clients import error_code
+from infra.deploy.cloud import AwsAccountClient, CloudFailed
+from infra.names import PORT_FORWARDING_DOCUMENT, STREAM_PORT, ResourceNames
 from infra.target import AwsClient
 
 __all__ = [
     "PLUGIN",
-    "Forwarding",
-    "Way",
-    "find_way",
+    "PortForwardingSession",
+    "TunnelNetwork",
+    "find_tunnel_network",
+    "open_tunnel",
     "require_plugin",
-    "run_task",
-    "session_through",
-    "tunnel",
+    "run_task_request",
+    "start_session_request",
 ]
 
 PLUGIN = "session-manager-plugin"
@@ -42,7 +42,7 @@ PLUGIN_PAGE = (
     "https://docs.aws.amazon.com/systems-manager/latest/userguide/"
     "session-manager-working-with-install-plugin.html"
 )
-ANSWER = "AWS_SSM_START_SESSION_RESPONSE"
+SESSION_RESPONSE_VARIABLE = "AWS_SSM_START_SESSION_RESPONSE"
 """The environment variable that passes the session token to the plugin.
 
 In an argument, every local user could see it.
@@ -54,29 +54,29 @@ PROBE_EVERY_S = 20.0
 PROBE_TIMEOUT_S = 10.0
 MAX_FAILED_PROBES = 3
 """After this many in a row the session is dead. The plugin keeps running if it cannot resume one."""
-HERE = "127.0.0.1"
-STARTS_WITHIN_S = 300.0
+LOCALHOST = "127.0.0.1"
+TASK_START_TIMEOUT_S = 300.0
 """Timeout for the task to start. It takes about 30 s, or longer on the first image pull."""
-OPENS_WITHIN_S = 60.0
-AGAIN_S = 2.0
+OPEN_TIMEOUT_S = 60.0
+RECONNECT_DELAY_S = 2.0
 """Delay before a new session.
 
 Sessions end on timeouts or network loss, and UI clients reconnect by themselves.
 """
-MOST_IN_VAIN = 5
+MAX_FAILED_SESSIONS = 5
 """After this many sessions in a row fail to start, the task is assumed to be gone."""
-GONE = ("ClusterNotFoundException", "InvalidParameterException")
+TASK_GONE_ERRORS = ("ClusterNotFoundException", "InvalidParameterException")
 """The errors that ECS returns when asked to stop a task that no longer exists."""
 
 
-class Way(NamedTuple):
+class TunnelNetwork(NamedTuple):
     """The subnet and security group for a tunnel task, from the Tunnel stack's outputs."""
 
     subnet: str
     group: str
 
 
-def run_task(names: Names, way: Way, port: int) -> dict[str, Any]:
+def run_task_request(names: ResourceNames, way: TunnelNetwork, port: int) -> dict[str, Any]:
     """Return the ECS ``RunTask`` parameters for a tunnel on the local ``port``. No I/O."""
     asked: dict[str, Any] = {
         "cluster": names.tunnel,
@@ -93,19 +93,21 @@ def run_task(names: Names, way: Way, port: int) -> dict[str, Any]:
     }
     if names.environment.emulated:
         # In the emulator, the task does the forwarding that Systems Manager does on AWS.
-        command = [f"{HERE}:{port}", f"{names.host('engine')}:{STREAM_PORT}"]
+        command = [f"{LOCALHOST}:{port}", f"{names.host('engine')}:{STREAM_PORT}"]
         asked["overrides"] = {"containerOverrides": [{"name": "tunnel", "command": command}]}
     return asked
 
 
-def session_through(task: str, runtime: str, names: Names, port: int) -> dict[str, Any]:
+def start_session_request(
+    task: str, runtime: str, names: ResourceNames, port: int
+) -> dict[str, Any]:
     """Return the ``StartSession`` parameters that forward the local ``port`` through a task.
 
     No I/O.
     """
     return {
         "Target": f"ecs:{names.tunnel}_{task}_{runtime}",
-        "DocumentName": FORWARDING,
+        "DocumentName": PORT_FORWARDING_DOCUMENT,
         "Parameters": {
             "host": [names.host("engine")],
             "portNumber": [str(STREAM_PORT)],
@@ -114,7 +116,7 @@ def session_through(task: str, runtime: str, names: Names, port: int) -> dict[st
     }
 
 
-def find_way(cloud: Cloud, names: Names) -> Way:
+def find_tunnel_network(cloud: AwsAccountClient, names: ResourceNames) -> TunnelNetwork:
     """Return the subnet and security group of an environment's tunnel.
 
     Raises:
@@ -125,7 +127,7 @@ def find_way(cloud: Cloud, names: Names) -> Way:
         raise CloudFailed(
             f"what is deployed lets no screens in: main.py deploy apply {names.environment.name}"
         )
-    return Way(found["TunnelSubnet"], found["TunnelGroup"])
+    return TunnelNetwork(found["TunnelSubnet"], found["TunnelGroup"])
 
 
 def require_plugin() -> None:
@@ -148,8 +150,8 @@ def require_plugin() -> None:
 
 
 @contextmanager
-def tunnel(
-    cloud: Cloud, names: Names, port: int, log: Path, tell: Callable[[str], None]
+def open_tunnel(
+    cloud: AwsAccountClient, names: ResourceNames, port: int, log: Path, tell: Callable[[str], None]
 ) -> Generator[None]:
     """Forward the local ``port`` to the engine's state stream inside the context.
 
@@ -163,32 +165,32 @@ def tunnel(
     Raises:
         CloudFailed: The tunnel could not be opened. The message gives the reason.
     """
-    way = find_way(cloud, names)
+    way = find_tunnel_network(cloud, names)
     ecs = cloud.client("ecs")
-    with _noted(log.with_suffix(".task"), names) as note:
-        _end(ecs, names, note, tell, "a task that an earlier screen has left behind")
+    with _task_record(log.with_suffix(".task"), names) as note:
+        _stop_task(ecs, names, note, tell, "a task that an earlier screen has left behind")
         tell("starting a task that screens reach the engine through; it ends with this command")
         try:
-            with _undisturbed():
-                task = _started(ecs, run_task(names, way, port))
+            with _defer_signals():
+                task = _start_task(ecs, run_task_request(names, way, port))
                 note.write_text(task)
             runtime = _until_running(cloud, names, task)
             with contextlib.ExitStack() as open_:
                 forwarding = None
                 if not names.environment.emulated:
-                    session = session_through(task.rpartition("/")[2], runtime, names, port)
-                    forwarding = Forwarding(cloud, session, log)
+                    session = start_session_request(task.rpartition("/")[2], runtime, names, port)
+                    forwarding = PortForwardingSession(cloud, session, log)
                     open_.enter_context(forwarding.kept())
                 _until_open(port, forwarding)
                 yield
                 if forwarding is not None and forwarding.given_up:
                     tell(f"the way to the engine was lost: {forwarding.why}")
         finally:
-            _end(ecs, names, note, tell, "the task")
+            _stop_task(ecs, names, note, tell, "the task")
 
 
 @contextmanager
-def _noted(note: Path, names: Names) -> Generator[Path]:
+def _task_record(note: Path, names: ResourceNames) -> Generator[Path]:
     """Lock and yield the file with the task's ARN, which lets a later tunnel stop an orphaned task.
 
     Raises:
@@ -206,7 +208,7 @@ def _noted(note: Path, names: Names) -> Generator[Path]:
 
 
 @contextmanager
-def _undisturbed() -> Generator[None]:
+def _defer_signals() -> Generator[None]:
     """Defer termination signals, because a task cannot be stopped until its ARN is known."""
     came: list[int] = []
     before = {
@@ -222,7 +224,7 @@ def _undisturbed() -> Generator[None]:
         signal.raise_signal(number)
 
 
-def _started(ecs: AwsClient, asked: dict[str, Any]) -> str:
+def _start_task(ecs: AwsClient, asked: dict[str, Any]) -> str:
     try:
         answer = ecs.run_task(**asked)
     except (ClientError, BotoCoreError) as error:
@@ -232,14 +234,16 @@ def _started(ecs: AwsClient, asked: dict[str, Any]) -> str:
     return str(answer["tasks"][0]["taskArn"])
 
 
-def _end(ecs: AwsClient, names: Names, note: Path, tell: Callable[[str], None], which: str) -> None:
+def _stop_task(
+    ecs: AwsClient, names: ResourceNames, note: Path, tell: Callable[[str], None], which: str
+) -> None:
     """Stop the task whose ARN is in the file ``note``, if there is one."""
     if not (task := note.read_text()):
         return
     try:
         ecs.stop_task(cluster=names.tunnel, task=task, reason="nobody looks any more")
     except (ClientError, BotoCoreError) as error:
-        if not isinstance(error, ClientError) or code_of(error) not in GONE:
+        if not isinstance(error, ClientError) or error_code(error) not in TASK_GONE_ERRORS:
             tell(
                 f"{which} could not be ended: {error}; the next main.py deploy screens "
                 f"{names.environment.name} does it, or the task itself eight hours after its start"
@@ -249,13 +253,13 @@ def _end(ecs: AwsClient, names: Names, note: Path, tell: Callable[[str], None], 
     tell(f"{which} has ended")
 
 
-def _until_running(cloud: Cloud, names: Names, task: str) -> str:
+def _until_running(cloud: AwsAccountClient, names: ResourceNames, task: str) -> str:
     """Wait until the task accepts sessions, and return its container's runtime ID.
 
     Raises:
         CloudFailed: The task stopped or did not start in time.
     """
-    deadline = time.monotonic() + STARTS_WITHIN_S
+    deadline = time.monotonic() + TASK_START_TIMEOUT_S
     while time.monotonic() < deadline:
         try:
             tasks = cloud.client("ecs").describe_tasks(cluster=names.tunnel, tasks=[task])["tasks"]
@@ -273,28 +277,28 @@ def _until_running(cloud: Cloud, names: Names, task: str) -> str:
             return str(container.get("runtimeId", ""))
         time.sleep(cloud.poll_s)
     raise CloudFailed(
-        f"the tunnel's task did not come up in {STARTS_WITHIN_S:.0f} s: has the net a way to AWS? "
+        f"the tunnel's task did not come up in {TASK_START_TIMEOUT_S:.0f} s: has the net a way to AWS? "
         f"(a paused environment has none: main.py deploy resume {names.environment.name})"
     )
 
 
-def _until_open(port: int, forwarding: "Forwarding | None") -> None:
+def _until_open(port: int, forwarding: "PortForwardingSession | None") -> None:
     """Wait until the local ``port`` accepts connections."""
-    deadline = time.monotonic() + OPENS_WITHIN_S
+    deadline = time.monotonic() + OPEN_TIMEOUT_S
     while time.monotonic() < deadline:
-        with contextlib.suppress(OSError), socket.create_connection((HERE, port), 1):
+        with contextlib.suppress(OSError), socket.create_connection((LOCALHOST, port), 1):
             return
         if forwarding is not None and forwarding.given_up:
             raise CloudFailed(f"no way through the tunnel: {forwarding.why}")
         time.sleep(0.1)
     why = forwarding.why if forwarding is not None else ""
-    raise CloudFailed(f"port {port} did not open in {OPENS_WITHIN_S:.0f} s {why}".rstrip())
+    raise CloudFailed(f"port {port} did not open in {OPEN_TIMEOUT_S:.0f} s {why}".rstrip())
 
 
-class Forwarding:
+class PortForwardingSession:
     """Keeps a Systems Manager port forwarding session open, reconnecting when it ends."""
 
-    def __init__(self, cloud: Cloud, session: dict[str, Any], log: Path) -> None:
+    def __init__(self, cloud: AwsAccountClient, session: dict[str, Any], log: Path) -> None:
         """Use the ``session`` parameters for every connection, and write the plugin's output to ``log``."""
         self._ssm = cloud.client("ssm")
         self._request = session
@@ -316,16 +320,16 @@ class Forwarding:
             self._over.set()
             if self._plugin is not None:
                 self._plugin.terminate()
-            thread.join(AGAIN_S)
+            thread.join(RECONNECT_DELAY_S)
 
     def _keep(self) -> None:
         in_vain = 0
-        while not self._over.is_set() and in_vain < MOST_IN_VAIN:
+        while not self._over.is_set() and in_vain < MAX_FAILED_SESSIONS:
             try:
                 in_vain = 0 if self._session() else in_vain + 1
             except (ClientError, BotoCoreError, OSError) as error:
                 self.why, in_vain = str(error), in_vain + 1
-            self._over.wait(AGAIN_S)
+            self._over.wait(RECONNECT_DELAY_S)
         self.given_up = not self._over.is_set()
 
     def _session(self) -> bool:
@@ -336,11 +340,18 @@ class Forwarding:
         answer = self._ssm.start_session(**self._request)
         opens = {name: answer[name] for name in ("SessionId", "TokenValue", "StreamUrl")}
         meta = self._ssm.meta
-        argv = [PLUGIN, ANSWER, meta.region_name, "StartSession", "", json.dumps(self._request)]
+        argv = [
+            PLUGIN,
+            SESSION_RESPONSE_VARIABLE,
+            meta.region_name,
+            "StartSession",
+            "",
+            json.dumps(self._request),
+        ]
         with self._log.open("wb") as said:
             self._plugin = subprocess.Popen(
                 [*argv, meta.endpoint_url],
-                env={**os.environ, ANSWER: json.dumps(opens)},
+                env={**os.environ, SESSION_RESPONSE_VARIABLE: json.dumps(opens)},
                 stdin=subprocess.DEVNULL,
                 stdout=said,
                 stderr=said,
@@ -353,7 +364,7 @@ class Forwarding:
         code = self._supervise(self._plugin)
         last = self._log.read_text(errors="replace").strip().splitlines()[-1:]
         self.why = f"{PLUGIN} ended with {code}: {' '.join(last) or 'no word'} (see {self._log})"
-        return time.monotonic() - began > OPENS_WITHIN_S
+        return time.monotonic() - began > OPEN_TIMEOUT_S
 
     def _supervise(self, plugin: subprocess.Popen[bytes]) -> int:
         """Wait for ``plugin`` and return its exit code. Kill it if its port stops forwarding."""
@@ -372,7 +383,7 @@ def _is_forwarding(port: int) -> bool:
     Closing the connection counts as a response.
     """
     try:
-        with socket.create_connection((HERE, port), PROBE_TIMEOUT_S) as connection:
+        with socket.create_connection((LOCALHOST, port), PROBE_TIMEOUT_S) as connection:
             connection.sendall(b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
             connection.recv(1)
     except ConnectionResetError:

@@ -10,16 +10,16 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from infra.environments import Environment
-from infra.names import Names
+from infra.names import ResourceNames
 
-__all__ = ["GITHUB", "account_objection", "once_objection"]
+__all__ = ["GITHUB", "account_settings_problem", "singleton_problem"]
 
 GITHUB = "token.actions.githubusercontent.com"
 AwsClient = Any
 """boto3 creates its client classes at run time, so there is no static type."""
 
 
-def account_objection(environment: Environment, client: Callable[[str], AwsClient]) -> str:
+def account_settings_problem(environment: Environment, client: Callable[[str], AwsClient]) -> str:
     """Return why a deployment would conflict with an account-wide setting, or ``""`` if it would not.
 
     Raises:
@@ -27,29 +27,29 @@ def account_objection(environment: Environment, client: Callable[[str], AwsClien
     """
     if environment.emulated:
         return ""
-    names, owner = Names(environment), environment.owner
+    names, owner = ResourceNames(environment), environment.owner
     formation = client("cloudformation")
     if owner.repository:
         known = client("iam").list_open_id_connect_providers()["OpenIDConnectProviderList"]
-        objection = once_objection(
+        objection = singleton_problem(
             f"[{environment.name}] github_provider",
             "GitHub's identity provider",
             wanted=owner.github_provider is not False,
             there=any(entry["Arn"].endswith(f"/{GITHUB}") for entry in known),
-            ours=_made_by(formation, names.stack("Security"), "AWS::IAM::OIDCProvider"),
+            ours=_stack_has_resource(formation, names.stack("Security"), "AWS::IAM::OIDCProvider"),
         )
         if objection:
             return objection
-    return once_objection(
+    return singleton_problem(
         f"[{environment.name}] api_log_role",
         "API Gateway's role for logs",
         wanted=owner.api_log_role is not False,
         there=bool(client("apigateway").get_account().get("cloudwatchRoleArn")),
-        ours=_made_by(formation, names.stack("Api"), "AWS::ApiGateway::Account"),
+        ours=_stack_has_resource(formation, names.stack("Api"), "AWS::ApiGateway::Account"),
     )
 
 
-def once_objection(setting: str, what: str, *, wanted: bool, there: bool, ours: bool) -> str:
+def singleton_problem(setting: str, what: str, *, wanted: bool, there: bool, ours: bool) -> str:
     """Return the problem with creating or not creating an account-wide resource, or ``""``. No I/O.
 
     Args:
@@ -68,7 +68,7 @@ def once_objection(setting: str, what: str, *, wanted: bool, there: bool, ours: 
     return ""
 
 
-def _made_by(formation: AwsClient, stack: str, kind: str) -> bool:
+def _stack_has_resource(formation: AwsClient, stack: str, kind: str) -> bool:
     """Check whether a stack has a resource of the type ``kind``. A missing stack has none."""
     try:
         pages = list(formation.get_paginator("list_stack_resources").paginate(StackName=stack))

@@ -11,14 +11,14 @@ from aws_cdk import aws_lambda as lambda_
 from aws_cdk import aws_logs as logs
 from aws_cdk import aws_secretsmanager as secretsmanager
 
-from infra.stacks.context import Part, explain
+from infra.stacks.context import StackContext, suppress_rule
 from infra.stacks.function import add_function
-from infra.stacks.monitoring import METRICS, UNHEALTHY, Monitoring
-from infra.stacks.security import Security
-from infra.stacks.storage import Storage
-from infra.stacks.streams import Streams, retention
+from infra.stacks.monitoring import METRICS, UNHEALTHY, MonitoringStack
+from infra.stacks.security import SecurityStack
+from infra.stacks.storage import StorageStack
+from infra.stacks.streams import StreamsStack, log_retention
 
-__all__ = ["Api", "build_api"]
+__all__ = ["ApiStack", "build_api"]
 
 WEBSOCKET_STAGE = "live"
 REQUESTS_PER_S = 50
@@ -30,15 +30,19 @@ ACCESS_LOG = (
 
 
 @dataclass(frozen=True)
-class Api:
+class ApiStack:
     """The parts of the Api stack that other stacks use."""
 
     stack: cdk.Stack
 
 
 def build_api(
-    part: Part, security: Security, storage: Storage, streams: Streams, monitoring: Monitoring
-) -> Api:
+    part: StackContext,
+    security: SecurityStack,
+    storage: StorageStack,
+    streams: StreamsStack,
+    monitoring: MonitoringStack,
+) -> ApiStack:
     """Create the Api stack: two Lambda functions behind an HTTP API and one behind a WebSocket API."""
     stack = part.stack(
         "Api",
@@ -49,32 +53,32 @@ def build_api(
         # The alarms that detect a bad update must exist before the update.
         monitoring.stack,
     )
-    webhook_secret = _secret(part, stack, security, "Webhook")
-    screen_secret = _secret(part, stack, security, "Screens")
-    health = _health(part, stack, security)
-    webhook = _webhook(part, stack, security, webhook_secret)
-    screens = _screens(part, stack, security, screen_secret)
+    webhook_secret = _add_secret(part, stack, security, "Webhook")
+    screen_secret = _add_secret(part, stack, security, "Screens")
+    health = _add_health_function(part, stack, security)
+    webhook = _add_webhook_function(part, stack, security, webhook_secret)
+    screens = _add_websocket_function(part, stack, security, screen_secret)
     log = logs.LogGroup(
         stack,
         "AccessLog",
         log_group_name=part.names.log_group("api"),
         encryption_key=security.key,
-        retention=retention(part.environment.sizes.log_days),
+        retention=log_retention(part.environment.sizes.log_days),
         removal_policy=part.removal,
     )
-    _http(part, stack, log, health, webhook)
-    _websocket(part, stack, log, screens)
+    _add_http_api(part, stack, log, health, webhook)
+    _add_websocket_api(part, stack, log, screens)
     for name, value in (
         ("HealthFunction", health.function_name),
         ("WebhookSecretName", part.names.of("webhook")),
         ("ScreensSecretName", part.names.of("screens")),
     ):
         cdk.CfnOutput(stack, name, value=value)
-    return Api(stack)
+    return ApiStack(stack)
 
 
-def _secret(
-    part: Part, stack: cdk.Stack, security: Security, identity: str
+def _add_secret(
+    part: StackContext, stack: cdk.Stack, security: SecurityStack, identity: str
 ) -> secretsmanager.Secret:
     secret = secretsmanager.Secret(
         stack,
@@ -87,7 +91,7 @@ def _secret(
         ),
         removal_policy=part.removal,
     )
-    explain(
+    suppress_rule(
         secret,
         "AwsSolutions-SMG4",
         "Its other half lies with systems of others: it is changed together with them, by hand",
@@ -95,7 +99,9 @@ def _secret(
     return secret
 
 
-def _health(part: Part, stack: cdk.Stack, security: Security) -> lambda_.Function:
+def _add_health_function(
+    part: StackContext, stack: cdk.Stack, security: SecurityStack
+) -> lambda_.Function:
     names = part.names
     function = add_function(
         part,
@@ -132,8 +138,8 @@ def _health(part: Part, stack: cdk.Stack, security: Security) -> lambda_.Functio
     return function
 
 
-def _webhook(
-    part: Part, stack: cdk.Stack, security: Security, secret: secretsmanager.Secret
+def _add_webhook_function(
+    part: StackContext, stack: cdk.Stack, security: SecurityStack, secret: secretsmanager.Secret
 ) -> lambda_.Function:
     topic = part.names.arn("sns", part.names.alarm_topic)
     return add_function(
@@ -145,13 +151,13 @@ def _webhook(
         {"ALARM_TOPIC": topic, "SECRET": secret.secret_arn},
         [
             iam.PolicyStatement(actions=["sns:Publish"], resources=[topic]),
-            _may_read(secret),
+            _allow_read(secret),
         ],
     )
 
 
-def _screens(
-    part: Part, stack: cdk.Stack, security: Security, secret: secretsmanager.Secret
+def _add_websocket_function(
+    part: StackContext, stack: cdk.Stack, security: SecurityStack, secret: secretsmanager.Secret
 ) -> lambda_.Function:
     table = part.names.state_table
     return add_function(
@@ -166,19 +172,19 @@ def _screens(
                 actions=["dynamodb:GetItem", "dynamodb:PutItem", "dynamodb:DeleteItem"],
                 resources=[part.names.arn("dynamodb", f"table/{table}")],
             ),
-            _may_read(secret),
+            _allow_read(secret),
         ],
     )
 
 
-def _may_read(secret: secretsmanager.Secret) -> iam.PolicyStatement:
+def _allow_read(secret: secretsmanager.Secret) -> iam.PolicyStatement:
     return iam.PolicyStatement(
         actions=["secretsmanager:GetSecretValue"], resources=[secret.secret_arn]
     )
 
 
-def _http(
-    part: Part,
+def _add_http_api(
+    part: StackContext,
     stack: cdk.Stack,
     log: logs.LogGroup,
     health: lambda_.Function,
@@ -199,7 +205,7 @@ def _http(
             integration=integrations.HttpLambdaIntegration(f"To{function.node.id}", function),
         )
         for route in added:
-            explain(
+            suppress_rule(
                 route,
                 "AwsSolutions-APIG4",
                 "Health is public and says nothing secret; an alarm carries an HMAC over its body",
@@ -212,12 +218,14 @@ def _http(
         auto_deploy=True,
         throttle=apigateway.ThrottleSettings(rate_limit=REQUESTS_PER_S, burst_limit=BURST),
     )
-    _log_access(stage, log)
+    _enable_access_log(stage, log)
     cdk.CfnOutput(stack, "HttpApiId", value=api.api_id)
     cdk.CfnOutput(stack, "HealthUrl", value=f"{api.api_endpoint}/v1/health")
 
 
-def _websocket(part: Part, stack: cdk.Stack, log: logs.LogGroup, screens: lambda_.Function) -> None:
+def _add_websocket_api(
+    part: StackContext, stack: cdk.Stack, log: logs.LogGroup, screens: lambda_.Function
+) -> None:
     def route(identity: str, *, answers: bool = False) -> apigateway.WebSocketRouteOptions:
         return apigateway.WebSocketRouteOptions(
             integration=integrations.WebSocketLambdaIntegration(identity, screens),
@@ -232,7 +240,7 @@ def _websocket(part: Part, stack: cdk.Stack, log: logs.LogGroup, screens: lambda
         disconnect_route_options=route("OnDisconnect"),
         default_route_options=route("OnMessage", answers=True),
     )
-    explain(
+    suppress_rule(
         api,
         "AwsSolutions-APIG4",
         "The function behind $connect refuses whoever does not show the token in a header",
@@ -245,13 +253,13 @@ def _websocket(part: Part, stack: cdk.Stack, log: logs.LogGroup, screens: lambda
         auto_deploy=True,
         throttle=apigateway.ThrottleSettings(rate_limit=REQUESTS_PER_S, burst_limit=BURST),
     )
-    _log_access(stage, log)
-    _let_it_log(part, stage)
+    _enable_access_log(stage, log)
+    _add_logging_role(part, stage)
     cdk.CfnOutput(stack, "WebSocketApiId", value=api.api_id)
     cdk.CfnOutput(stack, "WebSocketUrl", value=stage.url)
 
 
-def _let_it_log(part: Part, stage: apigateway.WebSocketStage) -> None:
+def _add_logging_role(part: StackContext, stage: apigateway.WebSocketStage) -> None:
     """Create API Gateway's logging role, which a WebSocket API needs and an account has only once.
 
     The role and the account setting are retained when the stack is deleted, because other APIs in
@@ -268,7 +276,7 @@ def _let_it_log(part: Part, stage: apigateway.WebSocketStage) -> None:
         assumed_by=iam.ServicePrincipal("apigateway.amazonaws.com"),
         managed_policies=[iam.ManagedPolicy.from_aws_managed_policy_name(policy)],
     )
-    explain(
+    suppress_rule(
         role,
         f"AwsSolutions-IAM4[Policy::arn:<AWS::Partition>:iam::aws:policy/{policy}]",
         "What AWS asks for: the logs of any API of the account",
@@ -280,7 +288,7 @@ def _let_it_log(part: Part, stage: apigateway.WebSocketStage) -> None:
     stage.node.add_dependency(setting)
 
 
-def _log_access(
+def _enable_access_log(
     stage: apigateway.HttpStage | apigateway.WebSocketStage, log: logs.LogGroup
 ) -> None:
     """Enable access logging on a stage. The CDK constructs have no simple option for this."""

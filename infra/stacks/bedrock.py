@@ -4,22 +4,24 @@ from dataclasses import dataclass
 
 import aws_cdk as cdk
 
-from infra.stacks.context import Part
+from infra.stacks.context import StackContext
 from infra.stacks.knowledge import build_knowledge
-from infra.stacks.security import Security
-from infra.stacks.storage import Storage
+from infra.stacks.security import SecurityStack
+from infra.stacks.storage import StorageStack
 
-__all__ = ["Bedrock", "build_bedrock"]
+__all__ = ["BedrockStack", "build_bedrock"]
 
 
 @dataclass(frozen=True)
-class Bedrock:
+class BedrockStack:
     """The parts of the Bedrock stack that other stacks use."""
 
     stack: cdk.Stack
 
 
-def build_bedrock(part: Part, security: Security, storage: Storage) -> Bedrock | None:
+def build_bedrock(
+    part: StackContext, security: SecurityStack, storage: StorageStack
+) -> BedrockStack | None:
     """Create the Bedrock stack, or return None if no knowledge base is enabled.
 
     In that case, a stack that is already deployed remains until it is deleted.
@@ -28,4 +30,4 @@ def build_bedrock(part: Part, security: Security, storage: Storage) -> Bedrock |
         return None
     stack = part.stack("Bedrock", "knowledge", security.stack, storage.stack)
     build_knowledge(part, stack, security)
-    return Bedrock(stack)
+    return BedrockStack(stack)

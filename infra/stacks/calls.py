@@ -8,10 +8,10 @@ or an unused row.
 from enum import StrEnum
 from typing import NamedTuple
 
-__all__ = ["CALLS", "LENT", "Calls", "On"]
+__all__ = ["CALLS", "INDIRECT_CALLS", "AwsCallGroup", "AwsResourceScope"]
 
 
-class On(StrEnum):
+class AwsResourceScope(StrEnum):
     """The kind of resource that an AWS call accesses."""
 
     ANYTHING = "anything"
@@ -44,17 +44,17 @@ class On(StrEnum):
     KNOWLEDGE = "knowledge"
 
 
-class Calls(NamedTuple):
+class AwsCallGroup(NamedTuple):
     """The IAM actions that one module needs on one kind of resource."""
 
     module: str
     by: tuple[str, ...]
     """The swarm components that run the module. Operators use their own credentials."""
-    on: On
+    on: AwsResourceScope
     actions: tuple[str, ...]
 
 
-SEERS = ("agent", "engine")
+OBSERVING_COMPONENTS = ("agent", "engine")
 ACTUATOR = ("actuator",)
 RUNS = "engine/core/aws/instances.py"
 CLOUDWATCH = "engine/telemetry/adapters/cloudwatch_source.py"
@@ -65,63 +65,81 @@ KNOWLEDGE_BASE = "engine/llm/knowledge_base.py"
 EXECUTOR = "engine/remediation/actuator/aws_executor.py"
 
 CALLS = (
-    Calls(
+    AwsCallGroup(
         RUNS,
-        (*SEERS, *ACTUATOR),
-        On.ANYTHING,
+        (*OBSERVING_COMPONENTS, *ACTUATOR),
+        AwsResourceScope.ANYTHING,
         ("autoscaling:DescribeAutoScalingGroups", "ecs:ListTasks"),
     ),
     # Not limited to tagged tasks: a stopping task loses its tags, which is just when it is queried.
-    Calls(RUNS, (*SEERS, *ACTUATOR), On.TASKS, ("ecs:DescribeTasks",)),
-    Calls(RUNS, (*SEERS, *ACTUATOR), On.FUNCTIONS, ("lambda:GetAlias",)),
-    Calls(
-        CLOUDWATCH, SEERS, On.ANYTHING, ("cloudwatch:DescribeAlarms", "cloudwatch:GetMetricData")
+    AwsCallGroup(
+        RUNS, (*OBSERVING_COMPONENTS, *ACTUATOR), AwsResourceScope.TASKS, ("ecs:DescribeTasks",)
     ),
-    Calls(CLOUDWATCH, SEERS, On.LOGS, ("logs:FilterLogEvents",)),
-    Calls(CLOUDWATCH, SEERS, On.ALARM_QUEUE, ("sqs:DeleteMessage", "sqs:ReceiveMessage")),
+    AwsCallGroup(
+        RUNS, (*OBSERVING_COMPONENTS, *ACTUATOR), AwsResourceScope.FUNCTIONS, ("lambda:GetAlias",)
+    ),
+    AwsCallGroup(
+        CLOUDWATCH,
+        OBSERVING_COMPONENTS,
+        AwsResourceScope.ANYTHING,
+        ("cloudwatch:DescribeAlarms", "cloudwatch:GetMetricData"),
+    ),
+    AwsCallGroup(
+        CLOUDWATCH, OBSERVING_COMPONENTS, AwsResourceScope.LOGS, ("logs:FilterLogEvents",)
+    ),
+    AwsCallGroup(
+        CLOUDWATCH,
+        OBSERVING_COMPONENTS,
+        AwsResourceScope.ALARM_QUEUE,
+        ("sqs:DeleteMessage", "sqs:ReceiveMessage"),
+    ),
     # The head is updated and entries are only ever added. Nothing is deleted.
-    Calls(
+    AwsCallGroup(
         MIRROR,
         ("engine",),
-        On.LEDGER,
+        AwsResourceScope.LEDGER,
         ("dynamodb:GetItem", "dynamodb:PutItem", "dynamodb:UpdateItem"),
     ),
-    Calls(MIRROR, ("operator",), On.LEDGER, ("dynamodb:Query", "dynamodb:Scan")),
-    Calls(PUBLISHER, ("engine",), On.EVENT_STREAM, ("kinesis:PutRecords",)),
-    Calls(PUBLISHER, ("engine",), On.EVENT_BUS, ("events:PutEvents",)),
-    Calls(METRICS, ("engine",), On.OWN_METRICS, ("cloudwatch:PutMetricData",)),
-    Calls(METRICS, ("engine",), On.STATE, ("dynamodb:PutItem",)),
+    AwsCallGroup(
+        MIRROR, ("operator",), AwsResourceScope.LEDGER, ("dynamodb:Query", "dynamodb:Scan")
+    ),
+    AwsCallGroup(PUBLISHER, ("engine",), AwsResourceScope.EVENT_STREAM, ("kinesis:PutRecords",)),
+    AwsCallGroup(PUBLISHER, ("engine",), AwsResourceScope.EVENT_BUS, ("events:PutEvents",)),
+    AwsCallGroup(METRICS, ("engine",), AwsResourceScope.OWN_METRICS, ("cloudwatch:PutMetricData",)),
+    AwsCallGroup(METRICS, ("engine",), AwsResourceScope.STATE, ("dynamodb:PutItem",)),
     # The LLM worker runs in the engine's task.
-    Calls(KNOWLEDGE_BASE, ("engine",), On.KNOWLEDGE_NAME, ("ssm:GetParameter",)),
-    Calls(EXECUTOR, ACTUATOR, On.ANYTHING, ("ssm:ListCommands",)),
-    Calls(EXECUTOR, ACTUATOR, On.MANAGED_TASKS, ("ecs:StopTask",)),
-    Calls(EXECUTOR, ACTUATOR, On.MANAGED_SERVICES, ("ecs:UpdateService",)),
-    Calls(EXECUTOR, ACTUATOR, On.MANAGED_FUNCTIONS, ("lambda:UpdateAlias",)),
-    Calls(
+    AwsCallGroup(
+        KNOWLEDGE_BASE, ("engine",), AwsResourceScope.KNOWLEDGE_NAME, ("ssm:GetParameter",)
+    ),
+    AwsCallGroup(EXECUTOR, ACTUATOR, AwsResourceScope.ANYTHING, ("ssm:ListCommands",)),
+    AwsCallGroup(EXECUTOR, ACTUATOR, AwsResourceScope.MANAGED_TASKS, ("ecs:StopTask",)),
+    AwsCallGroup(EXECUTOR, ACTUATOR, AwsResourceScope.MANAGED_SERVICES, ("ecs:UpdateService",)),
+    AwsCallGroup(EXECUTOR, ACTUATOR, AwsResourceScope.MANAGED_FUNCTIONS, ("lambda:UpdateAlias",)),
+    AwsCallGroup(
         EXECUTOR,
         ACTUATOR,
-        On.MANAGED_GROUPS,
+        AwsResourceScope.MANAGED_GROUPS,
         (
             "autoscaling:TerminateInstanceInAutoScalingGroup",
             "autoscaling:UpdateAutoScalingGroup",
         ),
     ),
-    Calls(EXECUTOR, ACTUATOR, On.MANAGED_INSTANCES, ("ssm:SendCommand",)),
-    Calls(EXECUTOR, ACTUATOR, On.DOCUMENTS, ("ssm:SendCommand",)),
+    AwsCallGroup(EXECUTOR, ACTUATOR, AwsResourceScope.MANAGED_INSTANCES, ("ssm:SendCommand",)),
+    AwsCallGroup(EXECUTOR, ACTUATOR, AwsResourceScope.DOCUMENTS, ("ssm:SendCommand",)),
 )
 """All AWS calls, by the module that makes them."""
 
-LENT = (
+INDIRECT_CALLS = (
     # The operator's own notification command runs in the engine's task.
-    Calls("", ("engine",), On.PEOPLE, ("sns:Publish",)),
+    AwsCallGroup("", ("engine",), AwsResourceScope.PEOPLE, ("sns:Publish",)),
     # Auto Scaling checks that a caller who sets a launch template may launch its instances.
-    Calls("", ACTUATOR, On.MANAGED_TEMPLATES, ("ec2:RunInstances",)),
-    Calls("", ACTUATOR, On.FROM_TEMPLATES, ("ec2:RunInstances",)),
+    AwsCallGroup("", ACTUATOR, AwsResourceScope.MANAGED_TEMPLATES, ("ec2:RunInstances",)),
+    AwsCallGroup("", ACTUATOR, AwsResourceScope.FROM_TEMPLATES, ("ec2:RunInstances",)),
     # For the LLM worker. The InvokeModel permission also covers the Converse API.
-    Calls("", ("engine",), On.MODELS, ("bedrock:InvokeModel",)),
-    Calls("", ("engine",), On.BEHIND_PROFILES, ("bedrock:InvokeModel",)),
-    Calls("", ("engine",), On.GUARDRAILS, ("bedrock:ApplyGuardrail",)),
-    Calls("", ("engine",), On.KNOWLEDGE, ("bedrock:Retrieve",)),
+    AwsCallGroup("", ("engine",), AwsResourceScope.MODELS, ("bedrock:InvokeModel",)),
+    AwsCallGroup("", ("engine",), AwsResourceScope.BEHIND_PROFILES, ("bedrock:InvokeModel",)),
+    AwsCallGroup("", ("engine",), AwsResourceScope.GUARDRAILS, ("bedrock:ApplyGuardrail",)),
+    AwsCallGroup("", ("engine",), AwsResourceScope.KNOWLEDGE, ("bedrock:Retrieve",)),
 )
 """Permissions that no call uses by name, or that only some environments need.
 

@@ -20,15 +20,15 @@ from aws_cdk import aws_logs as logs
 from aws_cdk import aws_servicediscovery as discovery
 
 from engine.llm.settings import GUARDRAIL, KNOWLEDGE_BASE
-from infra.names import SCRIBE, STREAM_PORT
-from infra.stacks.context import Part, explain
-from infra.stacks.guardrail import build_guardrail, build_version
-from infra.stacks.networking import BUS_CLIENT_PORT, BUS_ROUTE_PORT, DOOR_PORT, Networking
-from infra.stacks.replica_files import OWN_FOLDER, RUN_FOLDER, ReplicaFiles, build_files
-from infra.stacks.security import Security
-from infra.stacks.streams import retention
+from infra.names import LLM_METADATA_KEY, STREAM_PORT
+from infra.stacks.context import StackContext, suppress_rule
+from infra.stacks.guardrail import build_guardrail, build_guardrail_version
+from infra.stacks.networking import BUS_CLIENT_PORT, BUS_ROUTE_PORT, FREEZE_PORT, NetworkingStack
+from infra.stacks.replica_files import PRIVATE_DIR, SHARED_DIR, ReplicaFiles, build_files
+from infra.stacks.security import SecurityStack
+from infra.stacks.streams import log_retention
 
-__all__ = ["BUS_SERVERS", "Compute", "build_compute", "image_of"]
+__all__ = ["BUS_SERVERS", "ComputeStack", "build_compute", "image_of"]
 
 BUS_SERVERS = ("bus-1", "bus-2", "bus-3")
 """Three servers, so that the bus keeps working while one is lost or replaced."""
@@ -37,8 +37,8 @@ BUS = "bus"
 
 They share one directory, which holds the password.
 """
-EVERYWHERE = "0.0.0.0"  # noqa: S104 - a task has a net of its own, which lets in whom a group names
-WATCHED = "/app/assets/watched"
+ALL_INTERFACES = "0.0.0.0"  # noqa: S104 - a task has a net of its own, which lets in whom a group names
+IMAGE_SETTINGS_DIR = "/app/assets/watched"
 """The directory in the image that holds each environment's swarm settings."""
 SCRATCH_MIB = 32
 """Size limit of ``/tmp``. Only the space in use counts against the task's memory."""
@@ -47,20 +47,20 @@ LOCAL_IMAGE = "incident-commander:local"
 
 
 @dataclass(frozen=True)
-class Compute:
+class ComputeStack:
     """The parts of the Compute stack that other stacks use."""
 
     stack: cdk.Stack
 
 
 @dataclass(frozen=True)
-class _Ground:
+class _ComputeContext:
     """The constructs that all services of the Compute stack share."""
 
-    part: Part
+    part: StackContext
     stack: cdk.Stack
-    security: Security
-    networking: Networking
+    security: SecurityStack
+    networking: NetworkingStack
     cluster: ecs.Cluster
     log: logs.LogGroup
     domain: discovery.PrivateDnsNamespace
@@ -69,24 +69,26 @@ class _Ground:
 
 
 def build_compute(
-    part: Part, security: Security, networking: Networking, *after: cdk.Stack
-) -> Compute:
+    part: StackContext, security: SecurityStack, networking: NetworkingStack, *after: cdk.Stack
+) -> ComputeStack:
     """Create the ECS cluster and its services.
 
     ``after`` lists the stacks whose resources they use.
     """
     stack = part.stack("Compute", "the swarm", security.stack, networking.stack, *after)
-    _swarm(_ground(part, stack, security, networking))
+    _add_swarm_services(_build_context(part, stack, security, networking))
     cdk.CfnOutput(stack, "Cluster", value=part.names.cluster)
     if (scribe := part.environment.scribe) is not None and scribe.bedrock:
         # The plan computes its cost estimate from the templates alone, so record the models here.
         asked = scribe.on_bedrock(part.environment.region)
         models = filter(None, (*asked, scribe.embedding))
-        stack.add_metadata(SCRIBE, {"models": [*models], "most_usd": scribe.most.month})
-    return Compute(stack)
+        stack.add_metadata(LLM_METADATA_KEY, {"models": [*models], "most_usd": scribe.most.month})
+    return ComputeStack(stack)
 
 
-def _ground(part: Part, stack: cdk.Stack, security: Security, networking: Networking) -> _Ground:
+def _build_context(
+    part: StackContext, stack: cdk.Stack, security: SecurityStack, networking: NetworkingStack
+) -> _ComputeContext:
     cluster = ecs.Cluster(
         stack,
         "Swarm",
@@ -99,7 +101,7 @@ def _ground(part: Part, stack: cdk.Stack, security: Security, networking: Networ
         "SwarmLog",
         log_group_name=part.names.log_group("swarm"),
         encryption_key=security.key,
-        retention=retention(part.environment.sizes.log_days),
+        retention=log_retention(part.environment.sizes.log_days),
         removal_policy=part.removal,
     )
     domain = discovery.PrivateDnsNamespace(
@@ -111,12 +113,12 @@ def _ground(part: Part, stack: cdk.Stack, security: Security, networking: Networ
     )
     parts = ["engine", "actuator", *part.environment.placement.zone_of, BUS]
     files = build_files(part, stack, security, networking, parts)
-    return _Ground(
+    return _ComputeContext(
         part, stack, security, networking, cluster, log, domain, files, image_of(part, stack)
     )
 
 
-def image_of(part: Part, stack: cdk.Stack) -> ecs.ContainerImage:
+def image_of(part: StackContext, stack: cdk.Stack) -> ecs.ContainerImage:
     """Return the container image that all components use. The emulator needs no image build."""
     if part.environment.emulated:
         return ecs.ContainerImage.from_registry(LOCAL_IMAGE)
@@ -127,30 +129,32 @@ def image_of(part: Part, stack: cdk.Stack) -> ecs.ContainerImage:
     )
 
 
-def _swarm(ground: _Ground) -> None:
+def _add_swarm_services(ground: _ComputeContext) -> None:
     """Add the services for the bus, the engine, the actuator and the agents."""
     environment = ground.part.environment
     zones = environment.zones
     for number, name in enumerate(BUS_SERVERS):
-        service = _service(ground, name, BUS, _bus_words(ground, name), zones[number % len(zones)])
-        _name(ground, service, name)
-    engine = _service(ground, "engine", "engine", _engine_words(ground), zones[0])
-    _name(ground, engine, "engine")
-    actuator = _service(
-        ground, "actuator", "actuator", ["--door", f"{EVERYWHERE}:{DOOR_PORT}"], zones[1]
+        service = _add_component(
+            ground, name, BUS, _bus_arguments(ground, name), zones[number % len(zones)]
+        )
+        _register_dns_name(ground, service, name)
+    engine = _add_component(ground, "engine", "engine", _engine_arguments(ground), zones[0])
+    _register_dns_name(ground, engine, "engine")
+    actuator = _add_component(
+        ground, "actuator", "actuator", ["--door", f"{ALL_INTERFACES}:{FREEZE_PORT}"], zones[1]
     )
-    _name(ground, actuator, "actuator")
+    _register_dns_name(ground, actuator, "actuator")
     for agent, zone in environment.placement.zone_of.items():
-        _service(ground, agent, "agent", ["--id", agent], zone)
+        _add_component(ground, agent, "agent", ["--id", agent], zone)
 
 
-def _engine_words(ground: _Ground) -> list[str]:
+def _engine_arguments(ground: _ComputeContext) -> list[str]:
     """Return the engine's arguments: its settings file, actuator address, UI port and operators."""
     environment = ground.part.environment
     return [
-        *("--config", f"{WATCHED}/{environment.name}/swarm.toml"),
-        *("--actuator", f"{_host(ground, 'actuator')}:{DOOR_PORT}"),
-        *("--let-in", f"{EVERYWHERE}:{STREAM_PORT}"),
+        *("--config", f"{IMAGE_SETTINGS_DIR}/{environment.name}/swarm.toml"),
+        *("--actuator", f"{_host(ground, 'actuator')}:{FREEZE_PORT}"),
+        *("--let-in", f"{ALL_INTERFACES}:{STREAM_PORT}"),
         *(
             word
             for name, key in sorted(environment.owner.operators.items())
@@ -159,12 +163,12 @@ def _engine_words(ground: _Ground) -> list[str]:
     ]
 
 
-def _bus_words(ground: _Ground, name: str) -> list[str]:
+def _bus_arguments(ground: _ComputeContext, name: str) -> list[str]:
     """Return a bus server's arguments: its listen addresses and its peers."""
     return [
         *("--name", name, "--cluster", ground.part.names.cluster),
-        *("--listen", f"{EVERYWHERE}:{BUS_CLIENT_PORT}"),
-        *("--routes", f"{EVERYWHERE}:{BUS_ROUTE_PORT}"),
+        *("--listen", f"{ALL_INTERFACES}:{BUS_CLIENT_PORT}"),
+        *("--routes", f"{ALL_INTERFACES}:{BUS_ROUTE_PORT}"),
         *(
             word
             for server in BUS_SERVERS
@@ -174,11 +178,11 @@ def _bus_words(ground: _Ground, name: str) -> list[str]:
     ]
 
 
-def _host(ground: _Ground, name: str) -> str:
+def _host(ground: _ComputeContext, name: str) -> str:
     return ground.part.names.host(name)
 
 
-def _name(ground: _Ground, service: ecs.FargateService, name: str) -> None:
+def _register_dns_name(ground: _ComputeContext, service: ecs.FargateService, name: str) -> None:
     """Register the service's task under a private DNS name."""
     service.enable_cloud_map(
         cloud_map_namespace=ground.domain,
@@ -188,8 +192,8 @@ def _name(ground: _Ground, service: ecs.FargateService, name: str) -> None:
     )
 
 
-def _service(
-    ground: _Ground, name: str, role: str, words: list[str], zone: str
+def _add_component(
+    ground: _ComputeContext, name: str, role: str, words: list[str], zone: str
 ) -> ecs.FargateService:
     """Add one swarm component: its task definition and the ECS service that keeps it running."""
     sizes = ground.part.environment.sizes
@@ -197,25 +201,25 @@ def _service(
         "engine": (sizes.engine_cpu, sizes.engine_memory_mib),
         BUS: (256, 512),
     }.get(role, (sizes.agent_cpu, sizes.agent_memory_mib))
-    task = _task(ground, name, role, cpu, memory_mib)
+    task = _task_definition(ground, name, role, cpu, memory_mib)
     container = task.add_container(
         name,
         image=ground.image,
         container_name=name,
-        command=[role, "--run-dir", RUN_FOLDER, "--private-dir", OWN_FOLDER, *words],
-        environment={**_settings(ground), **_made_for_scribe(ground, name)},
+        command=[role, "--run-dir", SHARED_DIR, "--private-dir", PRIVATE_DIR, *words],
+        environment={**_task_environment(ground), **_llm_environment(ground, name)},
         readonly_root_filesystem=True,
-        linux_parameters=_scratch(ground, name),
+        linux_parameters=_tmpfs_parameters(ground, name),
         stop_timeout=cdk.Duration.seconds(30),
         logging=_logging(ground, name),
     )
     ground.files.mount(task, container, BUS if role == BUS else name)
     group = ground.networking.bus if role == BUS else ground.networking.swarm
-    return _kept(ground, name, task, zone, group)
+    return _singleton_service(ground, name, task, zone, group)
 
 
-def _task(
-    ground: _Ground, name: str, role: str, cpu: int, memory_mib: int
+def _task_definition(
+    ground: _ComputeContext, name: str, role: str, cpu: int, memory_mib: int
 ) -> ecs.FargateTaskDefinition:
     names = ground.part.names
     task = ecs.FargateTaskDefinition(
@@ -228,10 +232,10 @@ def _task(
             cpu_architecture=ecs.CpuArchitecture.X86_64,
             operating_system_family=ecs.OperatingSystemFamily.LINUX,
         ),
-        task_role=_role(ground, name, role),
-        execution_role=_role(ground, name, "execution"),
+        task_role=_imported_role(ground, name, role),
+        execution_role=_imported_role(ground, name, "execution"),
     )
-    explain(
+    suppress_rule(
         task,
         "AwsSolutions-ECS2",
         "Names alone: what is secret is made by each process in its own folder",
@@ -239,13 +243,13 @@ def _task(
     return task
 
 
-def _role(ground: _Ground, name: str, role: str) -> iam.IRole:
+def _imported_role(ground: _ComputeContext, name: str, role: str) -> iam.IRole:
     """Import a role of the Security stack by name, which avoids a stack export."""
     arn = f"arn:aws:iam::{ground.part.environment.account}:role/{ground.part.names.service(role)}"
     return iam.Role.from_role_arn(ground.stack, f"Role-{name}-{role}", arn, mutable=False)
 
 
-def _scratch(ground: _Ground, name: str) -> ecs.LinuxParameters:
+def _tmpfs_parameters(ground: _ComputeContext, name: str) -> ecs.LinuxParameters:
     """Return parameters that mount a tmpfs at ``/tmp``, the only writable path other than EFS.
 
     A task volume would not work: Fargate makes root its owner, and the image runs as another user.
@@ -255,7 +259,7 @@ def _scratch(ground: _Ground, name: str) -> ecs.LinuxParameters:
     return parameters
 
 
-def _settings(ground: _Ground) -> Mapping[str, str]:
+def _task_environment(ground: _ComputeContext) -> Mapping[str, str]:
     """Return the environment variables for a task. They never contain secrets."""
     servers = [f"nats://{_host(ground, server)}:{BUS_CLIENT_PORT}" for server in BUS_SERVERS]
     return {
@@ -266,11 +270,11 @@ def _settings(ground: _Ground) -> Mapping[str, str]:
         "IC_STATE_TABLE": ground.part.names.state_table,
         "IC_BUILD": ground.part.build,
         # The task's private, persistent directory. The trusted genesis is pinned there.
-        "HOME": OWN_FOLDER,
+        "HOME": PRIVATE_DIR,
     }
 
 
-def _made_for_scribe(ground: _Ground, name: str) -> dict[str, str]:
+def _llm_environment(ground: _ComputeContext, name: str) -> dict[str, str]:
     """Return the engine's variables for its LLM worker: the guardrail and the knowledge base parameter.
 
     The guardrail is created in this stack, so that it is updated and rolled back together with the
@@ -280,19 +284,19 @@ def _made_for_scribe(ground: _Ground, name: str) -> dict[str, str]:
     made: dict[str, str] = {}
     if name == "engine" and place.scribe_is_guarded:
         guardrail = build_guardrail(ground.part, ground.stack, ground.security, names.of("scribe"))
-        version = build_version(ground.stack, guardrail)
+        version = build_guardrail_version(ground.stack, guardrail)
         made[GUARDRAIL] = f"{guardrail.attr_guardrail_id}:{version.attr_version}"
     if name == "engine" and place.scribe_has_knowledge:
         made[KNOWLEDGE_BASE] = names.knowledge_base
     return made
 
 
-def _logging(ground: _Ground, name: str) -> ecs.LogDriver:
+def _logging(ground: _ComputeContext, name: str) -> ecs.LogDriver:
     return ecs.LogDriver.aws_logs(log_group=ground.log, stream_prefix=name)
 
 
-def _kept(
-    ground: _Ground,
+def _singleton_service(
+    ground: _ComputeContext,
     name: str,
     task: ecs.FargateTaskDefinition,
     zone: str,

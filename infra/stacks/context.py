@@ -11,14 +11,14 @@ import aws_cdk as cdk
 from aws_cdk import aws_iam as iam
 from constructs import IConstruct
 
-from infra.environments import Environment, Removal
-from infra.names import Names
+from infra.environments import DataRemovalPolicy, Environment
+from infra.names import ResourceNames
 
-__all__ = ["Part", "bedrock_of_this_account", "explain"]
+__all__ = ["StackContext", "bedrock_principal", "suppress_rule"]
 
 
 @dataclass(frozen=True)
-class Part:
+class StackContext:
     """The context needed to add a stack to one environment's CDK app."""
 
     app: cdk.App
@@ -33,14 +33,14 @@ class Part:
     """Whether to simulate a bad update, whose health endpoint reports a failure."""
 
     @property
-    def names(self) -> Names:
+    def names(self) -> ResourceNames:
         """The environment's resource names."""
-        return Names(self.environment)
+        return ResourceNames(self.environment)
 
     @property
     def removal(self) -> cdk.RemovalPolicy:
         """The CDK removal policy for resources that hold data."""
-        kept = self.environment.removal is Removal.RETAIN
+        kept = self.environment.removal is DataRemovalPolicy.RETAIN
         return cdk.RemovalPolicy.RETAIN if kept else cdk.RemovalPolicy.DESTROY
 
     def stack(self, name: str, purpose: str, *after: cdk.Stack) -> cdk.Stack:
@@ -60,7 +60,7 @@ class Part:
         return stack
 
 
-def explain(construct: IConstruct, rule: str, why: str) -> None:
+def suppress_rule(construct: IConstruct, rule: str, why: str) -> None:
     """Suppress a cdk-nag rule for ``construct`` and its children, and record the reason.
 
     Args:
@@ -74,7 +74,7 @@ def explain(construct: IConstruct, rule: str, why: str) -> None:
     )
 
 
-def bedrock_of_this_account(part: Part) -> iam.ServicePrincipal:
+def bedrock_principal(part: StackContext) -> iam.ServicePrincipal:
     """Return the Bedrock service principal, restricted to acting for this account."""
     return iam.ServicePrincipal(
         "bedrock.amazonaws.com",

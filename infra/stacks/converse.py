@@ -6,18 +6,18 @@ settings require one (``infra.stacks.compute``). The stack costs nothing while i
 
 import aws_cdk as cdk
 
-from infra.stacks.context import Part
-from infra.stacks.guardrail import build_guardrail, build_version
-from infra.stacks.security import Security
+from infra.stacks.context import StackContext
+from infra.stacks.guardrail import build_guardrail, build_guardrail_version
+from infra.stacks.security import SecurityStack
 
 __all__ = ["build_converse"]
 
 
-def build_converse(part: Part, security: Security) -> cdk.Stack:
+def build_converse(part: StackContext, security: SecurityStack) -> cdk.Stack:
     """Create the stack with a versioned guardrail, and output the identifiers that model callers need."""
     stack = part.stack("Models", "the guardrail of calls to models", security.stack)
     guardrail = build_guardrail(part, stack, security, part.names.of("converse"))
-    version = build_version(stack, guardrail)
+    version = build_guardrail_version(stack, guardrail)
     models, place = part.environment.owner.models, part.environment
     for name, value in (
         ("ConverseGuardrailId", guardrail.attr_guardrail_id),

@@ -9,20 +9,20 @@ import aws_cdk as cdk
 from aws_cdk import aws_iam as iam
 from aws_cdk import aws_kms as kms
 
-from infra.environments import Removal
+from infra.environments import DataRemovalPolicy
 from infra.stacks.account_wide import GITHUB
-from infra.stacks.context import Part, explain
+from infra.stacks.context import StackContext, suppress_rule
 
-__all__ = ["build_deploy_role", "subjects"]
+__all__ = ["build_deploy_role", "oidc_subjects"]
 
-BOOTSTRAP = "cdk-hnb659fds"
+BOOTSTRAP_PREFIX = "cdk-hnb659fds"
 """The name prefix of all CDK bootstrap resources."""
 
 
-def build_deploy_role(part: Part, stack: cdk.Stack, key: kms.IKey) -> None:
+def build_deploy_role(part: StackContext, stack: cdk.Stack, key: kms.IKey) -> None:
     """Create the deploy and plan roles, and GitHub's OIDC provider if this environment owns it."""
     place = part.environment
-    provider = _provider(part, stack)
+    provider = _oidc_provider_arn(part, stack)
     role = iam.Role(
         stack,
         "DeployRole",
@@ -31,22 +31,28 @@ def build_deploy_role(part: Part, stack: cdk.Stack, key: kms.IKey) -> None:
         # Long enough for a bake period followed by a rollback.
         max_session_duration=cdk.Duration.hours(2),
         assumed_by=iam.FederatedPrincipal(
-            provider, _jobs(part, f"environment:{place.name}"), "sts:AssumeRoleWithWebIdentity"
+            provider,
+            _trust_conditions(part, f"environment:{place.name}"),
+            "sts:AssumeRoleWithWebIdentity",
         ),
         inline_policies={
             "deploy": iam.PolicyDocument(
-                statements=[_bootstrap(part), *_stacks(part), *_emptied(part)]
+                statements=[
+                    _bootstrap_statement(part),
+                    *_stack_statements(part),
+                    *_empty_bucket_statements(part),
+                ]
             ),
-            "health": iam.PolicyDocument(statements=_health(part, key)),
+            "health": iam.PolicyDocument(statements=_health_statements(part, key)),
         },
     )
-    for finding, why in _accepted(part).items():
-        explain(role, f"AwsSolutions-IAM5[{finding}]", why)
+    for finding, why in _suppression_reasons(part).items():
+        suppress_rule(role, f"AwsSolutions-IAM5[{finding}]", why)
     cdk.CfnOutput(stack, "DeployRoleArn", value=role.role_arn)
-    _plan_role(part, stack, provider)
+    _add_plan_role(part, stack, provider)
 
 
-def _plan_role(part: Part, stack: cdk.Stack, provider: str) -> None:
+def _add_plan_role(part: StackContext, stack: cdk.Stack, provider: str) -> None:
     """Create the role for pull requests.
 
     Anyone who can push a branch can assume it, so it is read-only.
@@ -57,7 +63,7 @@ def _plan_role(part: Part, stack: cdk.Stack, provider: str) -> None:
         role_name=part.names.of("plan"),
         description="Taken by pull requests of one repository, to compare templates with what stands",
         assumed_by=iam.FederatedPrincipal(
-            provider, _jobs(part, "pull_request"), "sts:AssumeRoleWithWebIdentity"
+            provider, _trust_conditions(part, "pull_request"), "sts:AssumeRoleWithWebIdentity"
         ),
         inline_policies={
             "read": iam.PolicyDocument(
@@ -68,27 +74,27 @@ def _plan_role(part: Part, stack: cdk.Stack, provider: str) -> None:
                             "cloudformation:GetTemplate",
                             "cloudformation:ListStackResources",
                         ],
-                        resources=[_own_stacks(part)],
+                        resources=[_own_stacks_arn(part)],
                     )
                 ]
             )
         },
     )
-    finding = f"Resource::{_own_stacks(part)}"
-    explain(role, f"AwsSolutions-IAM5[{finding}]", _accepted(part)[finding])
+    finding = f"Resource::{_own_stacks_arn(part)}"
+    suppress_rule(role, f"AwsSolutions-IAM5[{finding}]", _suppression_reasons(part)[finding])
     cdk.CfnOutput(stack, "PlanRoleArn", value=role.role_arn)
 
 
-def _jobs(part: Part, kind: str) -> dict[str, object]:
+def _trust_conditions(part: StackContext, kind: str) -> dict[str, object]:
     """Return the trust policy conditions that match jobs of the environment's repository."""
-    names = subjects(part.environment.owner.repository, kind)
+    names = oidc_subjects(part.environment.owner.repository, kind)
     return {
         "StringEquals": {f"{GITHUB}:aud": "sts.amazonaws.com"},
         "StringLike": {f"{GITHUB}:sub": names},
     }
 
 
-def _provider(part: Part, stack: cdk.Stack) -> str:
+def _oidc_provider_arn(part: StackContext, stack: cdk.Stack) -> str:
     """Return the ARN of the account's GitHub OIDC provider, creating it if this environment owns it."""
     if part.environment.owner.github_provider is False:
         return f"arn:aws:iam::{part.environment.account}:oidc-provider/{GITHUB}"
@@ -98,7 +104,7 @@ def _provider(part: Part, stack: cdk.Stack) -> str:
     return str(provider.attr_arn)
 
 
-def subjects(repository: str, kind: str) -> list[str]:
+def oidc_subjects(repository: str, kind: str) -> list[str]:
     """Return the OIDC subjects of a job in ``repository``, in both of GitHub's formats.
 
     For repositories created since 2026-07-15, the subject includes the owner's and the repository's
@@ -118,24 +124,24 @@ def subjects(repository: str, kind: str) -> list[str]:
     ]
 
 
-def _bootstrap(part: Part) -> iam.PolicyStatement:
+def _bootstrap_statement(part: StackContext) -> iam.PolicyStatement:
     place = part.environment
     return iam.PolicyStatement(
         sid="TakeTheRolesOfTheBootstrap",
         actions=["sts:AssumeRole"],
         resources=[
-            f"arn:aws:iam::{place.account}:role/{BOOTSTRAP}-{name}-role-"
+            f"arn:aws:iam::{place.account}:role/{BOOTSTRAP_PREFIX}-{name}-role-"
             f"{place.account}-{place.region}"
             for name in ("deploy", "file-publishing", "image-publishing", "lookup")
         ],
     )
 
 
-def _emptied(part: Part) -> list[iam.PolicyStatement]:
+def _empty_bucket_statements(part: StackContext) -> list[iam.PolicyStatement]:
     """Return the permissions needed to empty the buckets, or none if the buckets are retained."""
-    if part.environment.removal is Removal.RETAIN:
+    if part.environment.removal is DataRemovalPolicy.RETAIN:
         return []
-    buckets = _buckets(part)
+    buckets = _bucket_arns(part)
     return [
         iam.PolicyStatement(actions=["s3:ListBucketVersions"], resources=buckets),
         iam.PolicyStatement(
@@ -144,22 +150,22 @@ def _emptied(part: Part) -> list[iam.PolicyStatement]:
     ]
 
 
-def _buckets(part: Part) -> list[str]:
+def _bucket_arns(part: StackContext) -> list[str]:
     return [
         f"arn:aws:s3:::{it}" for it in (part.names.archive_bucket, part.names.access_log_bucket)
     ]
 
 
-def _own_stacks(part: Part) -> str:
+def _own_stacks_arn(part: StackContext) -> str:
     return part.names.arn("cloudformation", f"stack/{part.names.stack('*')}")
 
 
-def _kept(part: Part) -> str:
+def _bootstrap_objects_arn(part: StackContext) -> str:
     place = part.environment
-    return f"arn:aws:s3:::{BOOTSTRAP}-assets-{place.account}-{place.region}/*"
+    return f"arn:aws:s3:::{BOOTSTRAP_PREFIX}-assets-{place.account}-{place.region}/*"
 
 
-def _stacks(part: Part) -> list[iam.PolicyStatement]:
+def _stack_statements(part: StackContext) -> list[iam.PolicyStatement]:
     toolkit = part.names.arn("cloudformation", "stack/CDKToolkit/*")
     return [
         iam.PolicyStatement(
@@ -175,7 +181,7 @@ def _stacks(part: Part) -> list[iam.PolicyStatement]:
                 "cloudformation:GetTemplate",
                 "cloudformation:ListStackResources",
             ],
-            resources=[_own_stacks(part), toolkit],
+            resources=[_own_stacks_arn(part), toolkit],
         ),
         iam.PolicyStatement(
             sid="CarryOutAndGetOut",
@@ -187,23 +193,25 @@ def _stacks(part: Part) -> list[iam.PolicyStatement]:
                 "cloudformation:UpdateStack",
                 "cloudformation:UpdateTerminationProtection",
             ],
-            resources=[_own_stacks(part)],
+            resources=[_own_stacks_arn(part)],
         ),
         iam.PolicyStatement(
             sid="KnowTheBootstrap",
             actions=["ssm:GetParameter"],
-            resources=[part.names.arn("ssm", f"parameter/cdk-bootstrap/{BOOTSTRAP[4:]}/version")],
+            resources=[
+                part.names.arn("ssm", f"parameter/cdk-bootstrap/{BOOTSTRAP_PREFIX[4:]}/version")
+            ],
         ),
         iam.PolicyStatement(
             sid="LockAndLastGood",
             actions=["s3:DeleteObject", "s3:GetObject", "s3:PutObject"],
-            resources=[_kept(part)],
+            resources=[_bootstrap_objects_arn(part)],
         ),
         iam.PolicyStatement(
             sid="TellWhatIsNotKept",
             # Without this permission, S3 returns 403 instead of 404 for a missing object.
             actions=["s3:ListBucket"],
-            resources=[_kept(part).removesuffix("/*")],
+            resources=[_bootstrap_objects_arn(part).removesuffix("/*")],
         ),
         iam.PolicyStatement(
             sid="KnowTheLimits",
@@ -219,7 +227,7 @@ def _stacks(part: Part) -> list[iam.PolicyStatement]:
     ]
 
 
-def _health(part: Part, key: kms.IKey) -> list[iam.PolicyStatement]:
+def _health_statements(part: StackContext, key: kms.IKey) -> list[iam.PolicyStatement]:
     names = part.names
     return [
         iam.PolicyStatement(actions=list(actions), resources=resources)
@@ -242,12 +250,12 @@ def _health(part: Part, key: kms.IKey) -> list[iam.PolicyStatement]:
                 ("lambda:InvokeFunction",),
                 [names.arn("lambda", f"function:{names.health_function}")],
             ),
-            (("secretsmanager:GetSecretValue",), [_screens_secret(part)]),
+            (("secretsmanager:GetSecretValue",), [_websocket_secret_arn(part)]),
             (
                 ("bedrock:Retrieve", "bedrock:StartIngestionJob"),
                 [names.arn("bedrock", "knowledge-base/*")],
             ),
-            (("s3:DeleteObject", "s3:GetObject", "s3:PutObject"), [_published(part)]),
+            (("s3:DeleteObject", "s3:GetObject", "s3:PutObject"), [_runbooks_arn(part)]),
             (("apigateway:GET",), [f"arn:aws:apigateway:{part.environment.region}::/account"]),
             (
                 ("ecs:DescribeServices", "ecs:UpdateService"),
@@ -273,12 +281,12 @@ def _health(part: Part, key: kms.IKey) -> list[iam.PolicyStatement]:
     ]
 
 
-def _published(part: Part) -> str:
+def _runbooks_arn(part: StackContext) -> str:
     """Return the ARN pattern of the knowledge base's runbooks and their index."""
     return f"arn:aws:s3:::{part.names.archive_bucket}/runbooks*"
 
 
-def _screens_secret(part: Part) -> str:
+def _websocket_secret_arn(part: StackContext) -> str:
     """Return the ARN pattern of the UI clients' secret.
 
     Secrets Manager appends six random characters.
@@ -286,20 +294,20 @@ def _screens_secret(part: Part) -> str:
     return part.names.arn("secretsmanager", f"secret:{part.names.of('screens')}-*")
 
 
-def _accepted(part: Part) -> dict[str, str]:
+def _suppression_reasons(part: StackContext) -> dict[str, str]:
     names = part.names
     toolkit = names.arn("cloudformation", "stack/CDKToolkit/*")
     return {
         "Resource::*": "Lists and limits of an account know no resource",
-        f"Resource::{_own_stacks(part)}": "The stacks of this environment: their names begin so",
+        f"Resource::{_own_stacks_arn(part)}": "The stacks of this environment: their names begin so",
         f"Resource::{toolkit}": "CloudFormation ends a stack's ARN with an id of its own",
-        f"Resource::{_kept(part)}": "Assemblies in the bootstrap's bucket are named by their content",
+        f"Resource::{_bootstrap_objects_arn(part)}": "Assemblies in the bootstrap's bucket are named by their content",
         **{
             f"Resource::{it}/*": "All that is in a bucket of ours that goes"
-            for it in _buckets(part)
+            for it in _bucket_arns(part)
         },
-        f"Resource::{_published(part)}": "The runbooks, whatever they are called, and their list",
-        f"Resource::{_screens_secret(part)}": "Secrets Manager ends an ARN with characters of its own",
+        f"Resource::{_runbooks_arn(part)}": "The runbooks, whatever they are called, and their list",
+        f"Resource::{_websocket_secret_arn(part)}": "Secrets Manager ends an ARN with characters of its own",
         f"Resource::{names.arn('bedrock', 'knowledge-base/*')}": "Bedrock gives them their ids",
         f"Resource::{names.arn('ecs', f'service/{names.cluster}/*')}": "The services of our cluster",
         f"Resource::{names.arn('ecs', f'task/{names.cluster}/*')}": "ECS gives tasks their ids",

@@ -10,17 +10,17 @@ from dataclasses import dataclass
 import aws_cdk as cdk
 from aws_cdk import aws_ssm as ssm
 
-from infra.stacks.context import Part
-from infra.stacks.monitoring import Monitoring
+from infra.stacks.context import StackContext
+from infra.stacks.monitoring import MonitoringStack
 
-__all__ = ["DOCUMENTS", "Document", "build_documents"]
+__all__ = ["DOCUMENTS", "SsmCommandDocument", "build_documents"]
 
-UNIT = "[a-zA-Z0-9][a-zA-Z0-9_.@-]{0,63}"
+UNIT_PATTERN = "[a-zA-Z0-9][a-zA-Z0-9_.@-]{0,63}"
 """Pattern for a systemd unit name. It cannot start with a hyphen like an option."""
 
 
 @dataclass(frozen=True)
-class Document:
+class SsmCommandDocument:
     """The definition of one SSM command document."""
 
     name: str
@@ -31,20 +31,20 @@ class Document:
 
 
 DOCUMENTS = (
-    Document(
+    SsmCommandDocument(
         "restart-unit",
         "Restart one systemd unit, and fail unless it is active afterwards",
-        (("unit", "The unit's name", UNIT),),
+        (("unit", "The unit's name", UNIT_PATTERN),),
         (
             "set -eu",
             "systemctl restart -- '{{ unit }}'",
             "systemctl is-active -- '{{ unit }}'",
         ),
     ),
-    Document(
+    SsmCommandDocument(
         "observe-unit",
         "Say what a unit's process is, so that an action can name the generation it acts on",
-        (("unit", "The unit's name", UNIT),),
+        (("unit", "The unit's name", UNIT_PATTERN),),
         (
             "set -eu",
             "systemctl show --property=MainPID,ExecMainStartTimestampMonotonic -- '{{ unit }}'",
@@ -53,7 +53,7 @@ DOCUMENTS = (
 )
 
 
-def build_documents(part: Part, monitoring: Monitoring) -> cdk.Stack:
+def build_documents(part: StackContext, monitoring: MonitoringStack) -> cdk.Stack:
     """Create the stack with all SSM documents, named with the environment's prefix."""
     stack = part.stack("Documents", "what an instance may be told to do", monitoring.stack)
     for document in DOCUMENTS:

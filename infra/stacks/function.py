@@ -8,14 +8,14 @@ from aws_cdk import aws_kms as kms
 from aws_cdk import aws_lambda as lambda_
 from aws_cdk import aws_logs as logs
 
-from infra.stacks.context import Part, explain
-from infra.stacks.streams import retention
+from infra.stacks.context import StackContext, suppress_rule
+from infra.stacks.streams import log_retention
 
 __all__ = ["add_function"]
 
 
 def add_function(
-    part: Part,
+    part: StackContext,
     stack: cdk.Stack,
     name: str,
     module: str,
@@ -39,7 +39,7 @@ def add_function(
         f"{module.capitalize()}Log",
         log_group_name=part.names.log_group(module),
         encryption_key=key,
-        retention=retention(part.environment.sizes.log_days),
+        retention=log_retention(part.environment.sizes.log_days),
         removal_policy=part.removal,
     )
     streams = part.names.arn("logs", f"log-group:{part.names.log_group(module)}:*")
@@ -67,7 +67,7 @@ def add_function(
             "work": iam.PolicyDocument(statements=may),
         },
     )
-    explain(
+    suppress_rule(
         role,
         f"AwsSolutions-IAM5[Resource::{streams}]",
         "The streams of its own log group: Lambda chooses their names",

@@ -6,10 +6,10 @@ import json
 import aws_cdk as cdk
 from aws_cdk import aws_bedrock as bedrock
 
-from infra.stacks.context import Part
-from infra.stacks.security import Security
+from infra.stacks.context import StackContext
+from infra.stacks.security import SecurityStack
 
-__all__ = ["build_guardrail", "build_version"]
+__all__ = ["build_guardrail", "build_guardrail_version"]
 
 BLOCKED_DATA = ("AWS_ACCESS_KEY", "AWS_SECRET_KEY", "PASSWORD", "CREDIT_DEBIT_CARD_NUMBER")
 """Data types that are blocked in both prompts and responses."""
@@ -33,7 +33,7 @@ DENIED_TOPICS = (
 
 
 def build_guardrail(
-    part: Part, stack: cdk.Stack, security: Security, name: str = ""
+    part: StackContext, stack: cdk.Stack, security: SecurityStack, name: str = ""
 ) -> bedrock.CfnGuardrail:
     """Create the guardrail. Callers pin its version, so any change to it needs a deployment."""
     config = bedrock.CfnGuardrail
@@ -71,7 +71,9 @@ def build_guardrail(
     )
 
 
-def build_version(stack: cdk.Stack, guardrail: bedrock.CfnGuardrail) -> bedrock.CfnGuardrailVersion:
+def build_guardrail_version(
+    stack: cdk.Stack, guardrail: bedrock.CfnGuardrail
+) -> bedrock.CfnGuardrailVersion:
     """Create a guardrail version for the guardrail's current content.
 
     CloudFormation creates a new version only when the description changes, so the description

@@ -10,8 +10,8 @@ from aws_cdk import aws_iam as iam
 from aws_cdk import aws_ssm as ssm
 
 from infra.models import EMBEDDING_DIMENSIONS
-from infra.names import RUNBOOKS
-from infra.stacks.context import Part, bedrock_of_this_account, explain
+from infra.names import RUNBOOKS_PREFIX
+from infra.stacks.context import StackContext, bedrock_principal, suppress_rule
 from infra.stacks.search import (
     INDEX,
     METADATA_FIELD,
@@ -19,22 +19,24 @@ from infra.stacks.search import (
     VECTOR_FIELD,
     build_search,
 )
-from infra.stacks.security import Security
-from infra.stacks.vectors import OF_VECTORS, build_vectors, vectors_arn
+from infra.stacks.security import SecurityStack
+from infra.stacks.vectors import VECTOR_ACTIONS, build_vectors, vectors_arn
 
 __all__ = ["build_knowledge"]
 
 
-def build_knowledge(part: Part, stack: cdk.Stack, security: Security) -> bedrock.CfnKnowledgeBase:
+def build_knowledge(
+    part: StackContext, stack: cdk.Stack, security: SecurityStack
+) -> bedrock.CfnKnowledgeBase:
     """Create the vector store, the knowledge base and its runbook data source."""
     reader = _knowledge_role(part, stack, security)
     if part.environment.owner.knowledge_base == "s3-vectors":
-        storage, index = _in_s3(part, stack)
+        storage, index = _s3_vector_storage(part, stack)
     else:
-        storage, index = _in_opensearch(part, stack, security, reader)
-    knowledge = _knowledge(part, stack, reader, storage)
+        storage, index = _opensearch_storage(part, stack, security, reader)
+    knowledge = _add_knowledge_base(part, stack, reader, storage)
     knowledge.add_resource_dependency(index)
-    source = _runbooks(part, stack, knowledge)
+    source = _add_runbook_source(part, stack, knowledge)
     # The LLM worker finds the knowledge base through this parameter (infra.stacks.compute).
     ssm.StringParameter(
         stack,
@@ -51,17 +53,17 @@ def _allow(*actions: str, on: list[str]) -> iam.PolicyStatement:
     return iam.PolicyStatement(actions=list(actions), resources=on)
 
 
-def _knowledge_role(part: Part, stack: cdk.Stack, security: Security) -> iam.Role:
-    documents = f"arn:aws:s3:::{part.names.archive_bucket}/{RUNBOOKS}*"
+def _knowledge_role(part: StackContext, stack: cdk.Stack, security: SecurityStack) -> iam.Role:
+    documents = f"arn:aws:s3:::{part.names.archive_bucket}/{RUNBOOKS_PREFIX}*"
     collections = part.names.arn("aoss", "collection/*")
     in_s3 = part.environment.owner.knowledge_base == "s3-vectors"
     where = vectors_arn(part) if in_s3 else collections
-    actions = OF_VECTORS if in_s3 else ("aoss:APIAccessAll",)
+    actions = VECTOR_ACTIONS if in_s3 else ("aoss:APIAccessAll",)
     role = iam.Role(
         stack,
         "KnowledgeRole",
         role_name=part.names.of("knowledge"),
-        assumed_by=bedrock_of_this_account(part),
+        assumed_by=bedrock_principal(part),
         inline_policies={
             "work": iam.PolicyDocument(
                 statements=[
@@ -77,11 +79,11 @@ def _knowledge_role(part: Part, stack: cdk.Stack, security: Security) -> iam.Rol
             )
         },
     )
-    explain(
+    suppress_rule(
         role, f"AwsSolutions-IAM5[Resource::{documents}]", "The runbooks, whatever they are called"
     )
     if not in_s3:
-        explain(
+        suppress_rule(
             role,
             f"AwsSolutions-IAM5[Resource::{collections}]",
             "A collection's id is not known before it exists; its data policy names this role alone",
@@ -89,8 +91,8 @@ def _knowledge_role(part: Part, stack: cdk.Stack, security: Security) -> iam.Rol
     return role
 
 
-def _in_s3(
-    part: Part, stack: cdk.Stack
+def _s3_vector_storage(
+    part: StackContext, stack: cdk.Stack
 ) -> tuple[bedrock.CfnKnowledgeBase.StorageConfigurationProperty, cdk.CfnResource]:
     index = build_vectors(part, stack)
     vectors = bedrock.CfnKnowledgeBase.S3VectorsConfigurationProperty(
@@ -101,8 +103,8 @@ def _in_s3(
     ), index
 
 
-def _in_opensearch(
-    part: Part, stack: cdk.Stack, security: Security, reader: iam.Role
+def _opensearch_storage(
+    part: StackContext, stack: cdk.Stack, security: SecurityStack, reader: iam.Role
 ) -> tuple[bedrock.CfnKnowledgeBase.StorageConfigurationProperty, cdk.CfnResource]:
     config = bedrock.CfnKnowledgeBase
     search = build_search(part, stack, security, reader)
@@ -120,8 +122,8 @@ def _in_opensearch(
     return storage, search.index
 
 
-def _knowledge(
-    part: Part,
+def _add_knowledge_base(
+    part: StackContext,
     stack: cdk.Stack,
     reader: iam.Role,
     storage: bedrock.CfnKnowledgeBase.StorageConfigurationProperty,
@@ -144,8 +146,8 @@ def _knowledge(
     )
 
 
-def _runbooks(
-    part: Part, stack: cdk.Stack, knowledge: bedrock.CfnKnowledgeBase
+def _add_runbook_source(
+    part: StackContext, stack: cdk.Stack, knowledge: bedrock.CfnKnowledgeBase
 ) -> bedrock.CfnDataSource:
     source = bedrock.CfnDataSource
     return source(
@@ -158,7 +160,7 @@ def _runbooks(
             type="S3",
             s3_configuration=source.S3DataSourceConfigurationProperty(
                 bucket_arn=f"arn:aws:s3:::{part.names.archive_bucket}",
-                inclusion_prefixes=[RUNBOOKS],
+                inclusion_prefixes=[RUNBOOKS_PREFIX],
             ),
         ),
     )

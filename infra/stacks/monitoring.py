@@ -13,11 +13,11 @@ from aws_cdk import aws_cloudwatch as cloudwatch
 from aws_cdk import aws_cloudwatch_actions as actions
 
 from engine.core.aws.metrics_publisher import HEARTBEAT, NAMESPACE, QUORUM_MISSING
-from infra.names import Names
-from infra.stacks.context import Part
-from infra.stacks.streams import Streams
+from infra.names import ResourceNames
+from infra.stacks.context import StackContext
+from infra.stacks.streams import StreamsStack
 
-__all__ = ["METRICS", "UNHEALTHY", "Monitoring", "build_monitoring"]
+__all__ = ["METRICS", "UNHEALTHY", "MonitoringStack", "build_monitoring"]
 
 METRICS = NAMESPACE
 """The CloudWatch namespace of this project's metrics."""
@@ -46,19 +46,19 @@ class AlarmRule:
 
 
 @dataclass(frozen=True)
-class Monitoring:
+class MonitoringStack:
     """The parts of the Monitoring stack that other stacks use."""
 
     stack: cdk.Stack
     bad: cloudwatch.CfnCompositeAlarm
 
 
-def build_monitoring(part: Part, streams: Streams) -> Monitoring:
+def build_monitoring(part: StackContext, streams: StreamsStack) -> MonitoringStack:
     """Create an alarm for everything that a deployment must not break, and a composite of them all."""
     stack = part.stack("Monitoring", "alarms, board and budget", streams.stack)
     people = actions.SnsAction(streams.people)
     alarms = []
-    for watch in watches(part.names):
+    for watch in alarm_rules(part.names):
         alarm = cloudwatch.Alarm(
             stack,
             watch.name,
@@ -69,7 +69,7 @@ def build_monitoring(part: Part, streams: Streams) -> Monitoring:
             comparison_operator=watch.comparison,
             evaluation_periods=watch.minutes,
             datapoints_to_alarm=watch.minutes,
-            treat_missing_data=_meaning_of_silence(watch),
+            treat_missing_data=_missing_data_treatment(watch),
         )
         alarm.add_alarm_action(people)
         alarm.add_ok_action(people)
@@ -82,18 +82,18 @@ def build_monitoring(part: Part, streams: Streams) -> Monitoring:
         alarm_name=part.names.of("bad"),
         alarm_description="Something that a deployment must not break is broken: roll back",
         alarm_rule=" OR ".join(
-            f'ALARM("{part.names.of(watch.name)}")' for watch in watches(part.names)
+            f'ALARM("{part.names.of(watch.name)}")' for watch in alarm_rules(part.names)
         ),
     )
     for alarm in alarms:
         bad.node.add_dependency(alarm)
-    _board(part, stack, alarms)
-    _budget(part, stack)
+    _add_dashboard(part, stack, alarms)
+    _add_budget(part, stack)
     cdk.CfnOutput(stack, "BadAlarm", value=part.names.of("bad"))
-    return Monitoring(stack, bad)
+    return MonitoringStack(stack, bad)
 
 
-def _meaning_of_silence(watch: AlarmRule) -> cloudwatch.TreatMissingData:
+def _missing_data_treatment(watch: AlarmRule) -> cloudwatch.TreatMissingData:
     if watch.silence_is_bad:
         return cloudwatch.TreatMissingData.BREACHING
     if watch.silence_is_told:
@@ -101,7 +101,7 @@ def _meaning_of_silence(watch: AlarmRule) -> cloudwatch.TreatMissingData:
     return cloudwatch.TreatMissingData.NOT_BREACHING
 
 
-def watches(names: Names) -> list[AlarmRule]:
+def alarm_rules(names: ResourceNames) -> list[AlarmRule]:
     """Return the alarm rules of an environment."""
     environment = {"Environment": names.environment.name}
     return [
@@ -204,7 +204,7 @@ def _metric(
     )
 
 
-def _board(part: Part, stack: cdk.Stack, alarms: list[cloudwatch.Alarm]) -> None:
+def _add_dashboard(part: StackContext, stack: cdk.Stack, alarms: list[cloudwatch.Alarm]) -> None:
     """Add a dashboard with the alarm states, and each monitored metric with its threshold."""
     board = cloudwatch.Dashboard(stack, "Board", dashboard_name=part.names.of("board"))
     board.add_widgets(
@@ -213,12 +213,12 @@ def _board(part: Part, stack: cdk.Stack, alarms: list[cloudwatch.Alarm]) -> None
     board.add_widgets(
         *(
             cloudwatch.AlarmWidget(title=watch.why, alarm=alarm, width=8, height=6)
-            for watch, alarm in zip(watches(part.names), alarms, strict=True)
+            for watch, alarm in zip(alarm_rules(part.names), alarms, strict=True)
         )
     )
 
 
-def _budget(part: Part, stack: cdk.Stack) -> None:
+def _add_budget(part: StackContext, stack: cdk.Stack) -> None:
     """Add the monthly budget, which covers all resources with the environment's tag."""
     address = part.environment.owner.alarm_address
     subscriber = budgets.CfnBudget.SubscriberProperty(address=address, subscription_type="EMAIL")

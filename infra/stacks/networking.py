@@ -7,29 +7,29 @@ from aws_cdk import aws_ec2 as ec2
 from aws_cdk import aws_iam as iam
 from aws_cdk import aws_logs as logs
 
-from infra.stacks.context import Part, explain
-from infra.stacks.security import Security
-from infra.stacks.streams import retention
+from infra.stacks.context import StackContext, suppress_rule
+from infra.stacks.security import SecurityStack
+from infra.stacks.streams import log_retention
 
 __all__ = [
     "BUS_CLIENT_PORT",
     "BUS_ROUTE_PORT",
-    "DOOR_PORT",
-    "FILES_PORT",
-    "Networking",
+    "FREEZE_PORT",
+    "NFS_PORT",
+    "NetworkingStack",
     "build_networking",
 ]
 
 BUS_CLIENT_PORT = 4222
 BUS_ROUTE_PORT = 6222
-DOOR_PORT = 4230
+FREEZE_PORT = 4230
 """The port on which the actuator receives freeze commands (``engine.remediation.actuator.freeze_tcp``)."""
-FILES_PORT = 2049
+NFS_PORT = 2049
 """The NFS port, which is used to mount EFS."""
 
 
 @dataclass(frozen=True)
-class Networking:
+class NetworkingStack:
     """The parts of the Networking stack that other stacks use."""
 
     stack: cdk.Stack
@@ -45,7 +45,7 @@ class Networking:
         )
 
 
-def build_networking(part: Part, security: Security) -> Networking:
+def build_networking(part: StackContext, security: SecurityStack) -> NetworkingStack:
     """Create the VPC and the security groups that control traffic inside it."""
     stack = part.stack("Networking", "the swarm's private net", security.stack)
     vpc = ec2.Vpc(
@@ -74,21 +74,23 @@ def build_networking(part: Part, security: Security) -> Networking:
             ),
         },
     )
-    _flow_log(part, stack, vpc, security)
-    swarm = _group(part, stack, vpc, "Swarm", "engine, actuator and agents")
-    bus = _group(part, stack, vpc, "Bus", "the NATS cluster")
-    files = _group(part, stack, vpc, "Files", "logs of the replicas")
+    _add_flow_log(part, stack, vpc, security)
+    swarm = _security_group(part, stack, vpc, "Swarm", "engine, actuator and agents")
+    bus = _security_group(part, stack, vpc, "Bus", "the NATS cluster")
+    files = _security_group(part, stack, vpc, "Files", "logs of the replicas")
     _allow(swarm, bus, BUS_CLIENT_PORT, "everyone speaks over the bus")
-    _allow(swarm, swarm, DOOR_PORT, "a freeze reaches the actuator without the bus")
+    _allow(swarm, swarm, FREEZE_PORT, "a freeze reaches the actuator without the bus")
     _allow(bus, bus, BUS_ROUTE_PORT, "the bus is one cluster")
-    _allow(swarm, files, FILES_PORT, "each replica mounts its log")
-    _allow(bus, files, FILES_PORT, "the bus reads who may speak")
+    _allow(swarm, files, NFS_PORT, "each replica mounts its log")
+    _allow(bus, files, NFS_PORT, "the bus reads who may speak")
     for group in (swarm, bus):
         group.add_egress_rule(ec2.Peer.any_ipv4(), ec2.Port.tcp(443), "AWS, over TLS")
-    return Networking(stack, vpc, swarm, bus, files)
+    return NetworkingStack(stack, vpc, swarm, bus, files)
 
 
-def _group(part: Part, stack: cdk.Stack, vpc: ec2.Vpc, name: str, what: str) -> ec2.SecurityGroup:
+def _security_group(
+    part: StackContext, stack: cdk.Stack, vpc: ec2.Vpc, name: str, what: str
+) -> ec2.SecurityGroup:
     return ec2.SecurityGroup(
         stack,
         name,
@@ -104,14 +106,16 @@ def _allow(caller: ec2.SecurityGroup, called: ec2.SecurityGroup, port: int, why:
     caller.add_egress_rule(called, ec2.Port.tcp(port), why)
 
 
-def _flow_log(part: Part, stack: cdk.Stack, vpc: ec2.Vpc, security: Security) -> None:
+def _add_flow_log(
+    part: StackContext, stack: cdk.Stack, vpc: ec2.Vpc, security: SecurityStack
+) -> None:
     """Send VPC flow logs to CloudWatch Logs, where they can be searched after an incident."""
     group = logs.LogGroup(
         stack,
         "FlowLog",
         log_group_name=part.names.log_group("flows"),
         encryption_key=security.key,
-        retention=retention(part.environment.sizes.log_days),
+        retention=log_retention(part.environment.sizes.log_days),
         removal_policy=part.removal,
     )
     streams = part.names.arn("logs", f"log-group:{part.names.log_group('flows')}:*")
@@ -134,7 +138,7 @@ def _flow_log(part: Part, stack: cdk.Stack, vpc: ec2.Vpc, security: Security) ->
             )
         },
     )
-    explain(
+    suppress_rule(
         role,
         f"AwsSolutions-IAM5[Resource::{streams}]",
         "The streams of its own log group: the flow log chooses their names",

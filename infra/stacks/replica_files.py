@@ -14,18 +14,18 @@ from aws_cdk import aws_ecs as ecs
 from aws_cdk import aws_efs as efs
 from aws_cdk import aws_iam as iam
 
-from infra.stacks.context import Part
-from infra.stacks.networking import Networking
-from infra.stacks.security import Security
+from infra.stacks.context import StackContext
+from infra.stacks.networking import NetworkingStack
+from infra.stacks.security import SecurityStack
 
-__all__ = ["OWN_FOLDER", "RUN_FOLDER", "ReplicaFiles", "build_files"]
+__all__ = ["PRIVATE_DIR", "SHARED_DIR", "ReplicaFiles", "build_files"]
 
-RUN_FOLDER = "/var/lib/incident-commander/run"
+SHARED_DIR = "/var/lib/incident-commander/run"
 """The directory that all components share: genesis, public keys and settings. It has no secrets."""
-OWN_FOLDER = "/var/lib/incident-commander/own"
+PRIVATE_DIR = "/var/lib/incident-commander/own"
 """The directory that only one component can mount: its keys, votes and ledger."""
-FIRST_USER = 10_001
-GROUP = 10_000
+FIRST_UID = 10_001
+GID = 10_000
 
 
 @dataclass(frozen=True)
@@ -46,8 +46,8 @@ class ReplicaFiles:
     ) -> None:
         """Mount the shared directory and the private directory of the component ``part`` in a task."""
         for name, point, path in (
-            ("shared", self.shared[part], RUN_FOLDER),
-            ("own", self.private[part], OWN_FOLDER),
+            ("shared", self.shared[part], SHARED_DIR),
+            ("own", self.private[part], PRIVATE_DIR),
         ):
             task.add_volume(
                 name=name,
@@ -65,7 +65,11 @@ class ReplicaFiles:
 
 
 def build_files(
-    part: Part, stack: cdk.Stack, security: Security, networking: Networking, parts: list[str]
+    part: StackContext,
+    stack: cdk.Stack,
+    security: SecurityStack,
+    networking: NetworkingStack,
+    parts: list[str],
 ) -> ReplicaFiles:
     """Create the file system with a private directory for each of ``parts``, and a shared one.
 
@@ -84,28 +88,28 @@ def build_files(
         security_group=networking.files,
         vpc_subnets=ec2.SubnetSelection(subnet_type=ec2.SubnetType.PRIVATE_WITH_EGRESS),
         removal_policy=part.removal,
-        file_system_policy=_only_through_an_access_point(part),
+        file_system_policy=_file_system_policy(part),
     )
-    users = {name: FIRST_USER + number for number, name in enumerate(parts)}
+    users = {name: FIRST_UID + number for number, name in enumerate(parts)}
     owner = users[parts[0]]
     private = {
-        name: _folder(
+        name: _access_point(
             stack,
             system,
             f"Own-{name}",
             f"/own/{name}",
-            efs.Acl(owner_uid=str(user), owner_gid=str(GROUP), permissions="700"),
+            efs.Acl(owner_uid=str(user), owner_gid=str(GID), permissions="700"),
             user,
         )
         for name, user in users.items()
     }
     shared = {
-        name: _folder(
+        name: _access_point(
             stack,
             system,
             f"Shared-{name}",
             "/run",
-            efs.Acl(owner_uid=str(owner), owner_gid=str(GROUP), permissions="755"),
+            efs.Acl(owner_uid=str(owner), owner_gid=str(GID), permissions="755"),
             user,
         )
         for name, user in users.items()
@@ -113,7 +117,7 @@ def build_files(
     return ReplicaFiles(system, shared, private)
 
 
-def _folder(
+def _access_point(
     stack: cdk.Stack, system: efs.FileSystem, name: str, path: str, acl: efs.Acl, user: int
 ) -> efs.AccessPoint:
     """Add an access point to ``path`` for one user ID.
@@ -126,11 +130,11 @@ def _folder(
         file_system=system,
         path=path,
         create_acl=acl,
-        posix_user=efs.PosixUser(uid=str(user), gid=str(GROUP)),
+        posix_user=efs.PosixUser(uid=str(user), gid=str(GID)),
     )
 
 
-def _only_through_an_access_point(part: Part) -> iam.PolicyDocument:
+def _file_system_policy(part: StackContext) -> iam.PolicyDocument:
     """Return a policy that lets tasks mount only through an access point and over TLS."""
     roles = [
         iam.ArnPrincipal(f"arn:aws:iam::{part.environment.account}:role/{part.names.service(name)}")

@@ -4,17 +4,17 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from engine.core.aws.metrics_publisher import NAMESPACE
-from infra.llm_access import access_to
-from infra.names import Names
-from infra.stacks.calls import On
+from infra.llm_access import required_model_access
+from infra.names import ResourceNames
+from infra.stacks.calls import AwsResourceScope
 
-__all__ = ["MANAGED_TAG", "Touched", "touched"]
+__all__ = ["MANAGED_TAG", "IamResourceScope", "resource_scopes_for"]
 
 MANAGED_TAG = "incident-commander:managed"
 """The actuator may act only on resources that have this tag, with the environment's name as its value."""
 
 
-class Touched(NamedTuple):
+class IamResourceScope(NamedTuple):
     """The resources and conditions to which a permission applies."""
 
     resources: list[str]
@@ -23,76 +23,95 @@ class Touched(NamedTuple):
     when: Mapping[str, object] | None = None
 
 
-def touched(names: Names, part: str) -> dict[On, Touched]:
+def resource_scopes_for(
+    names: ResourceNames, part: str
+) -> dict[AwsResourceScope, IamResourceScope]:
     """Return the scope of each resource kind for the swarm component ``part``."""
-    return {**_own(names, part), **_looked_at(names), **_managed(names), **_models(names)}
+    return {
+        **_environment_scopes(names, part),
+        **_read_scopes(names),
+        **_managed_scopes(names),
+        **_bedrock_scopes(names),
+    }
 
 
-def _own(names: Names, part: str) -> dict[On, Touched]:
+def _environment_scopes(
+    names: ResourceNames, part: str
+) -> dict[AwsResourceScope, IamResourceScope]:
     """Return the scopes for the environment's own resources."""
     queue = (
-        Touched([names.arn("sqs", names.alarm_queue("engine"))])
+        IamResourceScope([names.arn("sqs", names.alarm_queue("engine"))])
         if part == "engine"
-        else Touched(
+        else IamResourceScope(
             [names.arn("sqs", names.alarm_queue("*"))],
             "Each agent has a queue of its own, named after it",
         )
     )
     return {
-        On.ALARM_QUEUE: queue,
-        On.LEDGER: Touched([names.arn("dynamodb", f"table/{names.ledger_table}")]),
-        On.STATE: Touched([names.arn("dynamodb", f"table/{names.state_table}")]),
-        On.EVENT_STREAM: Touched([names.arn("kinesis", f"stream/{names.event_stream}")]),
-        On.EVENT_BUS: Touched([names.arn("events", f"event-bus/{names.event_bus}")]),
-        On.KNOWLEDGE_NAME: Touched([names.arn("ssm", f"parameter{names.knowledge_base}")]),
-        On.PEOPLE: Touched([names.arn("sns", names.people_topic)]),
-        On.OWN_METRICS: Touched(
+        AwsResourceScope.ALARM_QUEUE: queue,
+        AwsResourceScope.LEDGER: IamResourceScope(
+            [names.arn("dynamodb", f"table/{names.ledger_table}")]
+        ),
+        AwsResourceScope.STATE: IamResourceScope(
+            [names.arn("dynamodb", f"table/{names.state_table}")]
+        ),
+        AwsResourceScope.EVENT_STREAM: IamResourceScope(
+            [names.arn("kinesis", f"stream/{names.event_stream}")]
+        ),
+        AwsResourceScope.EVENT_BUS: IamResourceScope(
+            [names.arn("events", f"event-bus/{names.event_bus}")]
+        ),
+        AwsResourceScope.KNOWLEDGE_NAME: IamResourceScope(
+            [names.arn("ssm", f"parameter{names.knowledge_base}")]
+        ),
+        AwsResourceScope.PEOPLE: IamResourceScope([names.arn("sns", names.people_topic)]),
+        AwsResourceScope.OWN_METRICS: IamResourceScope(
             ["*"],
             "Metrics know no resource; the condition keeps it to our namespace",
             {"StringEquals": {"cloudwatch:namespace": NAMESPACE}},
         ),
-        On.DOCUMENTS: Touched(
+        AwsResourceScope.DOCUMENTS: IamResourceScope(
             [names.arn("ssm", f"document/{names.of('*')}")],
             "Documents of this environment: their names begin with its prefix",
         ),
     }
 
 
-def _looked_at(names: Names) -> dict[On, Touched]:
+def _read_scopes(names: ResourceNames) -> dict[AwsResourceScope, IamResourceScope]:
     """Return the scopes for read-only access to the monitored fleet."""
     why = "It only looks, at whatever fleet it looks after"
     return {
-        On.ANYTHING: Touched(
+        AwsResourceScope.ANYTHING: IamResourceScope(
             ["*"], "These reads know no resource (service authorization reference)"
         ),
-        On.TASKS: Touched([names.arn("ecs", "task/*")], why),
-        On.FUNCTIONS: Touched([names.arn("lambda", "function:*")], why),
-        On.LOGS: Touched([names.arn("logs", "log-group:*")], why),
+        AwsResourceScope.TASKS: IamResourceScope([names.arn("ecs", "task/*")], why),
+        AwsResourceScope.FUNCTIONS: IamResourceScope([names.arn("lambda", "function:*")], why),
+        AwsResourceScope.LOGS: IamResourceScope([names.arn("logs", "log-group:*")], why),
     }
 
 
-def _managed(names: Names) -> dict[On, Touched]:
+def _managed_scopes(names: ResourceNames) -> dict[AwsResourceScope, IamResourceScope]:
     """Return the scopes for remediation actions on the monitored fleet."""
     ours = {"StringEquals": {f"aws:ResourceTag/{MANAGED_TAG}": names.environment.name}}
     why = "What its owner tagged as managed, by the condition; its name is the fleet's business"
     described = ("instance", "key-pair", "network-interface", "security-group", "subnet", "volume")
     return {
         **{
-            word: Touched([names.arn(service, resource)], why, ours)
+            word: IamResourceScope([names.arn(service, resource)], why, ours)
             for word, service, resource in (
-                (On.MANAGED_TASKS, "ecs", "task/*"),
-                (On.MANAGED_SERVICES, "ecs", "service/*"),
-                (On.MANAGED_FUNCTIONS, "lambda", "function:*"),
+                (AwsResourceScope.MANAGED_TASKS, "ecs", "task/*"),
+                (AwsResourceScope.MANAGED_SERVICES, "ecs", "service/*"),
+                (AwsResourceScope.MANAGED_FUNCTIONS, "lambda", "function:*"),
                 (
-                    On.MANAGED_GROUPS,
+                    AwsResourceScope.MANAGED_GROUPS,
                     "autoscaling",
                     "autoScalingGroup:*:autoScalingGroupName/*",
                 ),
-                (On.MANAGED_INSTANCES, "ec2", "instance/*"),
-                (On.MANAGED_TEMPLATES, "ec2", "launch-template/*"),
+                (AwsResourceScope.MANAGED_INSTANCES, "ec2", "instance/*"),
+                (AwsResourceScope.MANAGED_TEMPLATES, "ec2", "launch-template/*"),
             )
         },
-        On.FROM_TEMPLATES: Touched(
+        AwsResourceScope.FROM_TEMPLATES: IamResourceScope(
             [
                 *(names.arn("ec2", f"{thing}/*") for thing in described),
                 f"arn:aws:ec2:{names.environment.region}::image/*",
@@ -103,38 +122,40 @@ def _managed(names: Names) -> dict[On, Touched]:
     }
 
 
-def _models(names: Names) -> dict[On, Touched]:
+def _bedrock_scopes(names: ResourceNames) -> dict[AwsResourceScope, IamResourceScope]:
     """Return the scopes for the LLM worker's Bedrock calls, or none if it does not use Bedrock."""
     place = names.environment
     scribe = place.scribe
     if scribe is None or not scribe.bedrock:
         return {}
     models = (*scribe.on_bedrock(place.region), scribe.embedding)
-    access = access_to(filter(None, models), place)
-    found = {On.MODELS: Touched(list(access.called))}
+    access = required_model_access(filter(None, models), place)
+    found = {AwsResourceScope.MODELS: IamResourceScope(list(access.called))}
     if access.behind:
-        found[On.BEHIND_PROFILES] = Touched(
+        found[AwsResourceScope.BEHIND_PROFILES] = IamResourceScope(
             list(access.behind),
             "A profile may answer from any region of its geography, and only calls through it are let in",
             {"StringLike": {"bedrock:InferenceProfileArn": list(access.profiles)}},
         )
     if scribe.guardrail or place.owner.guardrail:
-        found[On.GUARDRAILS] = _named(
+        found[AwsResourceScope.GUARDRAILS] = _bedrock_resource_scope(
             names, "guardrail", scribe.guardrail.rpartition(":")[0], "it only ever takes away"
         )
     if scribe.knowledge_base or place.owner.knowledge_base:
-        found[On.KNOWLEDGE] = _named(
+        found[AwsResourceScope.KNOWLEDGE] = _bedrock_resource_scope(
             names, "knowledge-base", scribe.knowledge_base, "it only reads"
         )
     return found
 
 
-def _named(names: Names, kind: str, name: str, harmless: str) -> Touched:
+def _bedrock_resource_scope(
+    names: ResourceNames, kind: str, name: str, harmless: str
+) -> IamResourceScope:
     """Return the scope for a Bedrock resource by its ID or ARN.
 
     Without an ID the scope is a wildcard, because Bedrock assigns the ID at creation.
     """
     if name.startswith("arn:"):
-        return Touched([name])
+        return IamResourceScope([name])
     why = "" if name else f"Bedrock gives the id when it is made, and {harmless}"
-    return Touched([names.arn("bedrock", f"{kind}/{name or '*'}")], why)
+    return IamResourceScope([names.arn("bedrock", f"{kind}/{name or '*'}")], why)

@@ -12,16 +12,16 @@ import aws_cdk as cdk
 from aws_cdk import aws_iam as iam
 from aws_cdk import aws_kms as kms
 
-from infra.names import Names
-from infra.stacks.calls import CALLS, LENT
-from infra.stacks.context import Part, explain
-from infra.stacks.resource_scopes import MANAGED_TAG, touched
+from infra.names import ResourceNames
+from infra.stacks.calls import CALLS, INDIRECT_CALLS
+from infra.stacks.context import StackContext, suppress_rule
+from infra.stacks.resource_scopes import MANAGED_TAG, resource_scopes_for
 
-__all__ = ["MANAGED_TAG", "ROLES", "RoleOf", "build_roles"]
+__all__ = ["MANAGED_TAG", "ROLES", "IamRoleSpec", "build_roles"]
 
 
 @dataclass(frozen=True)
-class RoleOf:
+class IamRoleSpec:
     """The definition of one swarm component's IAM role."""
 
     part: str
@@ -40,9 +40,9 @@ def _allow(
     )
 
 
-def _execution(names: Names) -> RoleOf:
+def _execution_role(names: ResourceNames) -> IamRoleSpec:
     logs = names.arn("logs", f"log-group:{names.log_group('swarm')}:*")
-    return RoleOf(
+    return IamRoleSpec(
         "execution",
         "ecs-tasks",
         (
@@ -68,42 +68,42 @@ def _execution(names: Names) -> RoleOf:
     )
 
 
-def _of_calls(names: Names, part: str) -> RoleOf:
+def _role_from_calls(names: ResourceNames, part: str) -> IamRoleSpec:
     """Return a component's role, with the permissions that its AWS calls need."""
     may: list[iam.PolicyStatement] = []
     accepted: dict[str, str] = {}
-    places = touched(names, part)
-    for calls in (*CALLS, *LENT):
+    places = resource_scopes_for(names, part)
+    for calls in (*CALLS, *INDIRECT_CALLS):
         if part in calls.by and (place := places.get(calls.on)) is not None:
             may.append(_allow(*calls.actions, on=place.resources, when=place.when))
             accepted |= {f"Resource::{it}": place.why for it in place.resources if "*" in it}
-    return RoleOf(part, "ecs-tasks", tuple(may), accepted)
+    return IamRoleSpec(part, "ecs-tasks", tuple(may), accepted)
 
 
-def _engine(names: Names) -> RoleOf:
-    return _of_calls(names, "engine")
+def _engine_role(names: ResourceNames) -> IamRoleSpec:
+    return _role_from_calls(names, "engine")
 
 
-def _actuator(names: Names) -> RoleOf:
-    return _of_calls(names, "actuator")
+def _actuator_role(names: ResourceNames) -> IamRoleSpec:
+    return _role_from_calls(names, "actuator")
 
 
-def _agent(names: Names) -> RoleOf:
-    return _of_calls(names, "agent")
+def _agent_role(names: ResourceNames) -> IamRoleSpec:
+    return _role_from_calls(names, "agent")
 
 
-def _bus(_names: Names) -> RoleOf:
+def _bus_role(_names: ResourceNames) -> IamRoleSpec:
     """Return the bus's role.
 
     The bus uses only the swarm's network and its files, and no AWS API.
     """
-    return RoleOf("bus", "ecs-tasks", ())
+    return IamRoleSpec("bus", "ecs-tasks", ())
 
 
-ROLES = (_execution, _engine, _actuator, _agent, _bus)
+ROLES = (_execution_role, _engine_role, _actuator_role, _agent_role, _bus_role)
 
 
-def build_roles(part: Part, stack: cdk.Stack, key: kms.IKey) -> None:
+def build_roles(part: StackContext, stack: cdk.Stack, key: kms.IKey) -> None:
     """Create all roles, each with permission to use the environment's KMS key."""
     for described in ROLES:
         role_of = described(part.names)
@@ -130,4 +130,4 @@ def build_roles(part: Part, stack: cdk.Stack, key: kms.IKey) -> None:
             },
         )
         for finding, why in role_of.accepted.items():
-            explain(role, f"AwsSolutions-IAM5[{finding}]", why)
+            suppress_rule(role, f"AwsSolutions-IAM5[{finding}]", why)

@@ -2,11 +2,11 @@
 
 from dataclasses import dataclass
 
-from engine.core.types import Role
+from engine.core.types import AgentRole
 
 
 @dataclass(frozen=True)
-class Tool:
+class BedrockAgentTool:
     """A tool that a Bedrock agent may call, with the name, type and description of each parameter."""
 
     name: str
@@ -15,10 +15,10 @@ class Tool:
 
 
 @dataclass(frozen=True)
-class Member:
+class BedrockAgentSpec:
     """The definition of one Bedrock agent, including whether it uses the reasoning model."""
 
-    role: Role
+    role: AgentRole
     instruction: str
     tools: tuple[str, ...]
     reasons: bool

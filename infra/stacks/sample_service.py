@@ -10,20 +10,20 @@ from aws_cdk import aws_cloudwatch_actions as actions
 from aws_cdk import aws_ecs as ecs
 from aws_cdk import aws_logs as logs
 
-from infra.stacks.context import Part, explain
-from infra.stacks.networking import Networking
-from infra.stacks.security import Security
-from infra.stacks.streams import Streams, retention
+from infra.stacks.context import StackContext, suppress_rule
+from infra.stacks.networking import NetworkingStack
+from infra.stacks.security import SecurityStack
+from infra.stacks.streams import StreamsStack, log_retention
 
-__all__ = ["SERVICE", "build_watched"]
+__all__ = ["SERVICE", "build_sample_service"]
 
 SERVICE = "orders"
 IMAGE = "watched-service:local"
 """The image name that the emulator's launcher maps to ``lab.aws_emulator.watched_service``."""
 
 
-def build_watched(
-    part: Part, security: Security, networking: Networking, streams: Streams
+def build_sample_service(
+    part: StackContext, security: SecurityStack, networking: NetworkingStack, streams: StreamsStack
 ) -> cdk.Stack:
     """Create a service that reports its errors to CloudWatch, and an alarm on those errors."""
     stack = part.stack(
@@ -41,14 +41,14 @@ def build_watched(
         "FleetLog",
         log_group_name=part.names.log_group("watched"),
         encryption_key=security.key,
-        retention=retention(part.environment.sizes.log_days),
+        retention=log_retention(part.environment.sizes.log_days),
         removal_policy=part.removal,
     )
     task = ecs.FargateTaskDefinition(
         stack, "Task", family=part.names.of(SERVICE), cpu=256, memory_limit_mib=512
     )
-    explain(task, "AwsSolutions-ECS2", "The region is no secret")
-    explain(task, "AwsSolutions-IAM5", "Its log's streams: the CDK's own grant")
+    suppress_rule(task, "AwsSolutions-ECS2", "The region is no secret")
+    suppress_rule(task, "AwsSolutions-IAM5", "Its log's streams: the CDK's own grant")
     task.add_container(
         SERVICE,
         image=ecs.ContainerImage.from_registry(IMAGE),

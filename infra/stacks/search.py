@@ -8,10 +8,17 @@ from aws_cdk import aws_iam as iam
 from aws_cdk import aws_opensearchserverless as opensearch
 
 from infra.models import EMBEDDING_DIMENSIONS
-from infra.stacks.context import Part
-from infra.stacks.security import Security
+from infra.stacks.context import StackContext
+from infra.stacks.security import SecurityStack
 
-__all__ = ["INDEX", "METADATA_FIELD", "TEXT_FIELD", "VECTOR_FIELD", "Search", "build_search"]
+__all__ = [
+    "INDEX",
+    "METADATA_FIELD",
+    "TEXT_FIELD",
+    "VECTOR_FIELD",
+    "OpenSearchResources",
+    "build_search",
+]
 
 INDEX = "runbooks"
 VECTOR_FIELD = "embedding"
@@ -20,14 +27,16 @@ METADATA_FIELD = "metadata"
 
 
 @dataclass(frozen=True)
-class Search:
+class OpenSearchResources:
     """The OpenSearch collection and index that the knowledge base uses."""
 
     collection: opensearch.CfnCollection
     index: opensearch.CfnIndex
 
 
-def build_search(part: Part, stack: cdk.Stack, security: Security, reader: iam.Role) -> Search:
+def build_search(
+    part: StackContext, stack: cdk.Stack, security: SecurityStack, reader: iam.Role
+) -> OpenSearchResources:
     """Create the collection, its three required policies and its index.
 
     AWS requires the encryption policy before the collection, and the access policy before the index.
@@ -72,7 +81,7 @@ def build_search(part: Part, stack: cdk.Stack, security: Security, reader: iam.R
     )
     collection.add_resource_dependency(encryption)
     collection.add_resource_dependency(network)
-    access = _access(part, stack, name, reader)
+    access = _data_access_policy(part, stack, name, reader)
     access.add_resource_dependency(collection)
     index = opensearch.CfnIndex(
         stack,
@@ -99,11 +108,11 @@ def build_search(part: Part, stack: cdk.Stack, security: Security, reader: iam.R
         ),
     )
     index.add_resource_dependency(access)
-    return Search(collection, index)
+    return OpenSearchResources(collection, index)
 
 
-def _access(
-    part: Part, stack: cdk.Stack, name: str, reader: iam.Role
+def _data_access_policy(
+    part: StackContext, stack: cdk.Stack, name: str, reader: iam.Role
 ) -> opensearch.CfnAccessPolicy:
     """Create the data access policy for the knowledge base, and for CloudFormation to create the index."""
     place = part.environment

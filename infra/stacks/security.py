@@ -6,25 +6,25 @@ import aws_cdk as cdk
 from aws_cdk import aws_iam as iam
 from aws_cdk import aws_kms as kms
 
-from infra.stacks.context import Part
+from infra.stacks.context import StackContext
 from infra.stacks.deploy_role import build_deploy_role
 from infra.stacks.roles import build_roles
 
-__all__ = ["Security", "build_security"]
+__all__ = ["SecurityStack", "build_security"]
 
 SERVICES_WITH_OUR_KEY = ("logs", "sns", "events", "cloudwatch", "sqs")
 """AWS services that use the KMS key directly, without one of this project's roles."""
 
 
 @dataclass(frozen=True)
-class Security:
+class SecurityStack:
     """The parts of the Security stack that other stacks use."""
 
     stack: cdk.Stack
     key: kms.IKey
 
 
-def build_security(part: Part) -> Security:
+def build_security(part: StackContext) -> SecurityStack:
     """Create the KMS key, the IAM roles and, if a repository is configured, its workflow's roles."""
     stack = part.stack("Security", "the data key and the deploy role")
     key = kms.Key(
@@ -60,4 +60,4 @@ def build_security(part: Part) -> Security:
     build_roles(part, stack, key)
     if place.owner.repository:
         build_deploy_role(part, stack, key)
-    return Security(stack, key)
+    return SecurityStack(stack, key)

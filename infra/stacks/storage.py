@@ -6,10 +6,10 @@ import aws_cdk as cdk
 from aws_cdk import aws_dynamodb as dynamodb
 from aws_cdk import aws_s3 as s3
 
-from infra.stacks.context import Part, explain
-from infra.stacks.security import Security
+from infra.stacks.context import StackContext, suppress_rule
+from infra.stacks.security import SecurityStack
 
-__all__ = ["Storage", "build_storage"]
+__all__ = ["StorageStack", "build_storage"]
 
 LEDGER_HASH_KEY = "pk"
 """The partition key, which holds the cluster ID.
@@ -23,7 +23,7 @@ STATE_EXPIRY = "expires_at"
 
 
 @dataclass(frozen=True)
-class Storage:
+class StorageStack:
     """The parts of the Storage stack that other stacks use."""
 
     stack: cdk.Stack
@@ -32,7 +32,7 @@ class Storage:
     archive: s3.Bucket
 
 
-def build_storage(part: Part, security: Security) -> Storage:
+def build_storage(part: StackContext, security: SecurityStack) -> StorageStack:
     """Create the Storage stack with its two DynamoDB tables and the archive bucket."""
     stack = part.stack("Storage", "ledger, state and archive", security.stack)
     ledger = dynamodb.Table(
@@ -67,18 +67,18 @@ def build_storage(part: Part, security: Security) -> Storage:
         # No item in this table is valid for more than a day.
         removal_policy=cdk.RemovalPolicy.DESTROY,
     )
-    archive = _archive(part, stack, security)
+    archive = _add_archive_bucket(part, stack, security)
     cdk.CfnOutput(stack, "LedgerTable", value=ledger.table_name)
     cdk.CfnOutput(stack, "StateTable", value=state.table_name)
     cdk.CfnOutput(stack, "ArchiveBucket", value=archive.bucket_name)
-    return Storage(stack, ledger, state, archive)
+    return StorageStack(stack, ledger, state, archive)
 
 
 def _key(name: str, kind: dynamodb.AttributeType) -> dynamodb.Attribute:
     return dynamodb.Attribute(name=name, type=kind)
 
 
-def _archive(part: Part, stack: cdk.Stack, security: Security) -> s3.Bucket:
+def _add_archive_bucket(part: StackContext, stack: cdk.Stack, security: SecurityStack) -> s3.Bucket:
     """Add the bucket for ledger exports and reports: versioned, encrypted, TLS-only, access-logged."""
     access = s3.Bucket(
         stack,
@@ -92,7 +92,9 @@ def _archive(part: Part, stack: cdk.Stack, security: Security) -> s3.Bucket:
         lifecycle_rules=[s3.LifecycleRule(expiration=cdk.Duration.days(90))],
         removal_policy=part.removal,
     )
-    explain(access, "AwsSolutions-S1", "It is the access log itself; logging it would not end")
+    suppress_rule(
+        access, "AwsSolutions-S1", "It is the access log itself; logging it would not end"
+    )
     return s3.Bucket(
         stack,
         "Archive",

@@ -12,20 +12,20 @@ from aws_cdk import aws_sns as sns
 from aws_cdk import aws_sns_subscriptions as subscriptions
 from aws_cdk import aws_sqs as sqs
 
-from infra.stacks.context import Part, explain
-from infra.stacks.security import Security
+from infra.stacks.context import StackContext, suppress_rule
+from infra.stacks.security import SecurityStack
 
-__all__ = ["Streams", "build_streams"]
+__all__ = ["StreamsStack", "build_streams"]
 
 EVENT_SOURCE = "incident-commander"
 ENGINE = "engine"
 """The engine's name among the consumers of alarm queues."""
-TAKES_BEFORE_DEAD = 5
+MAX_RECEIVE_COUNT = 5
 """Number of deliveries after which an alarm moves to the dead-letter queue."""
 
 
 @dataclass(frozen=True)
-class Streams:
+class StreamsStack:
     """The parts of the Streams stack that other stacks use."""
 
     stack: cdk.Stack
@@ -36,7 +36,7 @@ class Streams:
     people: sns.Topic
 
 
-def build_streams(part: Part, security: Security) -> Streams:
+def build_streams(part: StackContext, security: SecurityStack) -> StreamsStack:
     """Create the Kinesis stream, the event bus, and the alarm topic, queues and dead-letter queue."""
     stack = part.stack("Streams", "alarms in, events out", security.stack)
     names = part.names
@@ -50,7 +50,9 @@ def build_streams(part: Part, security: Security) -> Streams:
         retention_period=cdk.Duration.hours(168 if part.environment.protected else 24),
         removal_policy=part.removal,
     )
-    explain(stream, "AwsSolutions-KDS3", "Our own key: who may use it can be audited and revoked")
+    suppress_rule(
+        stream, "AwsSolutions-KDS3", "Our own key: who may use it can be audited and revoked"
+    )
     dead = _queue(part, stack, security, "DeadAlarms", names.alarm_dead_letters, None)
     alarms = _topic(stack, security, "Alarms", names.alarm_topic)
     queues = {
@@ -60,7 +62,7 @@ def build_streams(part: Part, security: Security) -> Streams:
             security,
             f"Alarms-{process}",
             names.alarm_queue(process),
-            sqs.DeadLetterQueue(max_receive_count=TAKES_BEFORE_DEAD, queue=dead),
+            sqs.DeadLetterQueue(max_receive_count=MAX_RECEIVE_COUNT, queue=dead),
         )
         for process in (ENGINE, *part.environment.placement.zone_of)
     }
@@ -71,7 +73,7 @@ def build_streams(part: Part, security: Security) -> Streams:
         people.add_subscription(
             subscriptions.EmailSubscription(part.environment.owner.alarm_address)
         )
-    bus = _bus(part, stack, security)
+    bus = _add_event_bus(part, stack, security)
     for name, value in (
         ("EventStream", stream.stream_name),
         ("EventBus", bus.event_bus_name),
@@ -80,13 +82,13 @@ def build_streams(part: Part, security: Security) -> Streams:
         ("PeopleTopicArn", people.topic_arn),
     ):
         cdk.CfnOutput(stack, name, value=value)
-    return Streams(stack, stream, bus, alarms, dead, people)
+    return StreamsStack(stack, stream, bus, alarms, dead, people)
 
 
 def _queue(
-    part: Part,
+    part: StackContext,
     stack: cdk.Stack,
-    security: Security,
+    security: SecurityStack,
     identity: str,
     name: str,
     dead: sqs.DeadLetterQueue | None,
@@ -108,7 +110,7 @@ def _queue(
     )
 
 
-def _topic(stack: cdk.Stack, security: Security, identity: str, name: str) -> sns.Topic:
+def _topic(stack: cdk.Stack, security: SecurityStack, identity: str, name: str) -> sns.Topic:
     topic = sns.Topic(stack, identity, topic_name=name, master_key=security.key, enforce_ssl=True)
     topic.add_to_resource_policy(
         iam.PolicyStatement(
@@ -122,7 +124,9 @@ def _topic(stack: cdk.Stack, security: Security, identity: str, name: str) -> sn
     return topic
 
 
-def _bus(part: Part, stack: cdk.Stack, security: Security) -> events.EventBus:
+def _add_event_bus(
+    part: StackContext, stack: cdk.Stack, security: SecurityStack
+) -> events.EventBus:
     """Add a dedicated event bus that also logs every event, so that a lack of events can be verified."""
     name = part.names.log_group("bus")
     bus = events.EventBus(stack, "Bus", event_bus_name=part.names.event_bus)
@@ -131,7 +135,7 @@ def _bus(part: Part, stack: cdk.Stack, security: Security) -> events.EventBus:
         "BusLog",
         log_group_name=name,
         encryption_key=security.key,
-        retention=retention(part.environment.sizes.log_days),
+        retention=log_retention(part.environment.sizes.log_days),
         removal_policy=part.removal,
     )
     # Defined directly, because the CDK would add a Lambda function just to write this policy.
@@ -170,7 +174,7 @@ def _bus(part: Part, stack: cdk.Stack, security: Security) -> events.EventBus:
     return bus
 
 
-def retention(days: int) -> logs.RetentionDays:
+def log_retention(days: int) -> logs.RetentionDays:
     """Return the CloudWatch Logs retention setting for a number of days.
 
     Raises:

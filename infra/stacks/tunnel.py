@@ -15,21 +15,21 @@ from aws_cdk import aws_iam as iam
 from aws_cdk import aws_kms as kms
 
 from engine.core.aws.metrics_publisher import HEARTBEAT_KEY
-from infra.names import FORWARDING, STREAM_PORT, Names
+from infra.names import PORT_FORWARDING_DOCUMENT, STREAM_PORT, ResourceNames
 from infra.stacks.compute import image_of
-from infra.stacks.context import Part, explain
-from infra.stacks.networking import Networking
-from infra.stacks.security import Security
+from infra.stacks.context import StackContext, suppress_rule
+from infra.stacks.networking import NetworkingStack
+from infra.stacks.security import SecurityStack
 
-__all__ = ["LIVES_S", "LOCAL_IMAGE", "build_tunnel"]
+__all__ = ["LOCAL_IMAGE", "TASK_LIFETIME_S", "build_tunnel"]
 
-LIVES_S = 8 * 3600
+TASK_LIFETIME_S = 8 * 3600
 """The task exits after this long, in case it was abandoned, for example when the user's machine died."""
 LOCAL_IMAGE = "tunnel:local"
 """The image name that the emulator's launcher maps to ``lab.aws_emulator.forwarder``."""
-FETCHES = "tunnel-image"
+EXECUTION_ROLE = "tunnel-image"
 """Name of the role with which ECS pulls the task's image."""
-AGENT = (
+SSM_AGENT_ACTIONS = (
     "ssmmessages:CreateControlChannel",
     "ssmmessages:CreateDataChannel",
     "ssmmessages:OpenControlChannel",
@@ -38,7 +38,7 @@ AGENT = (
 """The IAM actions needed by the Systems Manager agent that ECS adds to the task."""
 
 
-class _May(NamedTuple):
+class _UserPolicyStatement(NamedTuple):
     """One statement of the IAM policy for tunnel users."""
 
     sid: str
@@ -48,7 +48,7 @@ class _May(NamedTuple):
 
 
 def build_tunnel(
-    part: Part, security: Security, networking: Networking, *after: cdk.Stack
+    part: StackContext, security: SecurityStack, networking: NetworkingStack, *after: cdk.Stack
 ) -> cdk.Stack:
     """Create the tunnel's cluster, task, security group and roles, and the policy for its users."""
     stack = part.stack("Tunnel", "how screens reach the engine", networking.stack, *after)
@@ -59,8 +59,8 @@ def build_tunnel(
         vpc=networking.vpc,
         container_insights_v2=ecs.ContainerInsights.ENABLED,
     )
-    _task(part, stack)
-    _policy(part, stack, security.key)
+    _add_task_definition(part, stack)
+    _add_user_policy(part, stack, security.key)
     zone = part.environment.zones[0]
     subnet = networking.vpc.select_subnets(
         subnet_type=ec2.SubnetType.PRIVATE_WITH_EGRESS, availability_zones=[zone]
@@ -68,11 +68,15 @@ def build_tunnel(
     # Not in the Networking stack, because a deployment skips a stack whose only change is a new
     # output.
     cdk.CfnOutput(stack, "TunnelSubnet", value=subnet)
-    cdk.CfnOutput(stack, "TunnelGroup", value=_group(part, stack, networking).security_group_id)
+    cdk.CfnOutput(
+        stack, "TunnelGroup", value=_security_group(part, stack, networking).security_group_id
+    )
     return stack
 
 
-def _group(part: Part, stack: cdk.Stack, networking: Networking) -> ec2.SecurityGroup:
+def _security_group(
+    part: StackContext, stack: cdk.Stack, networking: NetworkingStack
+) -> ec2.SecurityGroup:
     """Create a security group with egress to the engine's stream and to AWS, and no ingress."""
     group = ec2.SecurityGroup(
         stack,
@@ -106,21 +110,21 @@ def _group(part: Part, stack: cdk.Stack, networking: Networking) -> ec2.Security
     return group
 
 
-def _task(part: Part, stack: cdk.Stack) -> None:
+def _add_task_definition(part: StackContext, stack: cdk.Stack) -> None:
     names = part.names
-    spoken_through = iam.PolicyStatement(actions=list(AGENT), resources=["*"])
+    spoken_through = iam.PolicyStatement(actions=list(SSM_AGENT_ACTIONS), resources=["*"])
     role = _role(
         part, stack, "Role", names.tunnel, "forwards a port, and nothing else", spoken_through
     )
-    explain(
+    suppress_rule(
         role,
         "AwsSolutions-IAM5[Resource::*]",
         "Session Manager's channels know no resource (service authorization reference)",
     )
     # Not the swarm's execution role, because a user who starts a task can give it any role that the
     # user may pass.
-    fetches = _role(part, stack, "Fetches", names.of(FETCHES), "fetches the tunnel's image")
-    explain(
+    fetches = _role(part, stack, "Fetches", names.of(EXECUTION_ROLE), "fetches the tunnel's image")
+    suppress_rule(
         fetches,
         "AwsSolutions-IAM5[Resource::*]",
         "ecr:GetAuthorizationToken knows no resource (ECR authorization reference)",
@@ -141,16 +145,21 @@ def _task(part: Part, stack: cdk.Stack) -> None:
         image=ecs.ContainerImage.from_registry(LOCAL_IMAGE) if here else image_of(part, stack),
         container_name="tunnel",
         entry_point=["sleep"],
-        command=[str(LIVES_S)],
+        command=[str(TASK_LIFETIME_S)],
         # The Systems Manager agent needs a writable file system (ECS developer guide, ECS Exec).
         readonly_root_filesystem=False,
         linux_parameters=ecs.LinuxParameters(stack, "Reaps", init_process_enabled=True),
     )
-    explain(task, "AwsSolutions-ECS7", "It says nothing: all that it runs is sleep")
+    suppress_rule(task, "AwsSolutions-ECS7", "It says nothing: all that it runs is sleep")
 
 
 def _role(
-    part: Part, stack: cdk.Stack, name: str, role_name: str, what: str, *may: iam.PolicyStatement
+    part: StackContext,
+    stack: cdk.Stack,
+    name: str,
+    role_name: str,
+    what: str,
+    *may: iam.PolicyStatement,
 ) -> iam.Role:
     """Create a role for the task. The CDK adds the permissions needed to pull the image."""
     return iam.Role(
@@ -166,7 +175,7 @@ def _role(
     )
 
 
-def _policy(part: Part, stack: cdk.Stack, key: kms.IKey) -> None:
+def _add_user_policy(part: StackContext, stack: cdk.Stack, key: kms.IKey) -> None:
     """Create the managed policy that a user needs for the tunnel.
 
     It is attached to no one by default.
@@ -184,73 +193,73 @@ def _policy(part: Part, stack: cdk.Stack, key: kms.IKey) -> None:
                 resources=list(may.resources),
                 conditions=may.when,
             )
-            for may in _rights(names, key)
+            for may in _user_statements(names, key)
         ],
     )
-    for may in _rights(names, key):
+    for may in _user_statements(names, key):
         for resource in may.resources:
             if "*" in resource:
-                explain(
+                suppress_rule(
                     policy,
                     f"AwsSolutions-IAM5[Resource::{resource}]",
                     "Tasks of the tunnel's own cluster, revisions of its one task, its stack by its name, and sessions, whose IDs are random",
                 )
 
 
-def _rights(names: Names, key: kms.IKey) -> tuple[_May, ...]:
+def _user_statements(names: ResourceNames, key: kms.IKey) -> tuple[_UserPolicyStatement, ...]:
     tasks = names.arn("ecs", f"task/{names.tunnel}/*")
     sessions = names.arn("ssm", "session/*")
     region = names.environment.region
     return (
-        _May(
+        _UserPolicyStatement(
             "FindIt",
             ("cloudformation:DescribeStacks",),
             (names.arn("cloudformation", f"stack/{names.stack('Tunnel')}/*"),),
         ),
-        _May(
+        _UserPolicyStatement(
             "KnowTheEngine",
             ("dynamodb:GetItem",),
             (names.arn("dynamodb", f"table/{names.state_table}"),),
             {"ForAllValues:StringEquals": {"dynamodb:LeadingKeys": [HEARTBEAT_KEY]}},
         ),
-        _May(
+        _UserPolicyStatement(
             "ReadThatTable",
             ("kms:Decrypt",),
             (key.key_arn,),
             {"StringEquals": {"kms:ViaService": f"dynamodb.{region}.amazonaws.com"}},
         ),
-        _May(
+        _UserPolicyStatement(
             "StartTheTunnel",
             ("ecs:RunTask",),
             (names.arn("ecs", f"task-definition/{names.tunnel}:*"),),
             {"ArnEquals": {"ecs:cluster": names.arn("ecs", f"cluster/{names.tunnel}")}},
         ),
-        _May("WaitAndEnd", ("ecs:DescribeTasks", "ecs:StopTask"), (tasks,)),
-        _May(
+        _UserPolicyStatement("WaitAndEnd", ("ecs:DescribeTasks", "ecs:StopTask"), (tasks,)),
+        _UserPolicyStatement(
             "GiveItItsRoles",
             ("iam:PassRole",),
-            (_role_arn(names, names.tunnel), _role_arn(names, names.of(FETCHES))),
+            (_role_arn(names, names.tunnel), _role_arn(names, names.of(EXECUTION_ROLE))),
             {"StringEquals": {"iam:PassedToService": "ecs-tasks.amazonaws.com"}},
         ),
-        _May(
+        _UserPolicyStatement(
             "ForwardAPort",
             ("ssm:StartSession",),
-            (tasks, f"arn:aws:ssm:{region}::document/{FORWARDING}"),
+            (tasks, f"arn:aws:ssm:{region}::document/{PORT_FORWARDING_DOCUMENT}"),
             # Without this check, a caller who omits the document would get a shell.
             {"BoolIfExists": {"ssm:SessionDocumentAccessCheck": "true"}},
         ),
         # AWS closes a session's socket about once an hour, and the plugin then resumes it. The tag names
         # the session's owner, also for federated users (AWS's sample policies for Session Manager).
-        _May(
+        _UserPolicyStatement(
             "ResumeAndEndOwnSessions",
             ("ssm:ResumeSession", "ssm:TerminateSession"),
             (sessions,),
             {"StringLike": {"ssm:resourceTag/aws:ssmmessages:session-id": "${aws:userid}*"}},
         ),
         # Opening a channel also needs the session's token, which only its owner gets.
-        _May("OpenTheDataChannel", ("ssmmessages:OpenDataChannel",), (sessions,)),
+        _UserPolicyStatement("OpenTheDataChannel", ("ssmmessages:OpenDataChannel",), (sessions,)),
     )
 
 
-def _role_arn(names: Names, role: str) -> str:
+def _role_arn(names: ResourceNames, role: str) -> str:
     return f"arn:aws:iam::{names.environment.account}:role/{role}"

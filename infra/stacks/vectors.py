@@ -4,16 +4,16 @@ import aws_cdk as cdk
 from aws_cdk import aws_s3vectors as s3vectors
 
 from infra.models import EMBEDDING_DIMENSIONS
-from infra.stacks.context import Part
+from infra.stacks.context import StackContext
 
-__all__ = ["OF_VECTORS", "build_vectors", "vectors_arn"]
+__all__ = ["VECTOR_ACTIONS", "build_vectors", "vectors_arn"]
 
 INDEX = "runbooks"
-KEPT_WITH_THEM = ("AMAZON_BEDROCK_TEXT", "AMAZON_BEDROCK_METADATA")
+NON_FILTERABLE_METADATA = ("AMAZON_BEDROCK_TEXT", "AMAZON_BEDROCK_METADATA")
 """The metadata that Bedrock stores with each vector. It is too long for S3 to filter on."""
 
 
-OF_VECTORS = (
+VECTOR_ACTIONS = (
     "s3vectors:DeleteVectors",
     "s3vectors:GetIndex",
     "s3vectors:GetVectors",
@@ -23,12 +23,12 @@ OF_VECTORS = (
 """The IAM actions that a knowledge base needs on the vectors."""
 
 
-def vectors_arn(part: Part) -> str:
+def vectors_arn(part: StackContext) -> str:
     """Return the index's ARN, built from names so that a role can refer to it before it exists."""
     return part.names.arn("s3vectors", f"bucket/{part.names.of('vectors')}/index/{INDEX}")
 
 
-def build_vectors(part: Part, stack: cdk.Stack) -> s3vectors.CfnIndex:
+def build_vectors(part: StackContext, stack: cdk.Stack) -> s3vectors.CfnIndex:
     """Create a vector bucket with S3-managed encryption, and its index."""
     name = part.names.of("vectors")
     bucket = s3vectors.CfnVectorBucket(
@@ -48,7 +48,7 @@ def build_vectors(part: Part, stack: cdk.Stack) -> s3vectors.CfnIndex:
         dimension=EMBEDDING_DIMENSIONS,
         distance_metric="cosine",
         metadata_configuration=s3vectors.CfnIndex.MetadataConfigurationProperty(
-            non_filterable_metadata_keys=list(KEPT_WITH_THEM)
+            non_filterable_metadata_keys=list(NON_FILTERABLE_METADATA)
         ),
     )
     index.add_resource_dependency(bucket)

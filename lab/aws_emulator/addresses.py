@@ -9,16 +9,16 @@ enforced.
 import re
 import threading
 
-__all__ = ["Addresses"]
+__all__ = ["TaskAddresses"]
 
 EVERY_INTERFACE = re.compile(r"(?<![0-9.])0\.0\.0\.0(?![0-9.])")
 INTERNAL_NAME = re.compile(
     r"(?<![A-Za-z0-9.-])([a-z][a-z0-9-]*)\.[a-z0-9-]+\.internal(?![A-Za-z0-9.-])"
 )
-MOST = 254
+MAX_ADDRESSES = 254
 
 
-class Addresses:
+class TaskAddresses:
     """Allocator of loopback addresses for the tasks of one emulator."""
 
     def __init__(self, port: int) -> None:
@@ -35,7 +35,7 @@ class Addresses:
         """
         with self._lock:
             place = self._places.setdefault(name, len(self._places) + 1)
-        if place > MOST:
+        if place > MAX_ADDRESSES:
             raise ValueError(f"{name}: no address is left on {self._net}.0")
         return f"{self._net}.{place}"
 

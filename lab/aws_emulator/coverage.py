@@ -8,10 +8,10 @@ correct across versions. A health check of a service that is not ``REAL`` may re
 from dataclasses import dataclass
 from enum import StrEnum
 
-__all__ = ["COVERAGE", "Coverage", "Depth"]
+__all__ = ["COVERAGE", "EmulationDepth", "ServiceCoverage"]
 
 
-class Depth(StrEnum):
+class EmulationDepth(StrEnum):
     """How completely an AWS service is emulated."""
 
     REAL = "real"
@@ -23,12 +23,12 @@ class Depth(StrEnum):
 
 
 @dataclass(frozen=True)
-class Coverage:
+class ServiceCoverage:
     """The emulator's support for one AWS service."""
 
     service: str
     """The service's name in boto3."""
-    depth: Depth
+    depth: EmulationDepth
     what: str
     """Description of what is and is not emulated."""
 
@@ -36,26 +36,50 @@ class Coverage:
 COVERAGE = {
     line.service: line
     for line in (
-        Coverage("dynamodb", Depth.REAL, "conditional writes are refused when they must be"),
-        Coverage("kinesis", Depth.REAL, "a record is read back with its sequence number"),
-        Coverage("sqs", Depth.REAL, "messages, delays and dead letters"),
-        Coverage("cloudwatch", Depth.REAL, "alarms are evaluated and their actions delivered"),
-        Coverage("lambda", Depth.REAL, "Python runs in a process"),
-        Coverage("ecs", Depth.REAL, "a task is a process of this machine, by the launcher"),
-        Coverage("ec2", Depth.REAL, "an instance of the image `shell` is a process with a shell"),
-        Coverage("ssm", Depth.REAL, "documents of ours and shell commands run in such an instance"),
-        Coverage(
+        ServiceCoverage(
+            "dynamodb", EmulationDepth.REAL, "conditional writes are refused when they must be"
+        ),
+        ServiceCoverage(
+            "kinesis", EmulationDepth.REAL, "a record is read back with its sequence number"
+        ),
+        ServiceCoverage("sqs", EmulationDepth.REAL, "messages, delays and dead letters"),
+        ServiceCoverage(
+            "cloudwatch", EmulationDepth.REAL, "alarms are evaluated and their actions delivered"
+        ),
+        ServiceCoverage("lambda", EmulationDepth.REAL, "Python runs in a process"),
+        ServiceCoverage(
+            "ecs", EmulationDepth.REAL, "a task is a process of this machine, by the launcher"
+        ),
+        ServiceCoverage(
+            "ec2", EmulationDepth.REAL, "an instance of the image `shell` is a process with a shell"
+        ),
+        ServiceCoverage(
+            "ssm",
+            EmulationDepth.REAL,
+            "documents of ours and shell commands run in such an instance",
+        ),
+        ServiceCoverage(
             "efs",
-            Depth.CONTROL_PLANE_ONLY,
+            EmulationDepth.CONTROL_PLANE_ONLY,
             "names alone; a task that mounts an access point gets a folder, by the launcher",
         ),
-        Coverage("autoscaling", Depth.CONTROL_PLANE_ONLY, "instances of a group are names alone"),
-        Coverage("opensearchserverless", Depth.CONTROL_PLANE_ONLY, "nothing can be searched"),
-        Coverage(
-            "bedrock-agent", Depth.CONTROL_PLANE_ONLY, "knowledge bases are kept; no model answers"
+        ServiceCoverage(
+            "autoscaling", EmulationDepth.CONTROL_PLANE_ONLY, "instances of a group are names alone"
         ),
-        Coverage("service-quotas", Depth.ABSENT, "there are no limits to ask about"),
-        Coverage("application-autoscaling", Depth.ABSENT, "nothing scales by itself"),
+        ServiceCoverage(
+            "opensearchserverless", EmulationDepth.CONTROL_PLANE_ONLY, "nothing can be searched"
+        ),
+        ServiceCoverage(
+            "bedrock-agent",
+            EmulationDepth.CONTROL_PLANE_ONLY,
+            "knowledge bases are kept; no model answers",
+        ),
+        ServiceCoverage(
+            "service-quotas", EmulationDepth.ABSENT, "there are no limits to ask about"
+        ),
+        ServiceCoverage(
+            "application-autoscaling", EmulationDepth.ABSENT, "nothing scales by itself"
+        ),
     )
 }
 """Emulator support for each AWS service, keyed by its boto3 name."""

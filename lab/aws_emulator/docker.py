@@ -4,13 +4,13 @@ import sys
 from pathlib import Path
 from types import ModuleType
 
-from lab.aws_emulator.addresses import Addresses
-from lab.aws_emulator.launcher import Launcher, NotFound, UnknownImage
+from lab.aws_emulator.addresses import TaskAddresses
+from lab.aws_emulator.launcher import DockerNotFound, Launcher, UnknownImage
 
 __all__ = ["install_docker"]
 
 
-def install_docker(folder: Path, addresses: Addresses, token: str = "") -> Launcher:
+def install_docker(folder: Path, addresses: TaskAddresses, token: str = "") -> Launcher:
     """Register a fake ``docker`` module in this process and return its launcher.
 
     Tasks keep their files below ``folder``, use ``addresses`` and receive ``token``. An installed
@@ -19,7 +19,7 @@ def install_docker(folder: Path, addresses: Addresses, token: str = "") -> Launc
     launcher = Launcher(folder, addresses, token)
     docker, errors = ModuleType("docker"), ModuleType("docker.errors")
     for name, value in {
-        "NotFound": NotFound,
+        "NotFound": DockerNotFound,
         "ImageNotFound": UnknownImage,
         "APIError": OSError,
         "DockerException": Exception,

@@ -14,18 +14,30 @@ from typing import Any
 
 import msgspec
 
-from lab.aws_emulator.ministack_hooks import Answer, Request, intercept, json_answer
+from lab.aws_emulator.ministack_hooks import (
+    AwsJsonRequest,
+    AwsJsonResponse,
+    intercept,
+    json_response,
+)
 
-__all__ = ["BadParameters", "Content", "Documents", "install", "read_content", "script_of"]
+__all__ = [
+    "BadParameters",
+    "DocumentContent",
+    "Documents",
+    "install",
+    "read_content",
+    "render_script",
+]
 
 SHELL = "AWS-RunShellScript"
 MAX_DOCUMENTS = 500
 MAX_CONTENT = 64 * 1024
 """Maximum document size that AWS allows."""
-_PLACE = re.compile(r"\{\{\s*([A-Za-z0-9_]{1,64})\s*\}\}")
+_PLACEHOLDER = re.compile(r"\{\{\s*([A-Za-z0-9_]{1,64})\s*\}\}")
 
 
-class Parameter(msgspec.Struct, frozen=True, rename="camel"):
+class DocumentParameter(msgspec.Struct, frozen=True, rename="camel"):
     """A parameter that an SSM document declares."""
 
     type: str
@@ -38,7 +50,7 @@ class _Inputs(msgspec.Struct, frozen=True, rename="camel"):
     run_command: tuple[str, ...] = ()
 
 
-class Step(msgspec.Struct, frozen=True, rename="camel"):
+class DocumentStep(msgspec.Struct, frozen=True, rename="camel"):
     """A step of an SSM document. Only shell script steps are supported."""
 
     name: str
@@ -46,20 +58,20 @@ class Step(msgspec.Struct, frozen=True, rename="camel"):
     inputs: _Inputs = _Inputs()
 
 
-class Content(msgspec.Struct, frozen=True, rename="camel"):
+class DocumentContent(msgspec.Struct, frozen=True, rename="camel"):
     """An SSM command document, schema version 2.2."""
 
     schema_version: str
-    main_steps: tuple[Step, ...]
+    main_steps: tuple[DocumentStep, ...]
     description: str = ""
-    parameters: dict[str, Parameter] = {}
+    parameters: dict[str, DocumentParameter] = {}
 
 
 class BadParameters(ValueError):
     """The given parameters are invalid for the SSM document."""
 
 
-def read_content(text: str) -> Content:
+def read_content(text: str) -> DocumentContent:
     """Parse an SSM command document from JSON.
 
     Raises:
@@ -68,7 +80,7 @@ def read_content(text: str) -> Content:
     if len(text) > MAX_CONTENT:
         raise ValueError(f"a document has at most {MAX_CONTENT} characters")
     try:
-        content = msgspec.json.decode(text.encode(), type=Content)
+        content = msgspec.json.decode(text.encode(), type=DocumentContent)
     except (msgspec.DecodeError, UnicodeEncodeError) as error:
         raise ValueError(f"not a command document: {error}") from None
     for step in content.main_steps:
@@ -77,7 +89,7 @@ def read_content(text: str) -> Content:
     return content
 
 
-def script_of(content: Content, given: Mapping[str, list[str]]) -> list[str]:
+def render_script(content: DocumentContent, given: Mapping[str, list[str]]) -> list[str]:
     """Return the document's shell commands with the parameters ``given`` substituted.
 
     Raises:
@@ -87,7 +99,7 @@ def script_of(content: Content, given: Mapping[str, list[str]]) -> list[str]:
     if unknown:
         raise BadParameters(f"the document has no parameter {', '.join(unknown)}")
     values = {
-        name: _checked(name, parameter, given.get(name))
+        name: _validate_parameter(name, parameter, given.get(name))
         for name, parameter in content.parameters.items()
     }
 
@@ -97,11 +109,13 @@ def script_of(content: Content, given: Mapping[str, list[str]]) -> list[str]:
         return values[place[1]]
 
     return [
-        _PLACE.sub(fill, line) for step in content.main_steps for line in step.inputs.run_command
+        _PLACEHOLDER.sub(fill, line)
+        for step in content.main_steps
+        for line in step.inputs.run_command
     ]
 
 
-def _checked(name: str, parameter: Parameter, given: list[str] | None) -> str:
+def _validate_parameter(name: str, parameter: DocumentParameter, given: list[str] | None) -> str:
     if given is None and parameter.default is None:
         raise BadParameters(f"parameter {name} is missing")
     value = given[0] if given else str(parameter.default)
@@ -116,53 +130,53 @@ class Documents:
     """Store and API handler for the custom SSM documents of one emulator."""
 
     def __init__(self) -> None:
-        self._contents: dict[str, tuple[Content, str]] = {}
+        self._contents: dict[str, tuple[DocumentContent, str]] = {}
 
-    async def answer(self, request: Request) -> Answer | None:
+    async def answer(self, request: AwsJsonRequest) -> AwsJsonResponse | None:
         """Handle a request that manages documents. Return None for any other request."""
         action = request.action
         if action == "ListDocuments":
             names = [{"Name": name} for name in sorted(self._contents)]
-            return json_answer(200, {"DocumentIdentifiers": names})
+            return json_response(200, {"DocumentIdentifiers": names})
         if action not in {"CreateDocument", "DeleteDocument", "GetDocument", "DescribeDocument"}:
             return None
         name = str(request.data.get("Name", request.data.get("name", "")))
         if action == "CreateDocument":
             return self._create(name, str(request.data.get("Content", "")))
         if name not in self._contents:
-            return _refusal("InvalidDocument", f"Document {name} does not exist")
+            return _error_response("InvalidDocument", f"Document {name} does not exist")
         if action == "DeleteDocument":
             del self._contents[name]
-            return json_answer(200, {})
+            return json_response(200, {})
         if action == "GetDocument":
             text = self._contents[name][1]
-            return json_answer(200, {"Name": name, "Content": text, "DocumentType": "Command"})
-        return json_answer(200, {"Document": self._described(name)})
+            return json_response(200, {"Name": name, "Content": text, "DocumentType": "Command"})
+        return json_response(200, {"Document": self._described(name)})
 
-    def rewrite(self, request: Request) -> Request | Answer:
+    def rewrite(self, request: AwsJsonRequest) -> AwsJsonRequest | AwsJsonResponse:
         """Translate a ``SendCommand`` for a custom document into one for ``AWS-RunShellScript``."""
         name = str(request.data.get("DocumentName", ""))
         if request.action != "SendCommand" or name not in self._contents:
             return request
         given = request.data.get("Parameters") or {}
         try:
-            lines = script_of(self._contents[name][0], given)
+            lines = render_script(self._contents[name][0], given)
         except BadParameters as error:
-            return _refusal("InvalidParameters", str(error))
+            return _error_response("InvalidParameters", str(error))
         return request.with_data(
             {**request.data, "DocumentName": SHELL, "Parameters": {"commands": lines}}
         )
 
-    def _create(self, name: str, text: str) -> Answer:
+    def _create(self, name: str, text: str) -> AwsJsonResponse:
         if name in self._contents:
-            return _refusal("DocumentAlreadyExists", f"Document {name} exists")
+            return _error_response("DocumentAlreadyExists", f"Document {name} exists")
         if len(self._contents) >= MAX_DOCUMENTS:
-            return _refusal("DocumentLimitExceeded", f"at most {MAX_DOCUMENTS} documents")
+            return _error_response("DocumentLimitExceeded", f"at most {MAX_DOCUMENTS} documents")
         try:
             self._contents[name] = (read_content(text), text)
         except ValueError as error:
-            return _refusal("InvalidDocumentContent", str(error))
-        return json_answer(200, {"DocumentDescription": self._described(name)})
+            return _error_response("InvalidDocumentContent", str(error))
+        return json_response(200, {"DocumentDescription": self._described(name)})
 
     def _described(self, name: str) -> dict[str, Any]:
         content = self._contents[name][0]
@@ -175,7 +189,7 @@ class Documents:
         }
 
 
-def _refusal(code: str, message: str) -> Answer:
+def _error_response(code: str, message: str) -> AwsJsonResponse:
     return (
         400,
         {"Content-Type": "application/x-amz-json-1.1"},

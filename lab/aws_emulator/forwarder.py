@@ -8,13 +8,13 @@ import asyncio
 import sys
 from contextlib import suppress
 
-PIECE = 1 << 16
+CHUNK_BYTES = 1 << 16
 
 
-async def _carry(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+async def _copy_stream(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     """Copy bytes from ``reader`` to ``writer`` until the stream ends."""
     with suppress(OSError):
-        while piece := await reader.read(PIECE):
+        while piece := await reader.read(CHUNK_BYTES):
             writer.write(piece)
             await writer.drain()
     writer.close()
@@ -30,7 +30,7 @@ async def forward(listen: tuple[str, int], to: tuple[str, int]) -> None:
             sys.stderr.write(f"{to[0]}:{to[1]}: {error}\n")
             writer.close()
             return
-        await asyncio.gather(_carry(reader, back), _carry(there, writer))
+        await asyncio.gather(_copy_stream(reader, back), _copy_stream(there, writer))
 
     server = await asyncio.start_server(connected, *listen)
     async with server:

@@ -20,28 +20,28 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from lab.aws_emulator.addresses import Addresses
-from lab.aws_emulator.spawner import Start, spawn
+from lab.aws_emulator.addresses import TaskAddresses
+from lab.aws_emulator.spawner import SpawnRequest, spawn
 
-__all__ = ["Container", "Launcher", "NotFound", "UnknownImage"]
+__all__ = ["DockerNotFound", "Launcher", "ProcessContainer", "UnknownImage"]
 
 REPOSITORY = Path(__file__).resolve().parents[2]
-KEPT_AFTER_END = 64
+MAX_EXITED_CONTAINERS = 64
 """Number of exited containers that are retained so that their exit codes can be queried."""
 FOLLOW_EVERY_S = 0.1
-EXEC_WITHIN_S = 300.0
+EXEC_TIMEOUT_S = 300.0
 DOCKERS_HOST = "host.docker.internal"
-IMAGES_FOLDER = "/app"
+IMAGE_APP_DIR = "/app"
 """Application directory inside our image. The emulator maps it to this repository."""
 NAME = "com.amazonaws.ecs.container-name"
 ADDRESS = {"NetworkSettings": {"Networks": {"loopback": {"IPAddress": "127.0.0.1"}}}}
 
 
-class NotFound(Exception):
+class DockerNotFound(Exception):
     """No container or image has this name or ID."""
 
 
-class UnknownImage(NotFound):
+class UnknownImage(DockerNotFound):
     """The image is not mapped to a local program."""
 
 
@@ -69,7 +69,7 @@ IMAGES: Mapping[str, Callable[[], tuple[str, ...]]] = {
 """The local program for each image, keyed by the last part of the repository name."""
 
 
-def program_of(image: str) -> tuple[str, ...]:
+def image_entrypoint(image: str) -> tuple[str, ...]:
     """Return the entrypoint command of an image.
 
     Raises:
@@ -82,7 +82,7 @@ def program_of(image: str) -> tuple[str, ...]:
 
 
 @dataclass
-class Container:
+class ProcessContainer:
     """A local process with the interface of a Docker SDK container."""
 
     id: str
@@ -149,7 +149,7 @@ class Container:
         content = self.log.read_bytes()
         return content if isinstance(tail, str) else b"".join(content.splitlines(True)[-tail:])
 
-    def exec_run(self, argv: list[str], *, demux: bool = False) -> "Ran":
+    def exec_run(self, argv: list[str], *, demux: bool = False) -> "ContainerExecResult":
         """Run a command in the container's directory and environment, and wait for it."""
         try:
             ran = subprocess.run(
@@ -158,13 +158,13 @@ class Container:
                 capture_output=True,
                 env=dict(self.environment),
                 cwd=self.folder,
-                timeout=EXEC_WITHIN_S,
+                timeout=EXEC_TIMEOUT_S,
                 check=False,
             )
         except subprocess.TimeoutExpired:
-            return Ran(124, (b"", b"not done within 300 s") if demux else b"")
+            return ContainerExecResult(124, (b"", b"not done within 300 s") if demux else b"")
         output = (ran.stdout, ran.stderr) if demux else ran.stdout + ran.stderr
-        return Ran(ran.returncode, output)
+        return ContainerExecResult(ran.returncode, output)
 
     def _follow(self) -> Iterator[bytes]:
         with self.log.open("rb") as file:
@@ -186,7 +186,7 @@ class Container:
 
 
 @dataclass(frozen=True)
-class Ran:
+class ContainerExecResult:
     """Exit code and output of a command that ran inside a container."""
 
     exit_code: int
@@ -208,7 +208,7 @@ class Image:
 class Launcher:
     """A replacement for the Docker SDK client. It also serves as its own ``containers`` API."""
 
-    def __init__(self, folder: Path, addresses: Addresses, token: str = "") -> None:
+    def __init__(self, folder: Path, addresses: TaskAddresses, token: str = "") -> None:
         """Keep the tasks' logs and scratch directories in ``folder`` and assign them ``addresses``.
 
         Tasks use ``token`` to fetch the credentials of their IAM roles.
@@ -217,11 +217,13 @@ class Launcher:
         self._token = token
         self._addresses = addresses
         self._lock = threading.Lock()
-        self._running: dict[str, Container] = {}
+        self._running: dict[str, ProcessContainer] = {}
         self.containers = self
         self.images = _Images()
 
-    def run(self, image: str, command: list[str] | str | None = None, **asked: Any) -> Container:  # noqa: ANN401 - Docker's keywords
+    def run(
+        self, image: str, command: list[str] | str | None = None, **asked: Any
+    ) -> ProcessContainer:  # noqa: ANN401 - Docker's keywords
         """Start a container as a local process. Most Docker options are ignored.
 
         Raises:
@@ -230,7 +232,7 @@ class Launcher:
         """
         words = [command] if isinstance(command, str) else list(command or [])
         identity = uuid.uuid4().hex + uuid.uuid4().hex
-        volumes = Volumes([f"{REPOSITORY}:{IMAGES_FOLDER}:ro", *(asked.get("volumes") or [])])
+        volumes = Volumes([f"{REPOSITORY}:{IMAGE_APP_DIR}:ro", *(asked.get("volumes") or [])])
         name = str(asked.get("name") or identity[:12])
         labels: Mapping[str, str] = asked.get("labels") or {}
 
@@ -253,10 +255,10 @@ class Launcher:
         }
         folder = self._folder / identity[:12]
         folder.mkdir(mode=0o700, parents=True)
-        argv = (*program_of(image), *map(here, words))
+        argv = (*image_entrypoint(image), *map(here, words))
         log = folder / "log"
-        process = spawn(Start(argv, environment, folder, log))
-        container = Container(
+        process = spawn(SpawnRequest(argv, environment, folder, log))
+        container = ProcessContainer(
             identity,
             name,
             labels,
@@ -271,21 +273,21 @@ class Launcher:
         self._bound()
         return container
 
-    def get(self, name: str) -> Container:
+    def get(self, name: str) -> ProcessContainer:
         """Return the container with the given ID or name.
 
         Raises:
-            NotFound: There is no such container.
+            DockerNotFound: There is no such container.
         """
         with self._lock:
             found = self._running.get(name) or next(
                 (one for one in self._running.values() if one.name == name), None
             )
         if found is None:
-            raise NotFound(f"no container {name}")
+            raise DockerNotFound(f"no container {name}")
         return found
 
-    def list(self, **_: object) -> "list[Container]":
+    def list(self, **_: object) -> "list[ProcessContainer]":
         """Return all known containers."""
         with self._lock:
             return [*self._running.values()]
@@ -303,7 +305,7 @@ class Launcher:
         """Drop the oldest exited containers, so that a crash loop cannot exhaust memory."""
         with self._lock:
             ended = [one for one in self._running.values() if one.process.poll() is not None]
-            for one in ended[:-KEPT_AFTER_END]:
+            for one in ended[:-MAX_EXITED_CONTAINERS]:
                 del self._running[one.id]
 
 
@@ -341,7 +343,7 @@ class _Images:
         Raises:
             UnknownImage: The image is not supported.
         """
-        words = program_of(image)
+        words = image_entrypoint(image)
         return Image(f"local:{image}", {"Config": {"Entrypoint": list(words) or None}})
 
     def pull(self, image: str, **_: object) -> Image:

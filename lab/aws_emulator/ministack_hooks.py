@@ -13,37 +13,37 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qs, urlsplit
 
-from infra.localaws.auth import guarded
+from infra.localaws.auth import with_token_auth
 from infra.target import AwsClient
 
 if TYPE_CHECKING:
     from botocore.awsrequest import AWSPreparedRequest, AWSResponse
 
 __all__ = [
-    "Answer",
-    "Created",
-    "Handler",
+    "AwsJsonRequest",
+    "AwsJsonResponse",
+    "CreatedResource",
     "Properties",
-    "Request",
+    "ResourceHandler",
     "add_binds",
-    "ask_for",
     "in_process_client",
     "intercept",
-    "json_answer",
+    "json_response",
     "keep_services_running",
     "register",
+    "require_token",
 ]
 
 Properties = dict[str, Any]
 """A resource's properties as resolved by CloudFormation, as arbitrary JSON."""
-Created = tuple[str, dict[str, Any]]
+CreatedResource = tuple[str, dict[str, Any]]
 """A new resource's physical ID and its attributes for ``Fn::GetAtt``."""
-CALL_WITHIN_S = 10.0
+CALL_TIMEOUT_S = 10.0
 SCHEDULE_EVERY_S = 0.5
 """Interval between checks of the ECS services' task counts."""
 
 
-class Handler:
+class ResourceHandler:
     """The create, update and delete functions for one CloudFormation resource type.
 
     Without ``update``, a changed resource is deleted and created again, like a CloudFormation replacement.
@@ -51,7 +51,7 @@ class Handler:
 
     def __init__(
         self,
-        create: Callable[[str, Properties], Created],
+        create: Callable[[str, Properties], CreatedResource],
         delete: Callable[[str, Properties], None],
         update: Callable[[str, Properties], dict[str, Any]] | None = None,
     ) -> None:
@@ -61,12 +61,12 @@ class Handler:
         self.update = update
 
 
-def register(kind: str, handler: Handler) -> None:
+def register(kind: str, handler: ResourceHandler) -> None:
     """Register the resource type ``kind`` with the emulator's CloudFormation."""
     from botocore.exceptions import ClientError
     from ministack.services.cloudformation import provisioners
 
-    def create(logical_id: str, properties: Properties, stack: str) -> Created:
+    def create(logical_id: str, properties: Properties, stack: str) -> CreatedResource:
         return handler.create(logical_id, properties)
 
     def delete(physical_id: str, properties: Properties) -> None:
@@ -83,7 +83,7 @@ def register(kind: str, handler: Handler) -> None:
         new: Properties,
         stack: str,
         logical_id: str | None = None,
-    ) -> Created:
+    ) -> CreatedResource:
         if handler.update is None:
             handler.delete(physical_id, old)
             return handler.create(logical_id or physical_id, new)
@@ -120,11 +120,11 @@ def in_process_client(service: str) -> AwsClient:
     """
     from ministack.core.responses import get_region
 
-    return _client_in(service, get_region())
+    return _regional_client(service, get_region())
 
 
 @functools.cache
-def _client_in(service: str, region: str) -> AwsClient:
+def _regional_client(service: str, region: str) -> AwsClient:
     """Return a cached in-process client for a service and region.
 
     Without the cache, loading the service model for each resource took 7 of the 11 s for which one
@@ -185,7 +185,7 @@ def _call(
 
     thread = threading.Thread(target=work, daemon=True)
     thread.start()
-    thread.join(CALL_WITHIN_S)
+    thread.join(CALL_TIMEOUT_S)
     if not answers:
         raise TimeoutError(f"{service}: the emulator did not answer {request.method} {parts.path}")
     status, answered, text = answers[0][:3]
@@ -198,12 +198,12 @@ def _text(value: str | bytes) -> str:
 
 # --- service extensions ---------------------------------------------------------------------------
 
-Answer = tuple[int, dict[str, str], bytes]
+AwsJsonResponse = tuple[int, dict[str, str], bytes]
 """An HTTP response as status, headers and body."""
 
 
 @dataclass(frozen=True)
-class Request:
+class AwsJsonRequest:
     """A request in the AWS JSON protocol."""
 
     method: str
@@ -217,20 +217,20 @@ class Request:
         """The API operation, such as ``SendCommand``."""
         return self.headers.get("x-amz-target", "").rpartition(".")[2]
 
-    def with_data(self, data: dict[str, Any]) -> "Request":
+    def with_data(self, data: dict[str, Any]) -> "AwsJsonRequest":
         """Return a copy of the request with a different body."""
         return replace(self, data=data)
 
 
-def json_answer(status: int, body: dict[str, Any]) -> Answer:
+def json_response(status: int, body: dict[str, Any]) -> AwsJsonResponse:
     """Build a response in the AWS JSON protocol."""
     return status, {"Content-Type": "application/x-amz-json-1.1"}, json.dumps(body).encode()
 
 
 def intercept(
     service: str,
-    answer: Callable[[Request], Awaitable[Answer | None]],
-    rewrite: Callable[[Request], Request | Answer],
+    answer: Callable[[AwsJsonRequest], Awaitable[AwsJsonResponse | None]],
+    rewrite: Callable[[AwsJsonRequest], AwsJsonRequest | AwsJsonResponse],
 ) -> None:
     """Install hooks that see each request before the emulator's service does.
 
@@ -249,22 +249,22 @@ def intercept(
         headers: dict[str, str],
         body: bytes,
         query_params: dict[str, list[str]],
-    ) -> Answer:
+    ) -> AwsJsonResponse:
         try:
             data = json.loads(body) if body else {}
         except ValueError:
             data = None
         if not isinstance(data, dict):
-            answered: Answer = await original(method, path, headers, body, query_params)
+            answered: AwsJsonResponse = await original(method, path, headers, body, query_params)
             return answered
-        request = Request(method, path, headers, data, query_params)
+        request = AwsJsonRequest(method, path, headers, data, query_params)
         own = await answer(request)
         if own is not None:
             return own
         rewritten = rewrite(request)
         if isinstance(rewritten, tuple):
             return rewritten
-        passed: Answer = await original(
+        passed: AwsJsonResponse = await original(
             method, path, headers, json.dumps(rewritten.data).encode(), query_params
         )
         return passed
@@ -287,12 +287,12 @@ def add_binds(more: Callable[[Properties, Properties], list[str]]) -> None:
     ecs._docker_binds_from_taskdef = binds  # noqa: SLF001
 
 
-def ask_for(token: str) -> None:
+def require_token(token: str) -> None:
     """Require ``token`` on every request, and include it in the credentials that are issued."""
     from ministack import app
     from ministack.services import iam, imds, sts
 
-    app.app = guarded(app.app, token)
+    app.app = with_token_auth(app.app, token)
     for module in (iam, imds, sts):
         setattr(module, "_gen_session_token", lambda: token)  # noqa: B010 - modules have no such type
 
@@ -314,7 +314,11 @@ def _schedule() -> None:
     short: set[object] = set()
     pause = threading.Event()
     while not pause.wait(SCHEDULE_EVERY_S):
-        seen = {where for where, service in list(ecs._services.all_items()) if _is_short(service)}  # noqa: SLF001
+        seen = {
+            where
+            for where, service in list(ecs._services.all_items())
+            if _has_too_few_tasks(service)
+        }  # noqa: SLF001
         for where in seen & short:
             account, region, key = where
             with request_scope(account, region):
@@ -322,7 +326,7 @@ def _schedule() -> None:
         short = seen - short
 
 
-def _is_short(service: Properties) -> bool:
+def _has_too_few_tasks(service: Properties) -> bool:
     """Check whether a steady ECS service has fewer tasks than its desired count."""
     deployments = service.get("deployments", [])
     steady = any(

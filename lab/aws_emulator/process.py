@@ -60,17 +60,16 @@ def main(folder: Path, port: int, name: str) -> None:
 
     from ministack import app
 
-    from lab.aws_emulator import documents, provisioners, volumes
-    from lab.aws_emulator import ministack_hooks as seam
-    from lab.aws_emulator.addresses import Addresses
+    from lab.aws_emulator import documents, ministack_hooks, provisioners, volumes
+    from lab.aws_emulator.addresses import TaskAddresses
     from lab.aws_emulator.docker import install_docker
 
-    seam.ask_for(token)
+    ministack_hooks.require_token(token)
     provisioners.install()
     volumes.install(folder / "volumes")
     documents.install()
-    seam.keep_services_running()
-    launcher = install_docker(folder / "tasks", Addresses(port), token)
+    ministack_hooks.keep_services_running()
+    launcher = install_docker(folder / "tasks", TaskAddresses(port), token)
     sys.argv = ["ministack"]
     try:
         app.main()

@@ -13,13 +13,13 @@ from concurrent.futures import Future
 from dataclasses import dataclass
 from pathlib import Path
 
-from engine.core.process.parent_watch import dying_with
+from engine.core.process.parent_watch import die_with_parent_hook
 
-__all__ = ["Start", "spawn"]
+__all__ = ["SpawnRequest", "spawn"]
 
 
 @dataclass(frozen=True)
-class Start:
+class SpawnRequest:
     """A process to start."""
 
     argv: tuple[str, ...]
@@ -34,13 +34,13 @@ class _Spawner:
     """The thread that forks child processes, and its request queue."""
 
     def __init__(self) -> None:
-        self._orders: queue.SimpleQueue[tuple[Start, Future[subprocess.Popen[bytes]]]] = (
+        self._orders: queue.SimpleQueue[tuple[SpawnRequest, Future[subprocess.Popen[bytes]]]] = (
             queue.SimpleQueue()
         )
         self._lock = threading.Lock()
         self._thread: threading.Thread | None = None
 
-    def order(self, start: Start) -> subprocess.Popen[bytes]:
+    def order(self, start: SpawnRequest) -> subprocess.Popen[bytes]:
         with self._lock:
             if self._thread is None:
                 self._thread = threading.Thread(target=self._work, name="spawner", daemon=True)
@@ -58,7 +58,7 @@ class _Spawner:
                 result.set_exception(error)
 
 
-def _fork(start: Start) -> subprocess.Popen[bytes]:
+def _fork(start: SpawnRequest) -> subprocess.Popen[bytes]:
     with start.log.open("ab") as output:
         return subprocess.Popen(
             start.argv,
@@ -67,7 +67,7 @@ def _fork(start: Start) -> subprocess.Popen[bytes]:
             stderr=output,
             env=dict(start.environment),
             cwd=start.folder,
-            preexec_fn=dying_with(os.getpid()),
+            preexec_fn=die_with_parent_hook(os.getpid()),
             start_new_session=True,
         )
 
@@ -76,7 +76,7 @@ _SPAWNER = _Spawner()
 """A global, because the thread must live as long as the process."""
 
 
-def spawn(start: Start) -> subprocess.Popen[bytes]:
+def spawn(start: SpawnRequest) -> subprocess.Popen[bytes]:
     """Start a child process that the kernel kills when this process exits.
 
     Raises:

@@ -2,12 +2,12 @@
 
 from pathlib import Path
 
-from infra.localaws.local import Running
+from infra.localaws.local import RunningEmulator
 
 __all__ = ["task_pids"]
 
 
-def task_pids(aws: Running) -> list[int]:
+def task_pids(aws: RunningEmulator) -> list[int]:
     """Return the PIDs of the emulator's tasks, identified by their working directory."""
     found = []
     for entry in Path("/proc").iterdir():

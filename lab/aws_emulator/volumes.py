@@ -11,7 +11,7 @@ from typing import Any
 
 from lab.aws_emulator.ministack_hooks import add_binds, in_process_client
 
-__all__ = ["folder_of", "install", "path_of_access_point"]
+__all__ = ["install", "path_of_access_point", "volume_directory"]
 
 
 def install(folder: Path) -> None:
@@ -22,7 +22,7 @@ def install(folder: Path) -> None:
         found = []
         for mount in container.get("mountPoints", []):
             volume = sources.get(mount.get("sourceVolume"))
-            source = folder_of(volume, folder, path_of_access_point) if volume else None
+            source = volume_directory(volume, folder, path_of_access_point) if volume else None
             if source is not None:
                 found.append(f"{source}:{mount['containerPath']}:rw")
         return found
@@ -43,7 +43,7 @@ def path_of_access_point(point: str) -> str:
     return point
 
 
-def folder_of(
+def volume_directory(
     volume: Mapping[str, Any], folder: Path, path_of: Callable[[str], str]
 ) -> Path | None:
     """Return the local directory for a task definition's volume, or None if it is not on EFS."""

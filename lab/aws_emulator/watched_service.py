@@ -14,14 +14,14 @@ import boto3
 ill = False
 
 
-def _fall_ill(_number: int, _frame: object) -> None:
+def _start_failing(_number: int, _frame: object) -> None:
     global ill
     ill = True
 
 
 def main(service: str) -> None:
     """Report the error metric until the process is stopped."""
-    signal.signal(signal.SIGUSR1, _fall_ill)
+    signal.signal(signal.SIGUSR1, _start_failing)
     cloudwatch = boto3.client("cloudwatch")
     while True:
         datum = {

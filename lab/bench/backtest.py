@@ -7,13 +7,13 @@ from statistics import median
 
 import numpy as np
 
-from engine.incidents.backtest.analysis import Fleet, judge
-from engine.incidents.backtest.responses import Grid
-from lab.bench.bench_session import Sitting
+from engine.incidents.backtest.analysis import BacktestFleet, detect_incidents
+from engine.incidents.backtest.responses import SampleGrid
+from lab.bench.bench_session import BenchSession
 from lab.bench.figure import Figure
 
-MOST_MINUTES = 10.0
-MOST_MB = 2_000.0
+MAX_MINUTES = 10.0
+MAX_MB = 2_000.0
 SERIES, MONTH_STEPS, CORES, STEP_S = 1_000, 43_200, 2, 60
 SERVICES, STEPS = 40, 480
 KNOWN = ("errors", "requests", "request_duration_seconds", "cpu_seconds", "memory_bytes")
@@ -22,7 +22,7 @@ START_S = 1_700_000_000.0
 
 def bench(rounds: int, say: Callable[[str], None]) -> list[Figure]:
     """Measure the CPU time to analyze eight hours of healthy telemetry and extrapolate to a month."""
-    sitting = Sitting.of(say)
+    sitting = BenchSession.of(say)
 
     def one_round(number: int) -> float:
         minutes = _month_s(number) / 60
@@ -36,12 +36,12 @@ def bench(rounds: int, say: Callable[[str], None]) -> list[Figure]:
     beside = {"lowest": min(found), "highest": max(found), "runs": float(len(found))}
     return [
         Figure(
-            *("a month of 1,000 series judged", round(minutes, 1), "min", MOST_MINUTES, "lower"),
-            *(minutes <= MOST_MINUTES, {name: round(it, 1) for name, it in beside.items()}),
+            *("a month of 1,000 series judged", round(minutes, 1), "min", MAX_MINUTES, "lower"),
+            *(minutes <= MAX_MINUTES, {name: round(it, 1) for name, it in beside.items()}),
         ),
         Figure(
-            *("memory of a process that judges", round(megabytes), "MB", MOST_MB / CORES, "lower"),
-            *(megabytes <= MOST_MB / CORES, {}),
+            *("memory of a process that judges", round(megabytes), "MB", MAX_MB / CORES, "lower"),
+            *(megabytes <= MAX_MB / CORES, {}),
         ),
     ]
 
@@ -51,8 +51,8 @@ def _month_s(seed: int) -> float:
     metrics, services = (*KNOWN, *others), tuple(f"service-{it}" for it in range(SERVICES))
     signals = tuple((service, metric) for service in services for metric in metrics)
     values = np.random.default_rng(seed).gamma(9.0, 1.0, (SERIES, STEPS))
-    grid = Grid(signals, np.arange(STEPS, dtype=np.float64) * STEP_S + START_S, values)
-    fleet = Fleet(services, (), frozenset({"errors", "requests"}))
+    grid = SampleGrid(signals, np.arange(STEPS, dtype=np.float64) * STEP_S + START_S, values)
+    fleet = BacktestFleet(services, (), frozenset({"errors", "requests"}))
     began_s = time.process_time()
-    judge([grid], (), fleet, (), STEP_S, START_S)
+    detect_incidents([grid], (), fleet, (), STEP_S, START_S)
     return (time.process_time() - began_s) * MONTH_STEPS / STEPS / CORES

@@ -7,31 +7,34 @@ from contextlib import contextmanager
 from typing import TypeVar
 
 from lab.bench.figure import Figure
-from lab.bench.reference_work import REFERENCE_MS, Reference, against
+from lab.bench.reference_work import REFERENCE_MS, ReferenceTimer, relative_to_reference
 
-__all__ = ["WITHIN_S", "Say", "Sitting"]
+__all__ = ["TIME_BUDGET_S", "BenchSession", "ProgressCallback"]
 
-WITHIN_S = 540.0
+TIME_BUDGET_S = 540.0
 """Time budget. A slow machine runs fewer rounds; one more minute is reserved for fixed work."""
-SILENT_S = 10.0
+HEARTBEAT_S = 10.0
 """Seconds without output after which a progress message is printed."""
 
-Say = Callable[[str], None]
+ProgressCallback = Callable[[str], None]
 """A callback that receives one line of progress output."""
 Result = TypeVar("Result")
 
 
-class Sitting:
+class BenchSession:
     """Runner for the rounds of one benchmark, which times the reference workload between them."""
 
     def __init__(
-        self, say: Say, within_s: float = WITHIN_S, clock: Callable[[], float] = time.monotonic
+        self,
+        say: ProgressCallback,
+        within_s: float = TIME_BUDGET_S,
+        clock: Callable[[], float] = time.monotonic,
     ) -> None:
         """Start the time budget now. ``say`` receives progress lines and ``clock`` returns seconds."""
         self._say, self._clock = say, clock
         self._began_s = self._said_s = clock()
         self._ends_s = self._began_s + within_s
-        self.reference = Reference()
+        self.reference = ReferenceTimer()
         self.interrupted = False
         """Whether Ctrl-C was pressed, after which nothing more is measured."""
         self.left_out = 0
@@ -40,9 +43,9 @@ class Sitting:
         """The results collected so far."""
 
     @classmethod
-    def of(cls, say: Say) -> "Sitting":
+    def of(cls, say: ProgressCallback) -> "BenchSession":
         """Return ``say`` if it is already a session, or else a new session that reports to it."""
-        return say if isinstance(say, Sitting) else cls(say)
+        return say if isinstance(say, BenchSession) else cls(say)
 
     def __call__(self, line: str) -> None:
         """Report one line of progress."""
@@ -107,7 +110,9 @@ class Sitting:
     ) -> Figure:
         """Express ``figure`` relative to the reference workload. Set ``by_clock`` for wall time."""
         reference = self.reference
-        return against(figure, reference.clock_ms if by_clock else reference.processor_ms, worst)
+        return relative_to_reference(
+            figure, reference.clock_ms if by_clock else reference.processor_ms, worst
+        )
 
     @contextmanager
     def alive(self) -> Generator[None]:
@@ -115,8 +120,8 @@ class Sitting:
         over = threading.Event()
 
         def watch() -> None:
-            while not over.wait(SILENT_S / 2):
-                if self._clock() - self._said_s >= SILENT_S:
+            while not over.wait(HEARTBEAT_S / 2):
+                if self._clock() - self._said_s >= HEARTBEAT_S:
                     self(f"… still measuring, {self._clock() - self._began_s:.0f} s so far")
 
         watching = threading.Thread(target=watch, daemon=True)

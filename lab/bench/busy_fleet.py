@@ -15,15 +15,15 @@ from typing import NamedTuple
 import msgspec
 from aiohttp import ClientError, ClientSession, ClientTimeout
 
-from chaos.drill.environment import BrokenWorld
-from chaos.drill.observation import Screen
+from chaos.drill.environment import EnvironmentFailure
+from chaos.drill.observation import EngineStateFollower
 from engine.config.discovery.processes import taken_ports
 from engine.config.discovery.settings_text import free_ports
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.process.supervisor import end
 from engine.server.agent_replacement import MAIN
-from engine.telemetry.adapters.raw_request import ALERTS, SentRequest
-from lab.bench.bench_session import Say, Sitting
+from engine.telemetry.adapters.raw_request import ALERTS, RawIngestRequest
+from lab.bench.bench_session import BenchSession, ProgressCallback
 from lab.bench.figure import Figure
 from lab.bench.idle_cost import cpu_seconds, pss_mb
 from lab.bench.sent_telemetry import NAMES, lines, series, spans
@@ -31,46 +31,46 @@ from lab.bench.sent_telemetry import NAMES, lines, series, spans
 __all__ = ["bench"]
 
 READY_S = 90.0
-TAKEN_S, AGAIN_S = 60.0, 0.25
+ACCEPT_TIMEOUT_S, RETRY_DELAY_S = 60.0, 0.25
 WARM_S, QUIET_S, MEASURED_S, FLOOD_S = 15, 15, 45, 20
-TIMES = 10
+FLOOD_FACTOR = 10
 """The flood's size as a multiple of the load that the swarm is designed for."""
-CORES_AIM, MEMORY_AIM_MB, ALERT_AIM_S = 1.2, 2_000.0, 30.0
-LAST = NAMES[-1]
+CORES_TARGET, MEMORY_TARGET_MB, ALERT_TARGET_S = 1.2, 2_000.0, 30.0
+ALERTED_SERVICE = NAMES[-1]
 """The service for which an alert is sent during the flood."""
 
 
-def bench(say: Say, services: int = len(NAMES)) -> list[Figure]:
+def bench(say: ProgressCallback, services: int = len(NAMES)) -> list[Figure]:
     """Run the benchmark once, which takes two minutes.
 
     The targets and the flood apply only to 200 ``services``. For any other number, only resource
     usage is measured.
     """
-    sitting = Sitting.of(say)
+    sitting = BenchSession.of(say)
     names = [f"service-{number}" for number in range(services)]
     found = sitting.rounds(1, lambda _: asyncio.run(_measured(sitting, names)))
     return found[0] if found else []
 
 
-async def _measured(say: Say, names: Sequence[str]) -> list[Figure]:
+async def _measured(say: ProgressCallback, names: Sequence[str]) -> list[Figure]:
     is_usual = len(names) == len(NAMES)
     with tempfile.TemporaryDirectory(prefix="busy-") as folder:
-        async with _watching(Path(folder), names) as fleet:
+        async with _running_engine(Path(folder), names) as fleet:
             say(f"{len(names)} services speak for {WARM_S + MEASURED_S} s")
             await fleet.speak(WARM_S, 1)
             cost = await fleet.cost(MEASURED_S)
             say(f"{cost.cores:.2f} cores, {cost.memory_mb:.0f} MB")
             figures = _figures(cost, len(names), is_usual=is_usual)
             if is_usual:
-                say(f"now {TIMES} times as much")
+                say(f"now {FLOOD_FACTOR} times as much")
                 noticed_s = await fleet.flood(FLOOD_S)
                 say(f"the alert was shown after {noticed_s:.1f} s; {fleet.shed}")
-                amid = f"an alert amid {TIMES} times as much"
-                figures.append(_figure(amid, round(noticed_s, 1), "s", ALERT_AIM_S))
+                amid = f"an alert amid {FLOOD_FACTOR} times as much"
+                figures.append(_figure(amid, round(noticed_s, 1), "s", ALERT_TARGET_S))
     return figures
 
 
-class _Cost(NamedTuple):
+class _SwarmCost(NamedTuple):
     """Resource usage of all swarm processes while the services send telemetry."""
 
     cores: float
@@ -81,7 +81,7 @@ class _Cost(NamedTuple):
     """Rate of compressed telemetry that the services send."""
 
 
-class _Spent(NamedTuple):
+class _ResourceUsage(NamedTuple):
     """Wall-clock time, CPU time and disk writes of a set of processes over an interval."""
 
     wall_s: float
@@ -89,8 +89,8 @@ class _Spent(NamedTuple):
     written_bytes: int
 
 
-def _figures(cost: _Cost, services: int, *, is_usual: bool) -> list[Figure]:
-    cores_aim, memory_aim_mb = (CORES_AIM, MEMORY_AIM_MB) if is_usual else (0.0, 0.0)
+def _figures(cost: _SwarmCost, services: int, *, is_usual: bool) -> list[Figure]:
+    cores_aim, memory_aim_mb = (CORES_TARGET, MEMORY_TARGET_MB) if is_usual else (0.0, 0.0)
     watching = f"live swarm that watches {services} busy services"
     return [
         _figure(watching, round(cost.cores, 2), "cores", cores_aim),
@@ -105,11 +105,11 @@ def _figure(name: str, value: float, unit: str, aim: float) -> Figure:
     return Figure(name, value, unit, aim, "lower", not aim or value <= aim, {})
 
 
-class _Fleet:
+class _TelemetryLoad:
     """Simulated services that send telemetry to an engine and measure its resource usage."""
 
     def __init__(
-        self, pid: int, session: ClientSession, screen: Screen, names: Sequence[str]
+        self, pid: int, session: ClientSession, screen: EngineStateFollower, names: Sequence[str]
     ) -> None:
         self._names = names
         self._pid = pid
@@ -134,7 +134,7 @@ class _Fleet:
         self,
         seconds: int,
         times: int,
-        send: Callable[[SentRequest], Awaitable[object]] | None = None,
+        send: Callable[[RawIngestRequest], Awaitable[object]] | None = None,
     ) -> None:
         """Send ``times`` the normal telemetry volume for ``seconds`` seconds.
 
@@ -153,19 +153,21 @@ class _Fleet:
             await asyncio.gather(*(send(it) for it in told * times))
             await asyncio.sleep(max(0.0, began + second - time.monotonic()))
 
-    async def _have_taken(self, sent: SentRequest) -> None:
+    async def _have_taken(self, sent: RawIngestRequest) -> None:
         """Retry a request until it is accepted, so that a busy machine still does all the work.
 
         Raises:
-            BrokenWorld: The request was not accepted in time.
+            EnvironmentFailure: The request was not accepted in time.
         """
         began = time.monotonic()
         while not await self._send(sent):
-            if time.monotonic() - began > TAKEN_S:
-                raise BrokenWorld(f"a second of telemetry was not taken within {TAKEN_S:.0f} s")
-            await asyncio.sleep(AGAIN_S)
+            if time.monotonic() - began > ACCEPT_TIMEOUT_S:
+                raise EnvironmentFailure(
+                    f"a second of telemetry was not taken within {ACCEPT_TIMEOUT_S:.0f} s"
+                )
+            await asyncio.sleep(RETRY_DELAY_S)
 
-    async def _send(self, sent: SentRequest) -> bool:
+    async def _send(self, sent: RawIngestRequest) -> bool:
         """Send a request once and return whether it was accepted."""
         headers = {"Content-Type": "application/x-protobuf", "Content-Encoding": "gzip"}
         if sent.is_alert:
@@ -180,7 +182,7 @@ class _Fleet:
         self._taken_bytes += len(sent.body) * is_taken
         return is_taken
 
-    async def cost(self, seconds: int) -> _Cost:
+    async def cost(self, seconds: int) -> _SwarmCost:
         """Measure the swarm's resource usage for ``seconds`` seconds of telemetry.
 
         A busy machine needs longer to ingest it, and the agents keep checking the fleet meanwhile.
@@ -193,15 +195,15 @@ class _Fleet:
         beyond = max(0.0, spent.wall_s - seconds) / looking.wall_s
         cores = (spent.cpu_s - beyond * looking.cpu_s) / seconds
         written = (spent.written_bytes - beyond * looking.written_bytes) / seconds
-        memory_mb = sum(map(pss_mb, _family(self._pid)))
-        return _Cost(cores, memory_mb, written / 1e3, self._taken_bytes / seconds / 1e3)
+        memory_mb = sum(map(pss_mb, _process_tree(self._pid)))
+        return _SwarmCost(cores, memory_mb, written / 1e3, self._taken_bytes / seconds / 1e3)
 
-    async def _spent(self, meanwhile: Awaitable[None]) -> _Spent:
+    async def _spent(self, meanwhile: Awaitable[None]) -> _ResourceUsage:
         """Measure the resource usage of all swarm processes while awaiting ``meanwhile``."""
         began_s = time.monotonic()
-        before = {pid: (cpu_seconds(pid), _written_bytes(pid)) for pid in _family(self._pid)}
+        before = {pid: (cpu_seconds(pid), _written_bytes(pid)) for pid in _process_tree(self._pid)}
         await meanwhile
-        return _Spent(
+        return _ResourceUsage(
             time.monotonic() - began_s,
             sum(cpu_seconds(pid) - earlier for pid, (earlier, _) in before.items()),
             sum(_written_bytes(pid) - earlier for pid, (_, earlier) in before.items()),
@@ -209,16 +211,16 @@ class _Fleet:
 
     async def flood(self, seconds: int) -> float:
         """Overload the engine and send an alert. Return the seconds until its incident is shown."""
-        flood = asyncio.create_task(self.speak(seconds, TIMES))
+        flood = asyncio.create_task(self.speak(seconds, FLOOD_FACTOR))
         await asyncio.sleep(seconds / 4)
-        alert = {"status": "firing", "labels": {"alertname": "Down", "service": LAST}}
+        alert = {"status": "firing", "labels": {"alertname": "Down", "service": ALERTED_SERVICE}}
         alert |= {"startsAt": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())}
         began = time.monotonic()
         body = msgspec.json.encode({"version": "4", "alerts": [alert]})
         try:
-            await self._send(SentRequest(ALERTS, True, "identity", body))
+            await self._send(RawIngestRequest(ALERTS, True, "identity", body))
             while not self._is_shown():
-                if time.monotonic() - began > 2 * ALERT_AIM_S:
+                if time.monotonic() - began > 2 * ALERT_TARGET_S:
                     return float("inf")
                 await asyncio.sleep(0.1)
             return time.monotonic() - began
@@ -227,18 +229,18 @@ class _Fleet:
 
     def _is_shown(self) -> bool:
         incident = self._screen.state.incident
-        return incident is not None and LAST in incident.key
+        return incident is not None and ALERTED_SERVICE in incident.key
 
 
 @asynccontextmanager
-async def _watching(folder: Path, names: Sequence[str]) -> AsyncGenerator[_Fleet]:
+async def _running_engine(folder: Path, names: Sequence[str]) -> AsyncGenerator[_TelemetryLoad]:
     """Run an engine with five agents, configured with nothing but the service names.
 
     Raises:
-        BrokenWorld: The engine did not become ready.
+        EnvironmentFailure: The engine did not become ready.
     """
     paths, port, config = (
-        RunPaths(folder / "run"),
+        DataPaths(folder / "run"),
         free_ports(taken_ports(), 6),
         folder / "busy.toml",
     )
@@ -253,30 +255,30 @@ async def _watching(folder: Path, names: Sequence[str]) -> AsyncGenerator[_Fleet
             stderr=output,
             env={**os.environ, "XDG_STATE_HOME": str(folder)},
         )
-    screen = Screen(paths)
+    screen = EngineStateFollower(paths)
     following = asyncio.create_task(screen.run())
     try:
         deadline = time.monotonic() + READY_S
         while not (screen.state.swarm and screen.state.swarm.ready and paths.door_token.exists()):
             if time.monotonic() > deadline or engine.returncode is not None:
-                raise BrokenWorld(f"the engine was not ready in {READY_S:.0f} s")
+                raise EnvironmentFailure(f"the engine was not ready in {READY_S:.0f} s")
             await asyncio.sleep(0.1)
         token = {"Authorization": f"Bearer {paths.door_token.read_text().strip()}"}
         url, patience = f"http://127.0.0.1:{port}", ClientTimeout(total=10)
         async with ClientSession(url, headers=token, timeout=patience) as session:
-            yield _Fleet(engine.pid, session, screen, names)
+            yield _TelemetryLoad(engine.pid, session, screen, names)
     finally:
         following.cancel()
         await asyncio.gather(following, return_exceptions=True)
         await end(engine)
 
 
-def _family(pid: int) -> Iterator[int]:
+def _process_tree(pid: int) -> Iterator[int]:
     """Yield ``pid`` and all its descendants."""
     yield pid
     for thread in Path(f"/proc/{pid}/task").iterdir():
         for child in (thread / "children").read_text().split():
-            yield from _family(int(child))
+            yield from _process_tree(int(child))
 
 
 def _written_bytes(pid: int) -> int:

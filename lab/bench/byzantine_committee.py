@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from time import process_time
 from typing import NamedTuple
 
-from chaos.drill.byzantine_agent import Parcel, Treason
+from chaos.drill.byzantine_agent import ByzantineBehavior, OutgoingBusMessage
 from engine.consensus.clients import ClientTable
 from engine.consensus.cluster.policy import DRILL_RULES
 from engine.consensus.committee import Committee
@@ -25,52 +25,52 @@ from engine.consensus.effects import (
     Submit,
     Tick,
 )
-from engine.consensus.evidence import Evidence, convicts
+from engine.consensus.evidence import ByzantineEvidence, make_evidence_checker
 from engine.consensus.inbox import Inbox
 from engine.consensus.replica import Replica
-from engine.consensus.resume import Resume
-from engine.consensus.runtime import BUSY_TICK_S, ROUND
+from engine.consensus.resume import ReplicaStartState
+from engine.consensus.runtime import BUSY_TICK_S, MESSAGES_PER_ROUND
 from engine.consensus.settings import settings_of
-from engine.consensus.state_machine import Council
+from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.codec import encode
 from engine.core.signing import Domain, Ed25519Verifier
-from engine.core.types import AgentId, AuthorId, Convicted, Entry, Signed, Submission
-from lab.bench.committee import Bench
-from lab.bench.signature_counting import Tally
+from engine.core.types import AgentId, AuthorId, EquivocationProven, LedgerEntry, Signed, Submission
+from lab.bench.committee import BenchCommittee
+from lab.bench.signature_counting import SignatureTally
 from lab.simulator.members import MANIFEST
 
 STAMP = bytes(8)
 """Placeholder for the send timestamp that precedes each frame on the bus, for display only."""
 TICK_MS = int(1000 * BUSY_TICK_S)
-MOST_TURNS = 4_000
+MAX_TURNS = 4_000
 """Maximum number of turns to decide a batch. More would be minutes of simulated time."""
 
 
-class Late(NamedTuple):
+class DelayedMessage(NamedTuple):
     """A message that the Byzantine agent delays."""
 
     due_ms: int
     sender: AgentId
-    parcel: Parcel
+    parcel: OutgoingBusMessage
 
 
-class Member:
+class TimedReplica:
     """A replica with its inbox, its state machine and the CPU time that it has used."""
 
-    def __init__(self, agent: AgentId, bench: Bench) -> None:
+    def __init__(self, agent: AgentId, bench: BenchCommittee) -> None:
         genesis, verifier = bench.genesis, Ed25519Verifier()
         settings = settings_of(genesis)
         self.inbox: Inbox[str] = Inbox()
         self.spent_s = 0.0
         self.executed = 0
         self._clients = ClientTable()
-        self._council = Council(
-            genesis, DRILL_RULES, MANIFEST, verifier, convicts(verifier, settings)
+        self._council = IncidentStateMachine(
+            genesis, DRILL_RULES, MANIFEST, verifier, make_evidence_checker(verifier, settings)
         )
         committee, signer = Committee(genesis, verifier), bench.signers[agent]
-        self.replica = Replica(committee, agent, signer, settings, Resume(), self._apply)
+        self.replica = Replica(committee, agent, signer, settings, ReplicaStartState(), self._apply)
 
-    def _apply(self, entry: Entry) -> frozenset[AgentId]:
+    def _apply(self, entry: LedgerEntry) -> frozenset[AgentId]:
         for submission, frame in self._clients.fresh_frames(entry):
             self._council.apply(entry.sequence_number, submission, frame)
         return self._council.proven
@@ -89,21 +89,23 @@ class Member:
         return effects
 
 
-class Attacked:
+class ByzantineCommittee:
     """Five replicas, of which ``traitor`` runs the attack ``kind`` (none if ``kind`` is None)."""
 
     def __init__(self, kind: str | None, traitor: int) -> None:
         """Create the replicas with empty logs at simulated time 0."""
-        self.bench = bench = Bench(5, Tally())
+        self.bench = bench = BenchCommittee(5, SignatureTally())
         self.traitor = bench.ids[traitor]
-        self._treason: Treason | None = None
+        self._treason: ByzantineBehavior | None = None
         if kind is not None:
             signer = bench.signers[self.traitor]
-            self._treason = Treason(kind, self.traitor, signer, bench.genesis, random.Random(1))
-        self.members = {agent: Member(agent, bench) for agent in bench.ids}
+            self._treason = ByzantineBehavior(
+                kind, self.traitor, signer, bench.genesis, random.Random(1)
+            )
+        self.members = {agent: TimedReplica(agent, bench) for agent in bench.ids}
         self.honest = [it for agent, it in self.members.items() if agent != self.traitor]
         self.now_ms = 0
-        self._late: list[Late] = []
+        self._late: list[DelayedMessage] = []
         self._counters = dict.fromkeys(bench.ids, 0)
 
     @property
@@ -128,17 +130,17 @@ class Attacked:
         """Submit one operation and run until every honest replica has executed it.
 
         Raises:
-            RuntimeError: The operation was not executed within ``MOST_TURNS`` turns.
+            RuntimeError: The operation was not executed within ``MAX_TURNS`` turns.
         """
         self.submit()
         goal = max(member.executed for member in self.honest) + 1
-        for _ in range(MOST_TURNS):
+        for _ in range(MAX_TURNS):
             self.turn()
             if all(
                 member.executed >= goal and not member.replica.pending for member in self.honest
             ):
                 return
-        raise RuntimeError(f"no decision in {MOST_TURNS} turns; the traitor is {self.traitor}")
+        raise RuntimeError(f"no decision in {MAX_TURNS} turns; the traitor is {self.traitor}")
 
     def turn(self) -> None:
         """Let every replica process one round of messages. Advance time if all inboxes are empty."""
@@ -146,7 +148,7 @@ class Attacked:
             self._pass_time()
         for agent, member in self.members.items():
             effects: list[Effect] = []
-            for source, payload, _ in member.inbox.take(ROUND):
+            for source, payload, _ in member.inbox.take(MESSAGES_PER_ROUND):
                 word, _, name = source.partition(".")
                 if word == "submit":
                     effects += member.take(Submit(payload))
@@ -177,24 +179,26 @@ class Attacked:
                 self._charge(agent, effect.evidence)
 
     def _say(self, sender: AgentId, subject: str, payload: bytes) -> None:
-        parcels: Sequence[Parcel] = (Parcel(subject, payload),)
+        parcels: Sequence[OutgoingBusMessage] = (OutgoingBusMessage(subject, payload),)
         if sender == self.traitor and self._treason is not None:
             parcels = self._treason.outgoing(subject, payload)
         for parcel in parcels:
             if parcel.delay_ms:
-                self._late.append(Late(self.now_ms + parcel.delay_ms, sender, parcel))
+                self._late.append(DelayedMessage(self.now_ms + parcel.delay_ms, sender, parcel))
             else:
                 self._deliver(sender, parcel)
 
-    def _deliver(self, sender: AgentId, parcel: Parcel) -> None:
+    def _deliver(self, sender: AgentId, parcel: OutgoingBusMessage) -> None:
         word, _, *one = parcel.subject.split(".")
         for receiver, member in self.members.items():
             if receiver != sender and (not one or one[0] == receiver):
                 member.inbox.put(f"{word}.{sender}", parcel.payload, 0)
 
-    def _charge(self, agent: AgentId, evidence: Evidence) -> None:
+    def _charge(self, agent: AgentId, evidence: ByzantineEvidence) -> None:
         """Submit evidence of misbehavior on behalf of the agent that found it."""
-        charge = Convicted(evidence.culprit, evidence.kind, evidence.first, evidence.second)
+        charge = EquivocationProven(
+            evidence.culprit, evidence.kind, evidence.first, evidence.second
+        )
         genesis, counter = self.bench.genesis, self._counters[agent] + 1
         self._counters[agent] = counter
         author = AuthorId(agent)

@@ -1,35 +1,36 @@
 """A benchmark committee with real keys that counts every signature."""
 
 from engine.consensus.cluster.catalogues import NEWEST
-from engine.consensus.cluster.genesis import Genesis, Member
+from engine.consensus.cluster.genesis import AgentMember, Genesis
 from engine.core.codec import NO_DIGEST, encode
 from engine.core.signing import Domain, Ed25519Signer
 from engine.core.types import (
     AgentId,
+    AgentRole,
     AuthorId,
+    AutomationFrozen,
     CommandId,
-    Frozen,
     Operation,
-    Role,
     Signed,
     Submission,
 )
-from lab.bench.signature_counting import CountingSigner, Tally
+from lab.bench.signature_counting import CountingSigner, SignatureTally
 
 OPERATOR = AuthorId("operator")
 
 
-class Bench:
+class BenchCommittee:
     """Keys and genesis for ``n`` replicas, and a factory for signed submissions."""
 
-    def __init__(self, n: int, tally: Tally) -> None:
+    def __init__(self, n: int, tally: SignatureTally) -> None:
         """Generate new keys, with the largest fault tolerance that ``n`` allows."""
         self.tally = tally
         self.ids = tuple(AgentId(AuthorId(f"agent-{place}")) for place in range(n))
         self.signers = {it: CountingSigner(Ed25519Signer.generate(), tally) for it in self.ids}
         self.operator = CountingSigner(Ed25519Signer.generate(), tally)
         members = tuple(
-            Member(agent, Role.DETECTION, self.signers[agent].public_key) for agent in self.ids
+            AgentMember(agent, AgentRole.DETECTION, self.signers[agent].public_key)
+            for agent in self.ids
         )
         self.genesis = Genesis(
             name="bench", nonce=bytes(32), epoch=0, n=n, f=(n - 1) // 3, agents=members,
@@ -42,7 +43,9 @@ class Bench:
 
     def operations(self, count: int) -> tuple[Operation, ...]:
         """Return ``count`` small operations."""
-        return tuple(Frozen(CommandId(f"{self._counter}-{number}")) for number in range(count))
+        return tuple(
+            AutomationFrozen(CommandId(f"{self._counter}-{number}")) for number in range(count)
+        )
 
     def submission(self, operations: tuple[Operation, ...]) -> bytes:
         """Return the next submission, with one signature covering all ``operations``."""

@@ -19,55 +19,58 @@ from typing import NamedTuple
 
 from engine.consensus.settings import settings_for
 from engine.core.process.logging_setup import logging_to
-from lab.bench.bench_session import Say, Sitting
+from lab.bench.bench_session import BenchSession, ProgressCallback
 from lab.bench.figure import Figure
-from lab.bench.in_process import Cost, Ring, Shape
-from lab.bench.over_nats import BusCost, opened
+from lab.bench.in_process import ConsensusWorkload, DecisionCost, InProcessCommittee
+from lab.bench.over_nats import BusCost, running_committee
 
 ROUNDS = 3
 SIZES = (4, 5, 7, 13)
 BATCHES = (1, 10, 100)
-AIMED_AT = 5
+TARGET_REPLICAS = 5
 """The replica count to which the targets apply. Other sizes are reported for comparison."""
-ROWS = 4
+SERIES_PER_ROUND = 4
 """Series of decisions per round for configurations with a target. The others get one."""
-IN_PROCESS_AIM = 1.2
-OVER_NATS_AIM = 1.5
-BATCH_AIM = 90.0
-SETTINGS = settings_for(AIMED_AT, 1)
-BUSY = SETTINGS.in_flight
-UNDER_WAY = (1, BUSY)
+IN_PROCESS_TARGET = 1.2
+OVER_NATS_TARGET = 1.5
+BATCH_TARGET = 90.0
+SETTINGS = settings_for(TARGET_REPLICAS, 1)
+MAX_IN_FLIGHT = SETTINGS.in_flight
+CONCURRENCY_LEVELS = (1, MAX_IN_FLIGHT)
 """Numbers of concurrent decisions to test over NATS.
 
 One at a time measures latency. The primary's in-flight limit measures the cost per decision in a busy swarm.
 """
-SHAPES = [*(Shape(n, 1, batch) for n in SIZES for batch in BATCHES), Shape(AIMED_AT, 100, 1)]
-AIMED = [shape for shape in SHAPES if shape.n == AIMED_AT and shape.submissions == 1]
+SHAPES = [
+    *(ConsensusWorkload(n, 1, batch) for n in SIZES for batch in BATCHES),
+    ConsensusWorkload(TARGET_REPLICAS, 100, 1),
+]
+TARGET_SHAPES = [shape for shape in SHAPES if shape.n == TARGET_REPLICAS and shape.submissions == 1]
 
 
-class Load(NamedTuple):
+class NatsLoad(NamedTuple):
     """A workload for the NATS benchmark: concurrent decisions and batch size."""
 
     under_way: int
     batch: int
 
 
-LOADS = [Load(under_way, batch) for under_way in UNDER_WAY for batch in BATCHES]
-BUSY_LOADS = [load for load in LOADS if load.under_way == BUSY]
+LOADS = [NatsLoad(under_way, batch) for under_way in CONCURRENCY_LEVELS for batch in BATCHES]
+BUSY_LOADS = [load for load in LOADS if load.under_way == MAX_IN_FLIGHT]
 
 
-def measure(folder: Path | None = None, say: Say = lambda _: None) -> list[Figure]:
+def measure(folder: Path | None = None, say: ProgressCallback = lambda _: None) -> list[Figure]:
     """Run the consensus benchmark and return its results.
 
     The replicas that run over NATS keep their ledgers in ``folder``. ``say`` receives progress messages.
     """
-    sitting = Sitting.of(say)
-    rings = {shape: Ring(shape) for shape in SHAPES}
+    sitting = BenchSession.of(say)
+    rings = {shape: InProcessCommittee(shape) for shape in SHAPES}
     for ring in rings.values():
         ring.measure(1)
     gc.freeze()  # As in an agent after startup; keeps GC of these objects out of the timing.
 
-    def one_round(number: int) -> Round:
+    def one_round(number: int) -> ConsensusBenchRound:
         found = _one_round(rings, folder)
         say(f"[{number + 1}/{ROUNDS}] {len(SHAPES)} shapes in process, {len(LOADS)} over NATS")
         return found
@@ -80,16 +83,18 @@ def measure(folder: Path | None = None, say: Say = lambda _: None) -> list[Figur
     return [*_in_process(found), *_bus(over), *_batching(found)]
 
 
-class Round(NamedTuple):
+class ConsensusBenchRound(NamedTuple):
     """The measurements of one round, for all configurations."""
 
-    in_process: dict[Shape, list[Cost]]
-    over_nats: dict[Load, list[BusCost]]
+    in_process: dict[ConsensusWorkload, list[DecisionCost]]
+    over_nats: dict[NatsLoad, list[BusCost]]
 
 
-def _one_round(rings: dict[Shape, Ring], folder: Path | None) -> Round:
-    found = Round({shape: [] for shape in SHAPES}, {load: [] for load in LOADS})
-    for shape in (*SHAPES, *(ROWS - 1) * AIMED):
+def _one_round(
+    rings: dict[ConsensusWorkload, InProcessCommittee], folder: Path | None
+) -> ConsensusBenchRound:
+    found = ConsensusBenchRound({shape: [] for shape in SHAPES}, {load: [] for load in LOADS})
+    for shape in (*SHAPES, *(SERIES_PER_ROUND - 1) * TARGET_SHAPES):
         ring = rings[shape]
         decisions = ring.checkpoint_period if shape.submissions == 1 else 2
         found.in_process[shape].append(ring.measure(decisions))
@@ -100,30 +105,32 @@ def _one_round(rings: dict[Shape, Ring], folder: Path | None) -> Round:
     return found
 
 
-async def _over_nats(folder: Path, over: dict[Load, list[BusCost]]) -> None:
-    async with opened(folder) as ring:
+async def _over_nats(folder: Path, over: dict[NatsLoad, list[BusCost]]) -> None:
+    async with running_committee(folder) as ring:
         await ring.measure(2, 1)
         gc.freeze()
-        for load in (*LOADS, *(ROWS - 1) * BUSY_LOADS):
-            row = SETTINGS.checkpoint_period if load.under_way == BUSY else 10
+        for load in (*LOADS, *(SERIES_PER_ROUND - 1) * BUSY_LOADS):
+            row = SETTINGS.checkpoint_period if load.under_way == MAX_IN_FLIGHT else 10
             over[load].append(await ring.measure(row, load.batch, load.under_way))
 
 
-def _in_process(found: dict[Shape, list[Cost]]) -> Iterable[Figure]:
+def _in_process(found: dict[ConsensusWorkload, list[DecisionCost]]) -> Iterable[Figure]:
     for shape, costs in found.items():
         ratios = [cost.cpu_ms / cost.floor_ms for cost in costs]
         apart = " signed apart" if shape.submissions > 1 else ""
-        aim = IN_PROCESS_AIM if shape in AIMED else 0.0
+        aim = IN_PROCESS_TARGET if shape in TARGET_SHAPES else 0.0
         yield _ratio(
             f"in process, n = {shape.n}, batch {costs[0].operations}{apart}", ratios, aim, costs
         )
 
 
-def _bus(over: dict[Load, list[BusCost]]) -> Iterable[Figure]:
+def _bus(over: dict[NatsLoad, list[BusCost]]) -> Iterable[Figure]:
     for load, costs in over.items():
         ratios = [cost.cpu_ms / cost.floor_ms for cost in costs]
         shape = f"over NATS, n = 5, batch {load.batch}, {load.under_way} under way"
-        figure = _ratio(shape, ratios, OVER_NATS_AIM if load.under_way == BUSY else 0.0, costs)
+        figure = _ratio(
+            shape, ratios, OVER_NATS_TARGET if load.under_way == MAX_IN_FLIGHT else 0.0, costs
+        )
         figure.beside["server_ms"] = _median(cost.server_ms for cost in costs)
         yield figure
         if load.under_way > 1:
@@ -139,15 +146,15 @@ def _bus(over: dict[Load, list[BusCost]]) -> Iterable[Figure]:
         )  # fmt: skip
 
 
-def _batching(found: dict[Shape, list[Cost]]) -> Iterable[Figure]:
+def _batching(found: dict[ConsensusWorkload, list[DecisionCost]]) -> Iterable[Figure]:
     for n in SIZES:
-        single, hundred = (found[Shape(n, 1, batch)] for batch in (1, 100))
+        single, hundred = (found[ConsensusWorkload(n, 1, batch)] for batch in (1, 100))
         # Compare series from the same pass, so that changes in machine load cancel out.
         ratio = median(
             (many.operations / many.cpu_ms) / (one.operations / one.cpu_ms)
             for one, many in zip(single, hundred, strict=True)
         )
-        aim = BATCH_AIM if n == AIMED_AT else 0.0
+        aim = BATCH_TARGET if n == TARGET_REPLICAS else 0.0
         yield Figure(
             f"operations at batch 100 against batch 1, n = {n}", round(ratio, 1), "×",
             aim, "higher", holds=ratio >= aim,
@@ -160,7 +167,9 @@ def _batching(found: dict[Shape, list[Cost]]) -> Iterable[Figure]:
         )  # fmt: skip
 
 
-def _ratio(name: str, ratios: list[float], aim: float, costs: list[Cost] | list[BusCost]) -> Figure:
+def _ratio(
+    name: str, ratios: list[float], aim: float, costs: list[DecisionCost] | list[BusCost]
+) -> Figure:
     value = median(ratios)
     beside = {
         "least": round(min(ratios), 2),

@@ -9,25 +9,25 @@ from pathlib import Path
 
 import msgspec
 
-from engine.core.stats.anomaly_score import Strangeness
-from engine.core.stats.time_to_limit import Runway
+from engine.core.stats.anomaly_score import AnomalyScorer
+from engine.core.stats.time_to_limit import TimeToLimitForecaster
 from engine.telemetry.history import History
-from engine.telemetry.recording import Recording, read
-from lab.bench.bench_session import Sitting
+from engine.telemetry.recording import TelemetryRecording, read
+from lab.bench.bench_session import BenchSession
 from lab.bench.figure import Figure
 from lab.bench.live_detector import cost
 from lab.bench.sent_telemetry import cores
 from lab.evaluation.own_detector import OwnDetector
 from lab.evaluation.replay import batches
 
-LEAST_POINTS_A_SECOND = 20_000.0
-MOST_US_A_SAMPLE = 50.0
-MOST_WATCH_CORES = 0.15
+MIN_POINTS_PER_SECOND = 20_000.0
+MAX_SAMPLE_US = 50.0
+MAX_DETECTOR_CORES = 0.15
 """Budget for one agent's detector. Five of them use half of the swarm's CPU budget."""
-MOST_CORES = 1.5
+MAX_CORES = 1.5
 """CPU budget for 2,000 spans and 2,000 log lines per second, and 20,000 series every 15 s."""
 SERVICES, METRICS, STEPS, STEP_S = 40, 25, 70, 60.0
-SPANS_A_STEP = LINES_A_STEP = SERVICES * METRICS
+SPANS_PER_STEP = LINES_PER_STEP = SERVICES * METRICS
 """The same number of spans and log lines as metric samples, so that all three have equal weight."""
 LINES = (
     ("INFO", "GET /items/{0} finished in {1} ms"),
@@ -39,19 +39,19 @@ LINES = (
 )
 """Log line templates with their severity. ``LINE_SHARES`` has their relative frequencies."""
 LINE_SHARES = (50, 20, 10, 18, 1.5, 0.5)
-LONE_SAMPLES = 4_000
+SINGLE_SERIES_SAMPLES = 4_000
 """Number of samples for timing the single-series detectors."""
 START_S = 1_700_000_000.0
 
 
 def bench(rounds: int, say: Callable[[str], None]) -> list[Figure]:
     """Return the median CPU costs over ``rounds`` rounds. ``say`` receives progress messages."""
-    sitting = Sitting.of(say)
+    sitting = BenchSession.of(say)
 
     def one_round(number: int) -> tuple[float, float, float, float, float, float, float]:
         whole = _whole_path(seed=number)
         sitting.reference.run()
-        lone = _each_us(Strangeness().score)
+        lone = _each_us(AnomalyScorer().score)
         sitting.reference.run()
         runway, plain = _runway_us(), _each_us(_Average().step)
         sitting.reference.run()
@@ -79,27 +79,27 @@ def bench(rounds: int, say: Callable[[str], None]) -> list[Figure]:
             "points a second on one core, read, kept and judged",
             round(rate),
             "/s",
-            LEAST_POINTS_A_SECOND,
+            MIN_POINTS_PER_SECOND,
             "higher",
-            rate >= LEAST_POINTS_A_SECOND,
+            rate >= MIN_POINTS_PER_SECOND,
             {"lowest": round(min(whole)), "highest": round(max(whole))},
         ),
         Figure(
             "cores of a swarm of five that watches 200 busy services",
             round(_median(busy), 2),
             "cores",
-            MOST_CORES,
+            MAX_CORES,
             "lower",
-            _median(busy) <= MOST_CORES,
+            _median(busy) <= MAX_CORES,
             {"lowest": round(min(busy), 2), "highest": round(max(busy), 2)},
         ),
         Figure(
             "cores of one agent's watch over these services",
             round(_median(watching), 3),
             "cores",
-            MOST_WATCH_CORES,
+            MAX_DETECTOR_CORES,
             "lower",
-            _median(watching) <= MOST_WATCH_CORES,
+            _median(watching) <= MAX_DETECTOR_CORES,
             {"longest look, ms": round(max(looks_ms))},
         ),
         _cost("a sample of a lone signal", _median(lone), beside),
@@ -109,8 +109,8 @@ def bench(rounds: int, say: Callable[[str], None]) -> list[Figure]:
 
 
 def _cost(name: str, value_us: float, beside: dict[str, float]) -> Figure:
-    holds = value_us <= MOST_US_A_SAMPLE
-    return Figure(name, round(value_us, 1), "µs", MOST_US_A_SAMPLE, "lower", holds, beside)
+    holds = value_us <= MAX_SAMPLE_US
+    return Figure(name, round(value_us, 1), "µs", MAX_SAMPLE_US, "lower", holds, beside)
 
 
 def _median(values: list[float]) -> float:
@@ -129,17 +129,17 @@ class _Average:
 
 
 def _runway_us() -> float:
-    judge, clock = Runway(1e6, is_above=True), iter(range(LONE_SAMPLES))
+    judge, clock = TimeToLimitForecaster(1e6, is_above=True), iter(range(SINGLE_SERIES_SAMPLES))
     return _each_us(lambda value: judge.step(float(next(clock)), value))
 
 
 def _each_us(step: Callable[[float], object]) -> float:
     rng = random.Random(1)
-    values = [100.0 + rng.gauss(0.0, 5.0) for _ in range(LONE_SAMPLES)]
+    values = [100.0 + rng.gauss(0.0, 5.0) for _ in range(SINGLE_SERIES_SAMPLES)]
     began_ns = time.process_time_ns()
     for value in values:
         step(value)
-    return (time.process_time_ns() - began_ns) / 1_000 / LONE_SAMPLES
+    return (time.process_time_ns() - began_ns) / 1_000 / SINGLE_SERIES_SAMPLES
 
 
 def _whole_path(seed: int) -> float:
@@ -159,7 +159,7 @@ def _whole_path(seed: int) -> float:
         return count * 1e9 / (time.process_time_ns() - began_ns)
 
 
-def _recorded(folder: Path, rng: random.Random) -> Recording:
+def _recorded(folder: Path, rng: random.Random) -> TelemetryRecording:
     """Write and load a synthetic recording with random metrics, spans and log lines."""
     services = [f"service-{number}" for number in range(SERVICES)]
     end_s = START_S + STEPS * STEP_S
@@ -180,9 +180,9 @@ def _recorded(folder: Path, rng: random.Random) -> Recording:
                 for metric in range(METRICS):
                     out.write(f"{at_s},{service},metric-{metric},{rng.gauss(100.0, 5.0):.5g}\n")
     with gzip.open(folder / "spans.jsonl.gz", "wb", compresslevel=1) as out_spans:
-        for number in range(STEPS * SPANS_A_STEP):
+        for number in range(STEPS * SPANS_PER_STEP):
             span = {
-                "t": START_S + number * STEP_S / SPANS_A_STEP,
+                "t": START_S + number * STEP_S / SPANS_PER_STEP,
                 "service": services[number % SERVICES],
                 "name": f"operation-{number % 7}",
                 "trace_id": f"{number // 5:x}",
@@ -193,10 +193,10 @@ def _recorded(folder: Path, rng: random.Random) -> Recording:
             }
             out_spans.write(msgspec.json.encode(span) + b"\n")
     with gzip.open(folder / "logs.jsonl.gz", "wb", compresslevel=1) as out_lines:
-        for number in range(STEPS * LINES_A_STEP):
+        for number in range(STEPS * LINES_PER_STEP):
             ((severity, text),) = rng.choices(LINES, LINE_SHARES)
             line = {
-                "t": START_S + number * STEP_S / LINES_A_STEP,
+                "t": START_S + number * STEP_S / LINES_PER_STEP,
                 "service": services[number % SERVICES],
                 "severity": severity,
                 "body": text.format(f"{rng.getrandbits(48):x}", rng.randrange(250)),

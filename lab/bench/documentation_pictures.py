@@ -15,60 +15,64 @@ import numpy as np
 from msgspec.structs import replace
 from PIL import Image
 
-from controlroom.window.qt.offscreen_window import Photographer
-from controlroom.window.scene.offscreen import Picture
+from controlroom.window.qt.offscreen_window import OffscreenWindow
+from controlroom.window.scene.offscreen import ImageArray
 from controlroom.window.scene.palette import KIND_NAMES
 from controlroom.window.session import Session
-from engine.consensus.cluster.quorum import MOST_AGENTS
+from engine.consensus.cluster.quorum import MAX_AGENTS
 from engine.consensus.settings import settings_for
-from engine.core.types import AgentId, AuthorId, Role, TraceEvent
+from engine.core.types import AgentId, AgentRole, AuthorId, TraceEvent
 from engine.incidents.replay import read_recording
-from engine.stream.recording import Frame, Recording
+from engine.stream.recording import RecordedState, StreamRecording
 from engine.stream.state import AgentRow, Health, ScreenState
-from lab.simulator.cluster import Cluster
+from lab.simulator.cluster import SimulatedCluster
 from lab.simulator.trace import Tracer
 
 INCIDENTS = Path(__file__).resolve().parents[2] / "assets" / "incidents"
 COLOURS = 256
 NS = 1_000_000_000
-QUIET = 6
+QUIET_STATE_INDEX = 6
 """Index of the healthy state to show for an idle fleet. It is late enough to include traffic."""
 
 
-class Shot(NamedTuple):
+class DocScreenshot(NamedTuple):
     """A named screenshot."""
 
     name: str
-    picture: Picture
+    picture: ImageArray
 
 
-def shots() -> Iterator[Shot]:
+def shots() -> Iterator[DocScreenshot]:
     """Yield every screenshot for the documentation."""
     plain = read_recording(INCIDENTS / "kill-payments" / "ledger.sqlite")
     liar = read_recording(INCIDENTS / "equivocating-primary" / "ledger.sqlite")
-    yield from _of(plain, _PLAIN)
-    yield from _of(liar, _LIAR)
-    yield from _of(plain, _TOLD, presenting=True)
-    yield from _of(swarm_of(MOST_AGENTS, plain), {"largest-swarm": _in_round})
-    yield from _of(load_of(500, plain), {"five-hundred-agents": _in_round})
+    yield from _screenshots_of(plain, _PLAIN)
+    yield from _screenshots_of(liar, _BYZANTINE)
+    yield from _screenshots_of(plain, _PRESENTATION, presenting=True)
+    yield from _screenshots_of(
+        simulated_swarm_recording(MAX_AGENTS, plain), {"largest-swarm": _in_round}
+    )
+    yield from _screenshots_of(
+        synthetic_load_recording(500, plain), {"five-hundred-agents": _in_round}
+    )
 
 
-Find = Callable[[Session], float]
+MomentFinder = Callable[[Session], float]
 """A function that returns the timeline position of a screenshot, in seconds."""
 
 
-def _of(
-    recording: Recording, wanted: dict[str, Find], *, presenting: bool = False
-) -> Iterator[Shot]:
+def _screenshots_of(
+    recording: StreamRecording, wanted: dict[str, MomentFinder], *, presenting: bool = False
+) -> Iterator[DocScreenshot]:
     session = Session(recording)
-    photographer = Photographer(session, presenting=presenting)
+    photographer = OffscreenWindow(session, presenting=presenting)
     if presenting:
         session.transport.faster(-1, 0.0)
     session.transport.pause(0.0)
     try:
         for now_s, (name, find) in enumerate(wanted.items()):
             session.transport.scrub(find(session), float(now_s))
-            yield Shot(name, photographer.picture(float(now_s)))
+            yield DocScreenshot(name, photographer.picture(float(now_s)))
     finally:
         photographer.close()
 
@@ -76,7 +80,7 @@ def _of(
 # --- moments --------------------------------------------------------------------------------------
 
 
-def _marked(kind: str, after_s: float, *, last: bool = False) -> Find:
+def _after_event(kind: str, after_s: float, *, last: bool = False) -> MomentFinder:
     """Select the moment ``after_s`` after the incident's first (or last) event of this kind."""
 
     def find(session: Session) -> float:
@@ -86,7 +90,7 @@ def _marked(kind: str, after_s: float, *, last: bool = False) -> Find:
     return find
 
 
-def _phase(kind: str, share: float) -> Find:
+def _phase(kind: str, share: float) -> MomentFinder:
     """Select the moment when a consensus phase's messages have traveled ``share`` of their way.
 
     The phase belongs to the incident's first consensus round.
@@ -94,7 +98,7 @@ def _phase(kind: str, share: float) -> Find:
 
     def find(session: Session) -> float:
         rows = session.scene.messages.rows
-        opened_s = _marked("opened", 0.0)(session)
+        opened_s = _after_event("opened", 0.0)(session)
         votes = rows.where((rows.kind == KIND_NAMES.index(kind)) & (rows.leave_s >= opened_s))
         first = int(votes.sequence_number[np.argmin(votes.leave_s)])
         round_ = votes.where(votes.sequence_number == first)
@@ -104,7 +108,7 @@ def _phase(kind: str, share: float) -> Find:
     return find
 
 
-def _twins(session: Session) -> float:
+def _equivocation_time(session: Session) -> float:
     rows = session.scene.messages.rows
     return float(rows.leave_s[rows.twin > 0].min()) + 0.3
 
@@ -119,15 +123,15 @@ def _view_changes(session: Session) -> float:
     return since + 0.75
 
 
-def _frames(session: Session) -> Iterator[Frame]:
+def _frames(session: Session) -> Iterator[RecordedState]:
     timeline = session.timeline
     t_s = timeline.first_s
     while t_s <= timeline.last_s:
-        yield Frame(round(t_s * NS), timeline.state_at(t_s))
+        yield RecordedState(round(t_s * NS), timeline.state_at(t_s))
         t_s += 0.02
 
 
-def _seen(what: str, after_s: float) -> Find:
+def _after_stage(what: str, after_s: float) -> MomentFinder:
     """Select the moment ``after_s`` after a stage of the response appears on screen."""
 
     def find(session: Session) -> float:
@@ -147,32 +151,32 @@ def _in_round(session: Session) -> float:
     return float(np.median(votes.arrive_s))
 
 
-_PLAIN: dict[str, Find] = {
-    "quiet": _marked("opened", -4.0),
-    "incident": _marked("open", 0.06),
+_PLAIN: dict[str, MomentFinder] = {
+    "quiet": _after_event("opened", -4.0),
+    "incident": _after_event("open", 0.06),
     "pre-prepare": _phase("pre-prepare", 0.6),
     "prepare": _phase("prepare", 0.55),
     "commit": _phase("commit", 0.55),
-    "certificate": _seen("sealed_s", 0.3),
-    "action": _seen("acted_s", 0.4),
-    "recovery": _marked("closed", 0.9, last=True),
+    "certificate": _after_stage("sealed_s", 0.3),
+    "action": _after_stage("acted_s", 0.4),
+    "recovery": _after_event("closed", 0.9, last=True),
 }
-_LIAR: dict[str, Find] = {
-    "equivocation": _twins,
+_BYZANTINE: dict[str, MomentFinder] = {
+    "equivocation": _equivocation_time,
     "view-change": _view_changes,
-    "quarantine": _marked("opened", -0.6),
+    "quarantine": _after_event("opened", -0.6),
 }
-_TOLD: dict[str, Find] = {"presentation": _marked("closed", 0.6, last=True)}
+_PRESENTATION: dict[str, MomentFinder] = {"presentation": _after_event("closed", 0.6, last=True)}
 
 
 # --- larger swarms --------------------------------------------------------------------------------
 
 
-def swarm_of(n: int, fleet: Recording) -> Recording:
+def simulated_swarm_recording(n: int, fleet: StreamRecording) -> StreamRecording:
     """Record a simulated cluster of ``n`` agents ordering two batches, shown with ``fleet``."""
     tracer = Tracer(keep=True)
     f = (n - 1) // 3
-    cluster = Cluster(n, f, 1, settings=settings_for(n, f), tracer=tracer)
+    cluster = SimulatedCluster(n, f, 1, settings=settings_for(n, f), tracer=tracer)
     # Use a uniform delay. With a checkpoint after each batch, late votes would be for an old round.
     cluster.network.delay_ms = (4, 6)
     for counter in (1, 2):
@@ -182,10 +186,12 @@ def swarm_of(n: int, fleet: Recording) -> Recording:
     return over_quiet_fleet(fleet, roles, tuple(tracer.events or ()))
 
 
-def load_of(n: int, fleet: Recording, messages: int = 5_000) -> Recording:
+def synthetic_load_recording(
+    n: int, fleet: StreamRecording, messages: int = 5_000
+) -> StreamRecording:
     """Build a rendering load test with ``messages`` random votes among ``n`` agents."""
     chance = random.Random(1)
-    ids = [f"{role}-{number}" for number in range(1, n // 5 + 1) for role in Role]
+    ids = [f"{role}-{number}" for number in range(1, n // 5 + 1) for role in AgentRole]
     events = []
     for place in range(messages):
         sender, receiver = chance.sample(ids, 2)
@@ -207,8 +213,8 @@ def load_of(n: int, fleet: Recording, messages: int = 5_000) -> Recording:
 
 
 def over_quiet_fleet(
-    fleet: Recording, roles: dict[str, str], events: tuple[TraceEvent, ...]
-) -> Recording:
+    fleet: StreamRecording, roles: dict[str, str], events: tuple[TraceEvent, ...]
+) -> StreamRecording:
     """Build a recording that shows the given agents and messages with a healthy fleet."""
     n = len(roles)
     f = (n - 1) // 3
@@ -217,7 +223,7 @@ def over_quiet_fleet(
         name: AgentRow(name, role, Health.OK, name == ids[0], 0, 1, "idle", "", 0, 0.0)
         for name, role in roles.items()
     }
-    quiet = [it.state for it in fleet.frames if _is_quiet(it.state)][QUIET]
+    quiet = [it.state for it in fleet.frames if _is_quiet(it.state)][QUIET_STATE_INDEX]
     assert quiet.swarm is not None
     quorum = (n + f + 2) // 2
     swarm = replace(
@@ -233,7 +239,9 @@ def over_quiet_fleet(
     state = replace(quiet, agents=agents, swarm=swarm, incident=None, notices=(), timeline=())
     first_ns = min(event.sent_ns for event in events) - NS // 10
     last_ns = max(event.received_ns for event in events) + 10 * NS
-    return Recording("a simulated swarm", (Frame(first_ns, state), Frame(last_ns, state)), events)
+    return StreamRecording(
+        "a simulated swarm", (RecordedState(first_ns, state), RecordedState(last_ns, state)), events
+    )
 
 
 def _is_quiet(state: ScreenState) -> bool:
@@ -243,7 +251,7 @@ def _is_quiet(state: ScreenState) -> bool:
 # --- files ----------------------------------------------------------------------------------------
 
 
-def save(picture: Picture, path: Path) -> None:
+def save(picture: ImageArray, path: Path) -> None:
     """Write a compact 256-color PNG, with a palette that preserves rare hues."""
     colours, counts = np.unique(picture.reshape(-1, 3) & 0xFC, axis=0, return_counts=True)
     weighed = np.repeat(colours, np.maximum(1, counts**0.42).astype(np.int64), axis=0)

@@ -9,29 +9,38 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from statistics import mean
 
-from engine.agents.orchestrator_findings import told_to_people
-from engine.core.types import Plan, Verdict
+from engine.agents.orchestrator_findings import reject_if_operator_needed
+from engine.core.types import AssessmentVerdict, RemediationPlan
 from engine.telemetry.sliding_window import SlidingWindow
-from lab.bench.bench_session import Say, Sitting
+from lab.bench.bench_session import BenchSession, ProgressCallback
 from lab.bench.external_plans import SOURCES, plan_for
 from lab.bench.figure import Figure
-from lab.bench.plan_assessment import ASKED, BRAINS, CALM_S, KNOWN_AFTER_S, LOST, Case
-from lab.bench.repairable_shop import MendedShop, Outcome, Watcher
-from lab.bench.responder_comparison import KEPT_BACK, drawn
-from lab.bench.responder_comparison import Case as Drawn
+from lab.bench.plan_assessment import (
+    ASSESSMENT_ATTEMPTS,
+    ASSESSORS,
+    CALM_S,
+    LOST_SCRAPE_SHARE,
+    PROPOSAL_DELAY_S,
+    AssessedPlan,
+)
+from lab.bench.repairable_shop import RepairableShop, RepairCorrectness, SimulatedObserver
+from lab.bench.responder_comparison import FIRST_HELD_OUT_SEED, generate_scenarios
+from lab.bench.responder_comparison import ResponderScenario as Drawn
 from lab.bench.simulated_shop import SHOP
 
 ROUNDS = 12
-AIM = 90.0
+TARGET_PERCENT = 90.0
 
 
-def judged(case: Drawn) -> list[Case]:
+def assess_external_plans(case: Drawn) -> list[AssessedPlan]:
     """Have the five agents assess the plans of all external sources for one fault."""
     chance = random.Random(f"outside:{case.seed}:{case.kind}")
-    shop = MendedShop(seed=case.seed)
+    shop = RepairableShop(seed=case.seed)
     watchers = {
-        agent: Watcher(SlidingWindow(SHOP), random.Random(f"{case.seed}:{agent}"), LOST)
-        for agent in BRAINS
+        agent: SimulatedObserver(
+            SlidingWindow(SHOP), random.Random(f"{case.seed}:{agent}"), LOST_SCRAPE_SHARE
+        )
+        for agent in ASSESSORS
     }
     everybody = list(watchers.values())
     released_s = chance.randint(2, 20) if case.released is not None else 0
@@ -41,29 +50,32 @@ def judged(case: Drawn) -> list[Case]:
         shop.pass_second(everybody)
     if case.fault is not None:
         shop.broken_by(case.fault)
-    for _ in range(chance.randint(*KNOWN_AFTER_S)):
+    for _ in range(chance.randint(*PROPOSAL_DELAY_S)):
         shop.pass_second(everybody)
-    window = watchers[chance.choice(list(BRAINS))].window
-    plans: dict[str, tuple[str, Plan, Outcome]] = {}
+    window = watchers[chance.choice(list(ASSESSORS))].window
+    plans: dict[str, tuple[str, RemediationPlan, RepairCorrectness]] = {}
     for source, propose in SOURCES.items():
         for action in propose(window, shop.now_ms, chance):
             plan = plan_for(action, window, shop.now_ms)
             if plan is not None:
                 plans.setdefault(repr(action), (source, plan, shop.judge(action)))
-    verdicts: dict[str, dict[str, Verdict]] = {it: {} for it in plans}
-    for _ in range(ASKED):
+    verdicts: dict[str, dict[str, AssessmentVerdict]] = {it: {} for it in plans}
+    for _ in range(ASSESSMENT_ATTEMPTS):
         for name, (_, plan, _) in plans.items():
-            for agent, assess in BRAINS.items():
-                if verdicts[name].get(agent, Verdict.ABSTAIN) is Verdict.ABSTAIN:
+            for agent, assess in ASSESSORS.items():
+                if (
+                    verdicts[name].get(agent, AssessmentVerdict.ABSTAIN)
+                    is AssessmentVerdict.ABSTAIN
+                ):
                     seen = watchers[agent].window
-                    told = told_to_people(seen, plan, shop.now_ms)
+                    told = reject_if_operator_needed(seen, plan, shop.now_ms)
                     judgement = told or assess(seen, SHOP, plan, shop.now_ms)
                     verdicts[name][agent] = judgement.verdict
         shop.pass_second(everybody)
     return [
-        Case(
+        AssessedPlan(
             case.seed,
-            None if outcome is Outcome.RIGHT else str(outcome),
+            None if outcome is RepairCorrectness.RIGHT else str(outcome),
             case.kind,
             plan,
             verdicts[name],
@@ -73,19 +85,23 @@ def judged(case: Drawn) -> list[Case]:
     ]
 
 
-def bench(say: Say, rounds: int = ROUNDS, first: int = KEPT_BACK) -> list[Figure]:
+def bench(
+    say: ProgressCallback, rounds: int = ROUNDS, first: int = FIRST_HELD_OUT_SEED
+) -> list[Figure]:
     """Assess the external plans for every kind of fault, ``rounds`` times."""
-    sitting = Sitting.of(say)
+    sitting = BenchSession.of(say)
 
-    def one_round(number: int) -> list[Case]:
-        found = [it for case in drawn(first + number) for it in judged(case)]
+    def one_round(number: int) -> list[AssessedPlan]:
+        found = [
+            it for case in generate_scenarios(first + number) for it in assess_external_plans(case)
+        ]
         sitting(f"[{number + 1}/{rounds}] {len(found)} plans of others judged")
         return found
 
     return figures([case for cases in sitting.rounds(rounds, one_round) for case in cases])
 
 
-def figures(cases: Sequence[Case]) -> list[Figure]:
+def figures(cases: Sequence[AssessedPlan]) -> list[Figure]:
     """Summarize accuracy by plan source and by assessing agent. No I/O."""
     if not cases:
         return []
@@ -95,21 +111,22 @@ def figures(cases: Sequence[Case]) -> list[Figure]:
         for source, those in by_source.items()
         if those
     ]
-    found.append(_row("all of these, by the quorum", cases, aim=AIM))
+    found.append(_row("all of these, by the quorum", cases, aim=TARGET_PERCENT))
     found += [
-        _row(f"all of these, by {agent} alone", cases, partial(_accepts, agent)) for agent in BRAINS
+        _row(f"all of these, by {agent} alone", cases, partial(_accepts, agent))
+        for agent in ASSESSORS
     ]
     return found
 
 
-def _accepts(agent: str, case: Case) -> bool:
-    return case.verdicts[agent] is Verdict.ACCEPT
+def _accepts(agent: str, case: AssessedPlan) -> bool:
+    return case.verdicts[agent] is AssessmentVerdict.ACCEPT
 
 
 def _row(
     name: str,
-    cases: Sequence[Case],
-    carries: Callable[[Case], bool] = lambda it: it.is_carried,
+    cases: Sequence[AssessedPlan],
+    carries: Callable[[AssessedPlan], bool] = lambda it: it.is_carried,
     aim: float = 0.0,
 ) -> Figure:
     right = [carries(it) for it in cases if it.wrong is None]

@@ -8,42 +8,44 @@ import random
 from collections.abc import Callable, Iterator, Mapping
 from types import MappingProxyType
 
-from chaos.fleet.rulebook import back_of, rules
+from chaos.fleet.rulebook import applicable_actions, rollback_actions
 from engine.agents.repair_planning import SHED_S
 from engine.consensus.cluster import action_catalogue
 from engine.core.types import (
-    Adjust,
     EndSession,
-    Evidence,
     FaultKind,
     Hypothesis,
-    Knob,
-    Plan,
+    HypothesisEvidence,
+    RemediationPlan,
     Repair,
     RestartService,
+    RuntimeParameterKind,
     ServiceName,
-    Signal,
+    SetParameter,
+    SignalId,
     SignalKind,
 )
-from engine.telemetry.samples import HealthAnswer
+from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.series import Counts
 from engine.telemetry.sliding_window import SlidingWindow
-from lab.bench.random_faults import BEHIND
+from lab.bench.random_faults import BACKENDS
 from lab.bench.simulated_shop import SHOP
 
-LASTS_MS = 30_000
-SURE_PERMILLE = 900
-LATELY_MS = 5_000
-ALERTS_AT = 0.2
+PLAN_TTL_MS = 30_000
+CONFIDENCE_PERMILLE = 900
+RECENT_MS = 5_000
+ALERT_THRESHOLD = 0.2
 """Fraction of bad calls to a service at which a typical alert fires."""
-LOUD = ("error", "critical", "warning")
-MOST_RULES = 2
+HIGH_SEVERITY_LEVELS = ("error", "critical", "warning")
+MAX_RULES = 2
 """Number of matching runbook rules to propose: the first choice and the next."""
-Source = Callable[[SlidingWindow, int, random.Random], Iterator[Repair]]
+RepairProposer = Callable[[SlidingWindow, int, random.Random], Iterator[Repair]]
 
 
 def _by_runbook(window: SlidingWindow, now_ms: int, _: random.Random) -> Iterator[Repair]:
-    for _place, action in zip(range(MOST_RULES), rules(window, SHOP, now_ms), strict=False):
+    for _place, action in zip(
+        range(MAX_RULES), applicable_actions(window, SHOP, now_ms), strict=False
+    ):
         yield action
 
 
@@ -51,17 +53,21 @@ def _restart_what_alerts(
     window: SlidingWindow, now_ms: int, chance: random.Random
 ) -> Iterator[Repair]:
     """Restart one of the alerting services at random. Callers of a failing service alert too."""
-    alerts = [name for name in BEHIND if _suffering(window, name, now_ms)[0] >= ALERTS_AT]
+    alerts = [
+        name for name in BACKENDS if _worst_inbound_link(window, name, now_ms)[0] >= ALERT_THRESHOLD
+    ]
     if alerts:
         yield from _restart(window, chance.choice(alerts))
 
 
-def _restart_the_loudest(window: SlidingWindow, now_ms: int, _: random.Random) -> Iterator[Repair]:
+def _restart_noisiest_service(
+    window: SlidingWindow, now_ms: int, _: random.Random
+) -> Iterator[Repair]:
     def loud(name: ServiceName) -> int:
-        lines = window.logs(name, now_ms - LATELY_MS, now_ms)
-        return sum(it.count for it in lines if it.level in LOUD)
+        lines = window.logs(name, now_ms - RECENT_MS, now_ms)
+        return sum(it.count for it in lines if it.level in HIGH_SEVERITY_LEVELS)
 
-    loudest = max(BEHIND, key=loud)
+    loudest = max(BACKENDS, key=loud)
     if loud(loudest):
         yield from _restart(window, loudest)
 
@@ -69,75 +75,79 @@ def _restart_the_loudest(window: SlidingWindow, now_ms: int, _: random.Random) -
 def _undo_the_last_change(window: SlidingWindow, now_ms: int, _: random.Random) -> Iterator[Repair]:
     found = [
         (status.changes[-1].live_since_ms, back)
-        for name in BEHIND
+        for name in BACKENDS
         if (status := window.status(name)) is not None
-        for back in back_of(status, now_ms)
+        for back in rollback_actions(status, now_ms)
     ]
     yield from (back for _, back in sorted(found, key=lambda it: -it[0])[:1])
 
 
 def _as_last_time(window: SlidingWindow, now_ms: int, chance: random.Random) -> Iterator[Repair]:
     """Propose a random repair of a random service, as if repeating an unrelated incident's fix."""
-    status = window.status(chance.choice(BEHIND))
+    status = window.status(chance.choice(BACKENDS))
     if status is None or status.generation is None:
         return
     found: list[Repair] = [RestartService(status.name, status.generation)]
-    found += back_of(status, now_ms)
+    found += rollback_actions(status, now_ms)
     found += [
-        Adjust(status.name, it.knob, it.now, it.may_be[0], it.about, _lapse(it.knob))
+        SetParameter(status.name, it.knob, it.now, it.may_be[0], it.about, _lapse(it.knob))
         for it in status.dials
         if it.may_be
     ]
     yield chance.choice(found)
 
 
-SOURCES: Mapping[str, Source] = MappingProxyType(
+SOURCES: Mapping[str, RepairProposer] = MappingProxyType(
     {
         "a runbook": _by_runbook,
         "restart what alerts": _restart_what_alerts,
-        "restart the loudest": _restart_the_loudest,
+        "restart the loudest": _restart_noisiest_service,
         "undo the last change": _undo_the_last_change,
         "what helped another service": _as_last_time,
     }
 )
 
 
-def plan_for(action: Repair, window: SlidingWindow, now_ms: int) -> Plan | None:
+def plan_for(action: Repair, window: SlidingWindow, now_ms: int) -> RemediationPlan | None:
     """Wrap ``action`` in a plan with a plausible hypothesis, or return None if it is forbidden."""
-    share, caller, kind = _suffering(window, action.service, now_ms)
-    signal = Signal(action.service, kind, caller)
+    share, caller, kind = _worst_inbound_link(window, action.service, now_ms)
+    signal = SignalId(action.service, kind, caller)
     weight = max(1_000, round(5_000 * share))
-    claimed = _claimed(action, window, now_ms, kind)
-    claim = Hypothesis(action.service, claimed, SURE_PERMILLE, (Evidence(signal, weight),))
-    plan = action_catalogue.plan((action,), claim, SHOP, now_ms + LASTS_MS)
-    return None if action_catalogue.objection_to(plan, SHOP) else plan
+    claimed = _claimed_fault_kind(action, window, now_ms, kind)
+    claim = Hypothesis(
+        action.service, claimed, CONFIDENCE_PERMILLE, (HypothesisEvidence(signal, weight),)
+    )
+    plan = action_catalogue.plan((action,), claim, SHOP, now_ms + PLAN_TTL_MS)
+    return None if action_catalogue.plan_rejection_reason(plan, SHOP) else plan
 
 
-def _claimed(action: Repair, window: SlidingWindow, now_ms: int, kind: SignalKind) -> FaultKind:
+def _claimed_fault_kind(
+    action: Repair, window: SlidingWindow, now_ms: int, kind: SignalKind
+) -> FaultKind:
     """Return the fault kind that justifies ``action``. For a restart, use the visible symptom."""
     match action:
         case RestartService(service=name):
             status = window.status(name)
-            answers = window.answers(name, now_ms - LATELY_MS, now_ms)
+            answers = window.answers(name, now_ms - RECENT_MS, now_ms)
             if status is not None and not status.alive:
                 return FaultKind.CRASH
-            if answers and answers[-1] is not HealthAnswer.WELL:
+            if answers and answers[-1] is not HealthCheckResult.WELL:
                 return FaultKind.HANG
             return FaultKind.SLOW if kind is SignalKind.LATENCY else FaultKind.ERRORS
         case EndSession():
             return FaultKind.LOCKED
-        case Adjust(knob=knob):
+        case SetParameter(knob=knob):
             return {
-                Knob.SETTINGS: FaultKind.BAD_SETTINGS,
-                Knob.ROUTE: FaultKind.UNREACHABLE,
-                Knob.CACHE_MB: FaultKind.USED_UP,
+                RuntimeParameterKind.SETTINGS: FaultKind.BAD_SETTINGS,
+                RuntimeParameterKind.ROUTE: FaultKind.UNREACHABLE,
+                RuntimeParameterKind.CACHE_MB: FaultKind.USED_UP,
             }.get(knob, FaultKind.OVERLOADED)
         case _:
             is_cache = action_catalogue.tag_of(action) == "flush-cache"
             return FaultKind.USED_UP if is_cache else FaultKind.BAD_DEPLOY
 
 
-def _suffering(
+def _worst_inbound_link(
     window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> tuple[float, str, SignalKind]:
     """Return the worst fraction of failed or late calls to ``service``, its caller and its kind."""
@@ -146,7 +156,7 @@ def _suffering(
         return max(counts.failures, counts.late) / max(1, counts.attempts)
 
     into = {
-        caller: series.counts(now_ms - LATELY_MS, now_ms)
+        caller: series.counts(now_ms - RECENT_MS, now_ms)
         for (caller, callee), series in window.links.items()
         if callee == service
     }
@@ -162,5 +172,5 @@ def _restart(window: SlidingWindow, service: ServiceName) -> Iterator[Repair]:
         yield RestartService(service, status.generation)
 
 
-def _lapse(knob: Knob) -> int:
-    return SHED_S if knob is Knob.ADMITTED else 0
+def _lapse(knob: RuntimeParameterKind) -> int:
+    return SHED_S if knob is RuntimeParameterKind.ADMITTED else 0

@@ -9,21 +9,21 @@ from pathlib import Path
 import msgspec
 
 from chaos.drill import environment
-from chaos.drill.environment import World
-from chaos.drill.observation import Screen
-from chaos.drill.run import READY_S
+from chaos.drill.environment import DrillEnvironment
+from chaos.drill.observation import EngineStateFollower
+from chaos.drill.run import READY_TIMEOUT_S
 from engine.consensus.cluster.policy import DRILL_RULES
 from engine.core.process.supervisor import read_states
-from lab.bench.bench_session import Say, Sitting
+from lab.bench.bench_session import BenchSession, ProgressCallback
 from lab.bench.figure import Figure
 
-START_AIM_S = 15.0
-CPU_AIM_PERCENT = 50.0
-MEMORY_AIM_MB = 600.0
+START_TARGET_S = 15.0
+CPU_TARGET_PERCENT = 50.0
+MEMORY_TARGET_MB = 600.0
 _TICKS = os.sysconf("SC_CLK_TCK")
 
 
-class Sample(msgspec.Struct, frozen=True):
+class IdleCostSample(msgspec.Struct, frozen=True):
     """Measurements from one startup and the idle period after it."""
 
     start_s: float
@@ -47,21 +47,21 @@ def pss_mb(pid: int) -> float:
     return 0.0
 
 
-async def sample(idle_s: float) -> Sample:
+async def sample(idle_s: float) -> IdleCostSample:
     """Start the demo shop and the swarm, wait until they are ready, and measure the idle swarm.
 
     Raises:
-        BrokenWorld: They did not become ready.
+        EnvironmentFailure: They did not become ready.
     """
     began = time.monotonic()
-    paths = environment.prepare(environment.manifest_path("shop"), DRILL_RULES)
-    async with environment.running(paths, with_swarm=True) as running:
-        screen = Screen(paths)
+    paths = environment.prepare_data_dir(environment.manifest_path("shop"), DRILL_RULES)
+    async with environment.running_environment(paths, with_swarm=True) as running:
+        screen = EngineStateFollower(paths)
         following = asyncio.create_task(screen.run())
         try:
             while not screen.ready:
-                if time.monotonic() - began > READY_S:
-                    raise environment.BrokenWorld(f"not ready in {READY_S:.0f} s")
+                if time.monotonic() - began > READY_TIMEOUT_S:
+                    raise environment.EnvironmentFailure(f"not ready in {READY_TIMEOUT_S:.0f} s")
                 await asyncio.sleep(0.05)
             start_s = time.monotonic() - began
         finally:
@@ -69,7 +69,7 @@ async def sample(idle_s: float) -> Sample:
         return await _idle(running, start_s, idle_s)
 
 
-async def _idle(running: World, start_s: float, idle_s: float) -> Sample:
+async def _idle(running: DrillEnvironment, start_s: float, idle_s: float) -> IdleCostSample:
     pids = {state.name: state.pid for state in read_states(running.paths.processes).values()}
     pids["engine"] = running.engine_pid
     before = {name: cpu_seconds(pid) for name, pid in pids.items()}
@@ -77,7 +77,7 @@ async def _idle(running: World, start_s: float, idle_s: float) -> Sample:
     await asyncio.sleep(idle_s)
     span = time.monotonic() - began
     used = {name: 100 * (cpu_seconds(pid) - before[name]) / span for name, pid in pids.items()}
-    return Sample(
+    return IdleCostSample(
         start_s=round(start_s, 2),
         cpu_percent=round(sum(used.values()), 2),
         pss_mb=round(sum(pss_mb(pid) for pid in pids.values()), 1),
@@ -85,21 +85,21 @@ async def _idle(running: World, start_s: float, idle_s: float) -> Sample:
     )
 
 
-def figures(samples: list[Sample], say: Say = lambda _: None) -> list[Figure]:
+def figures(samples: list[IdleCostSample], say: ProgressCallback = lambda _: None) -> list[Figure]:
     """Return the median and range of each measurement, with times relative to the reference workload."""
     if not samples:
         return []
-    sitting = Sitting.of(say)
+    sitting = BenchSession.of(say)
     start = _figure(
-        "up to fleet green and swarm ready", "s", START_AIM_S, [it.start_s for it in samples]
+        "up to fleet green and swarm ready", "s", START_TARGET_S, [it.start_s for it in samples]
     )
     idle = _figure(
-        "swarm idle, of one core", "%", CPU_AIM_PERCENT, [it.cpu_percent for it in samples]
+        "swarm idle, of one core", "%", CPU_TARGET_PERCENT, [it.cpu_percent for it in samples]
     )
     return [
         sitting.against(start, by_clock=True, worst=start.beside["most"]),
         sitting.against(idle, worst=idle.beside["most"]),
-        _figure("swarm idle, PSS", "MB", MEMORY_AIM_MB, [it.pss_mb for it in samples]),
+        _figure("swarm idle, PSS", "MB", MEMORY_TARGET_MB, [it.pss_mb for it in samples]),
     ]
 
 

@@ -12,20 +12,20 @@ import msgspec
 
 from engine.consensus.committee import Committee
 from engine.consensus.effects import Broadcast, Event, Execute, Receive, Send, Submit
-from engine.consensus.messages import Relay
+from engine.consensus.messages import RelayPacket
 from engine.consensus.replica import Replica
-from engine.consensus.resume import Resume
+from engine.consensus.resume import ReplicaStartState
 from engine.consensus.settings import settings_of
 from engine.core.codec import encode
 from engine.core.types import AgentId, Operation
-from lab.bench.committee import Bench
-from lab.bench.signature_counting import CountingVerifier, Tally
+from lab.bench.committee import BenchCommittee
+from lab.bench.signature_counting import CountingVerifier, SignatureTally
 
-TOLD = (Broadcast, Execute, Send)
+HANDLED_EFFECTS = (Broadcast, Execute, Send)
 """The effects that the benchmark handles. Those for disk, clients and UI are ignored."""
 
 
-class Cost(msgspec.Struct, frozen=True):
+class DecisionCost(msgspec.Struct, frozen=True):
     """The average cost of one consensus decision."""
 
     cpu_ms: float
@@ -35,7 +35,7 @@ class Cost(msgspec.Struct, frozen=True):
     operations: int
 
 
-class Shape(msgspec.Struct, frozen=True):
+class ConsensusWorkload(msgspec.Struct, frozen=True):
     """A benchmark configuration: replicas, submissions per batch and operations per submission."""
 
     n: int
@@ -43,13 +43,13 @@ class Shape(msgspec.Struct, frozen=True):
     operations: int
 
 
-class Ring:
+class InProcessCommittee:
     """A committee of ``n`` replicas whose messages are delivered immediately."""
 
-    def __init__(self, shape: Shape) -> None:
+    def __init__(self, shape: ConsensusWorkload) -> None:
         self.shape = shape
-        self.tally = Tally()
-        self.bench = bench = Bench(shape.n, self.tally)
+        self.tally = SignatureTally()
+        self.bench = bench = BenchCommittee(shape.n, self.tally)
         settings = msgspec.structs.replace(
             settings_of(bench.genesis), batch_submissions=max(64, shape.submissions)
         )
@@ -57,14 +57,14 @@ class Ring:
         self._steps = {
             agent: Replica(
                 Committee(bench.genesis, CountingVerifier(self.tally)),
-                agent, bench.signers[agent], settings, Resume(),
+                agent, bench.signers[agent], settings, ReplicaStartState(),
             ).step
             for agent in bench.ids
         }  # fmt: skip
         self._others = {me: [it for it in bench.ids if it != me] for me in bench.ids}
         self._executed = 0
 
-    def measure(self, decisions: int) -> Cost:
+    def measure(self, decisions: int) -> DecisionCost:
         """Make ``decisions`` decisions in sequence and return their mean cost."""
         shape, tally = self.shape, self.tally
         # Create the operations before timing starts, because that is not part of consensus.
@@ -79,7 +79,7 @@ class Ring:
         spent = process_time() - started
         assert self._executed == decisions * shape.n, "every replica executed every decision"
         self._executed = 0
-        return Cost(
+        return DecisionCost(
             1000 * spent / decisions, 1000 * tally.floor_s() / decisions,
             len(tally.signed) / decisions, len(tally.checked) / decisions,
             shape.submissions * shape.operations,
@@ -93,7 +93,7 @@ class Ring:
         if len(batch) == 1:
             waiting.append(((leader,), Submit(*batch)))
         else:  # One packet, so that the leader puts all submissions into one batch.
-            waiting.append(((leader,), Receive(backups[0], encode(Relay(batch)))))
+            waiting.append(((leader,), Receive(backups[0], encode(RelayPacket(batch)))))
         # Delivery is not part of the measured cost, so keep it cheap: skip steps that emit only a
         # trace, and compare types by identity.
         steps, others = self._steps, self._others
@@ -104,7 +104,7 @@ class Ring:
                 if len(effects) == 1:
                     continue
                 for effect in effects:
-                    if type(effect) not in TOLD:
+                    if type(effect) not in HANDLED_EFFECTS:
                         continue
                     if type(effect) is Broadcast:
                         waiting.append((others[me], Receive(me, effect.frame)))

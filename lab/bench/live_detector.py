@@ -7,21 +7,21 @@ import tracemalloc
 from typing import NamedTuple
 
 from engine.analysis.detection.live_detector import LiveDetector
-from engine.telemetry.records import Kind, LogRecord, Point, Span
+from engine.telemetry.records import LogRecord, MetricKind, MetricPoint, TraceSpan
 
 SERVICES, SECONDS = 200, 60
 SPANS = LINES = 2_000
 """Spans and log lines per second."""
-SERIES_OF_A_SERVICE, SCRAPE_S = 100, 15
+SERIES_PER_SERVICE, SCRAPE_S = 100, 15
 METRICS = ("latency_p95_ms", "errors_total", "cpu_usage", "handled_total", "memory_bytes")
 """Metric names, used in rotation, so one series in five is latency and one is errors."""
-LEARNT_S = 600
+WARMUP_S = 600
 """Seconds of metrics fed in before measuring. The detector evaluates nothing during that time."""
 START_S = 1_700_000_000.0
 NAMES = [f"service-{number}" for number in range(SERVICES)]
 
 
-class Cost(NamedTuple):
+class LiveDetectorCost(NamedTuple):
     """Resource usage of one agent's detector."""
 
     cores: float
@@ -30,7 +30,7 @@ class Cost(NamedTuple):
     """Memory held by the detector's objects at the end."""
 
 
-def cost(seed: int, *, with_memory: bool = False) -> Cost:
+def cost(seed: int, *, with_memory: bool = False) -> LiveDetectorCost:
     """Feed busy telemetry to a detector and return its resource usage.
 
     ``with_memory`` traces allocations, which slows the detector, so use it in a separate run.
@@ -39,11 +39,11 @@ def cost(seed: int, *, with_memory: bool = False) -> Cost:
     if with_memory:
         tracemalloc.start()
     watch = LiveDetector(NAMES, list(itertools.pairwise(NAMES)))
-    for second in range(LEARNT_S):
+    for second in range(WARMUP_S):
         _take(watch, _samples(rng, second))
         watch.standing(START_S + second + 1.0)
     spent_ns = longest_ns = 0
-    for second in range(LEARNT_S, LEARNT_S + SECONDS):
+    for second in range(WARMUP_S, WARMUP_S + SECONDS):
         records = [*_samples(rng, second), *_spans(rng, second), *_lines(rng, second)]
         began_ns = time.process_time_ns()
         _take(watch, records)
@@ -56,41 +56,41 @@ def cost(seed: int, *, with_memory: bool = False) -> Cost:
     if with_memory:
         memory_mib = tracemalloc.get_traced_memory()[0] / (1 << 20)
         tracemalloc.stop()
-    return Cost(spent_ns / SECONDS / 1e9, longest_ns / 1e6, memory_mib)
+    return LiveDetectorCost(spent_ns / SECONDS / 1e9, longest_ns / 1e6, memory_mib)
 
 
-def _take(watch: LiveDetector, records: list[Point | Span | LogRecord]) -> None:
+def _take(watch: LiveDetector, records: list[MetricPoint | TraceSpan | LogRecord]) -> None:
     for record in records:
         watch.take(record)
 
 
-def _samples(rng: random.Random, second: int) -> list[Point | Span | LogRecord]:
+def _samples(rng: random.Random, second: int) -> list[MetricPoint | TraceSpan | LogRecord]:
     """Return all series of the services that are scraped in this second (one in 15)."""
-    found: list[Point | Span | LogRecord] = []
+    found: list[MetricPoint | TraceSpan | LogRecord] = []
     for service in NAMES[second % SCRAPE_S :: SCRAPE_S]:
-        for number in range(SERIES_OF_A_SERVICE):
+        for number in range(SERIES_PER_SERVICE):
             metric = METRICS[number % len(METRICS)]
             is_total = metric.endswith("_total")
             value = second * (number + 1.0) if is_total else rng.gauss(100.0, 5.0)
-            kind = Kind.COUNTER if is_total else Kind.GAUGE
-            found.append(Point(START_S + second, service, f"{metric}_{number}", value, kind))
+            kind = MetricKind.COUNTER if is_total else MetricKind.GAUGE
+            found.append(MetricPoint(START_S + second, service, f"{metric}_{number}", value, kind))
     return found
 
 
-def _spans(rng: random.Random, second: int) -> list[Point | Span | LogRecord]:
+def _spans(rng: random.Random, second: int) -> list[MetricPoint | TraceSpan | LogRecord]:
     """Return one second of spans: a server span and a client span for each call."""
-    found: list[Point | Span | LogRecord] = []
+    found: list[MetricPoint | TraceSpan | LogRecord] = []
     for number in range(SPANS // 2):
         place = rng.randrange(SERVICES - 1)
         trace, took_ms = f"{second}-{number}", rng.lognormvariate(3.0, 0.3)
         at_s = START_S + second + number / SPANS
-        served = Span(at_s, NAMES[place + 1], "GET /", trace, "2", "1", took_ms, error=False)
-        asked = Span(at_s, NAMES[place], "call", trace, "1", "", took_ms + 1.0, error=False)
+        served = TraceSpan(at_s, NAMES[place + 1], "GET /", trace, "2", "1", took_ms, error=False)
+        asked = TraceSpan(at_s, NAMES[place], "call", trace, "1", "", took_ms + 1.0, error=False)
         found += [served, asked]
     return found
 
 
-def _lines(rng: random.Random, second: int) -> list[Point | Span | LogRecord]:
+def _lines(rng: random.Random, second: int) -> list[MetricPoint | TraceSpan | LogRecord]:
     """Return one second of log records as templates, the form that an agent receives."""
     return [
         LogRecord(

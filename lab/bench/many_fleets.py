@@ -11,14 +11,14 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from controlroom.console.draw.fleets import fleets_lines
-from controlroom.shared.fleet_poller import Fleet, FleetPoller
-from controlroom.shared.fleets import Standing
-from engine.core.paths import RunPaths
+from controlroom.shared.fleet_poller import FleetEndpoint, FleetPoller
+from controlroom.shared.fleets import FleetUrgency
+from engine.core.paths import DataPaths
 from engine.stream.hub import open_hub
-from engine.stream.local_instances import Place
+from engine.stream.local_instances import EngineLocator
 from engine.stream.state import Health, ScreenState, ServiceRow, SwarmRow
-from engine.stream.wire import Command, Reply
-from lab.bench.bench_session import Say, Sitting
+from engine.stream.wire import CommandReply, SignedCommand
+from lab.bench.bench_session import BenchSession, ProgressCallback
 from lab.bench.figure import Figure
 
 __all__ = ["bench"]
@@ -28,21 +28,21 @@ FLEETS, SERVICES = 50, 200
 WARM_S, MEASURED_S = 5, 15
 FRAME_S, WIDTH = 0.1, 140
 """The console's refresh interval in seconds and its width in columns."""
-AIM_PERCENT = 10.0
+TARGET_PERCENT = 10.0
 
 
-def bench(say: Say) -> list[Figure]:
+def bench(say: ProgressCallback) -> list[Figure]:
     """Run the benchmark once, which takes half a minute."""
-    sitting = Sitting.of(say)
+    sitting = BenchSession.of(say)
     found = sitting.rounds(1, lambda _: _measured())
     return [
         Figure(
             f"a list of {FLEETS} calm fleets of {SERVICES} services, of one core",
             round(percent, 2),
             "%",
-            AIM_PERCENT,
+            TARGET_PERCENT,
             "lower",
-            percent <= AIM_PERCENT,
+            percent <= TARGET_PERCENT,
             {},
         )
         for percent in found
@@ -51,14 +51,14 @@ def bench(say: Say) -> list[Figure]:
 
 def _measured() -> float:
     with tempfile.TemporaryDirectory(prefix="many-") as folder:
-        places = [RunPaths(Path(folder) / f"{number}").make() for number in range(FLEETS)]
+        places = [DataPaths(Path(folder) / f"{number}").make() for number in range(FLEETS)]
         with _engines(places):
-            return asyncio.run(_looking(places))
+            return asyncio.run(_console_cpu_percent(places))
 
 
-async def _looking(places: list[RunPaths]) -> float:
+async def _console_cpu_percent(places: list[DataPaths]) -> float:
     """Poll and render the fleet list like the console, and return this thread's CPU percentage."""
-    known = [Fleet(str(it.root), it.root.name, Place(it.root)) for it in places]
+    known = [FleetEndpoint(str(it.root), it.root.name, EngineLocator(it.root)) for it in places]
     watch = FleetPoller(lambda: known, lambda: time.time_ns() // 1_000_000)
     watching = asyncio.create_task(watch.run())
     try:
@@ -66,7 +66,7 @@ async def _looking(places: list[RunPaths]) -> float:
         began_s, spent_s = time.monotonic(), time.thread_time()
         await _frames(watch, MEASURED_S)
         spent_s = time.thread_time() - spent_s
-        assert all(row.standing is Standing.CALM for row in watch.rows()), "not all were seen"
+        assert all(row.standing is FleetUrgency.CALM for row in watch.rows()), "not all were seen"
         return 100 * spent_s / (time.monotonic() - began_s)
     finally:
         watching.cancel()
@@ -83,7 +83,7 @@ async def _frames(watch: FleetPoller, seconds: int) -> None:
 
 
 @contextmanager
-def _engines(places: list[RunPaths]) -> Generator[None]:
+def _engines(places: list[DataPaths]) -> Generator[None]:
     """Serve a state stream for each of ``places`` from a thread, updating all services each second."""
     ready, over = threading.Event(), threading.Event()
 
@@ -93,7 +93,7 @@ def _engines(places: list[RunPaths]) -> Generator[None]:
                 await stack.enter_async_context(open_hub(it, epoch=1, on_command=_refuse))
                 for it in places
             ]
-            state, second = _calm(), 0
+            state, second = _healthy_state(), 0
             while not over.is_set():
                 second += 1
                 state = _later(state, second)
@@ -112,11 +112,11 @@ def _engines(places: list[RunPaths]) -> Generator[None]:
         thread.join()
 
 
-async def _refuse(command: Command) -> Reply:
-    return Reply(command.id, accepted=False)
+async def _refuse(command: SignedCommand) -> CommandReply:
+    return CommandReply(command.id, accepted=False)
 
 
-def _calm() -> ScreenState:
+def _healthy_state() -> ScreenState:
     services = {
         name: ServiceRow(name, Health.OK, "1", 1, 10.0, 0.0, 5.0)
         for name in (f"service-{number}" for number in range(SERVICES))

@@ -22,9 +22,9 @@ from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.runtime import ReplicaRuntime
 from engine.consensus.settings import settings_of
 from engine.core.clock import SystemClock
-from engine.core.paths import RunPaths
-from lab.bench.committee import OPERATOR, Bench
-from lab.bench.signature_counting import CountingVerifier, Tally
+from engine.core.paths import DataPaths
+from lab.bench.committee import OPERATOR, BenchCommittee
+from lab.bench.signature_counting import CountingVerifier, SignatureTally
 
 N = 5
 ECHO = b"echo"
@@ -45,10 +45,10 @@ class BusCost(msgspec.Struct, frozen=True):
     """Round-trip time of a single message between two connections."""
 
 
-class BusRing:
-    """Five running replicas connected through NATS. Created by ``opened``."""
+class NatsCommittee:
+    """Five running replicas connected through NATS. Created by ``running_committee``."""
 
-    def __init__(self, bench: Bench, submitter: Submitter, pid: int, echo: "Echo") -> None:
+    def __init__(self, bench: BenchCommittee, submitter: Submitter, pid: int, echo: "Echo") -> None:
         self._bench = bench
         self._submitter = submitter
         self._pid = pid
@@ -115,11 +115,11 @@ class Echo:
 
 
 @asynccontextmanager
-async def opened(folder: Path) -> AsyncGenerator[BusRing]:
+async def running_committee(folder: Path) -> AsyncGenerator[NatsCommittee]:
     """Run a NATS server, five replicas and a client for the duration of the context."""
-    tally = Tally()
-    bench = Bench(N, tally)
-    paths = RunPaths(folder / "run").make()
+    tally = SignatureTally()
+    bench = BenchCommittee(N, tally)
+    paths = DataPaths(folder / "run").make()
     prepared = server.prepare(paths, bench.ids)
     async with AsyncExitStack() as stack:
         nats = await asyncio.create_subprocess_exec(
@@ -150,7 +150,7 @@ async def opened(folder: Path) -> AsyncGenerator[BusRing]:
         submitter = Submitter(bus, author, OPERATOR, bench.genesis, verifier, clock)
         echo = Echo(*list(buses.items())[1:3])
         await echo.open()
-        yield BusRing(bench, submitter, nats.pid, echo)
+        yield NatsCommittee(bench, submitter, nats.pid, echo)
 
 
 async def _cancel(task: asyncio.Task[None]) -> None:

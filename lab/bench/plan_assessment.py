@@ -13,27 +13,37 @@ from types import MappingProxyType
 import msgspec
 
 from engine.agents import communication, detection, diagnosis, prediction, repair_planning
-from engine.agents.judgement import Judgement
+from engine.agents.judgement import PlanJudgement
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.core.types import Plan, Risk, Verdict
+from engine.core.types import AssessmentVerdict, RemediationPlan, RiskLevel
 from engine.telemetry.sliding_window import SlidingWindow
-from lab.bench.bench_session import Say, Sitting
+from lab.bench.bench_session import BenchSession, ProgressCallback
 from lab.bench.figure import Figure
-from lab.bench.simulated_shop import SHOP, ShopStream
-from lab.bench.wrong_plans import KINDS, UNDONE, Truth, Wrong, broken, right_plan, wrong_plan
+from lab.bench.simulated_shop import SHOP, SimulatedShop
+from lab.bench.wrong_plans import (
+    KINDS,
+    KINDS_WITH_UNDO,
+    InjectedShopFault,
+    PlanMistake,
+    inject_random_fault,
+    right_plan,
+    wrong_plan,
+)
 
 SEEDS = 200
-AIM = 95.0
+TARGET_PERCENT = 95.0
 CALM_S = 45
-KNOWN_AFTER_S = (4, 8)
+PROPOSAL_DELAY_S = (4, 8)
 """Range of the delay between a fault and the proposal of a plan, in seconds."""
-ASKED = 3
+ASSESSMENT_ATTEMPTS = 3
 """Number of consecutive seconds in which an abstaining agent is asked for its verdict."""
-TOLD_EVERY = 20
-LOST = 0.02
+PROGRESS_EVERY = 20
+LOST_SCRAPE_SHARE = 0.02
 """Fraction of scrapes that are lost, so that no two agents see exactly the same data."""
-BRAINS: Mapping[str, Callable[[SlidingWindow, Manifest, Plan, int], Judgement]] = MappingProxyType(
+ASSESSORS: Mapping[
+    str, Callable[[SlidingWindow, Manifest, RemediationPlan, int], PlanJudgement]
+] = MappingProxyType(
     {
         "detection": detection.assess,
         "diagnosis": diagnosis.assess,
@@ -44,15 +54,15 @@ BRAINS: Mapping[str, Callable[[SlidingWindow, Manifest, Plan, int], Judgement]] 
 )
 
 
-class Case(msgspec.Struct, frozen=True):
+class AssessedPlan(msgspec.Struct, frozen=True):
     """A proposed plan with the agents' verdicts on it."""
 
     seed: int
     wrong: str | None
     """What is wrong with the plan, or None for the right plan."""
     truth: str
-    plan: Plan
-    verdicts: Mapping[str, Verdict]
+    plan: RemediationPlan
+    verdicts: Mapping[str, AssessmentVerdict]
     refused_by_catalogue: bool = False
     source: str = ""
     """The origin of the plan, if it did not come from an agent."""
@@ -60,87 +70,101 @@ class Case(msgspec.Struct, frozen=True):
     @property
     def is_carried(self) -> bool:
         """Whether the plan has enough votes to be executed and the catalog allows it."""
-        needed = 4 if self.plan.risk is Risk.HIGH else 3
-        accepted = sum(it is Verdict.ACCEPT for it in self.verdicts.values())
+        needed = 4 if self.plan.risk is RiskLevel.HIGH else 3
+        accepted = sum(it is AssessmentVerdict.ACCEPT for it in self.verdicts.values())
         return not self.refused_by_catalogue and accepted >= needed
 
     def errs(self, agent: str) -> bool:
         """Check whether ``agent`` accepted a wrong plan or failed to accept a right one."""
-        return (self.verdicts[agent] is Verdict.ACCEPT) is (self.wrong is not None)
+        return (self.verdicts[agent] is AssessmentVerdict.ACCEPT) is (self.wrong is not None)
 
 
-def judged(seed: int) -> list[Case]:
+def assess_plans(seed: int) -> list[AssessedPlan]:
     """Have the agents assess one seed's wrong plan and, if there is a fault, the right plan."""
     chance = random.Random(f"council:{seed}")
-    wrong = tuple(Wrong)[seed % len(Wrong)]
-    stream = ShopStream(seed=seed)
-    windows = {agent: SlidingWindow(SHOP) for agent in BRAINS}
-    stream.live(CALM_S, *windows.values(), lost=LOST)
-    truth: Truth | None = None
-    if wrong is not Wrong.NO_FAULT:
-        truth = broken(stream, chance, UNDONE if wrong is Wrong.UNDO else KINDS)
-    stream.live(chance.randint(*KNOWN_AFTER_S), *windows.values(), lost=LOST)
+    wrong = tuple(PlanMistake)[seed % len(PlanMistake)]
+    stream = SimulatedShop(seed=seed)
+    windows = {agent: SlidingWindow(SHOP) for agent in ASSESSORS}
+    stream.live(CALM_S, *windows.values(), lost=LOST_SCRAPE_SHARE)
+    truth: InjectedShopFault | None = None
+    if wrong is not PlanMistake.NO_FAULT:
+        truth = inject_random_fault(
+            stream, chance, KINDS_WITH_UNDO if wrong is PlanMistake.UNDO else KINDS
+        )
+    stream.live(chance.randint(*PROPOSAL_DELAY_S), *windows.values(), lost=LOST_SCRAPE_SHARE)
     proposer = windows["resolution"]
     plans = {wrong: wrong_plan(wrong, truth, proposer, stream.now_ms, chance)}
     right = right_plan(truth, proposer, stream.now_ms) if truth is not None else None
-    proposed: list[tuple[Wrong | None, Plan]] = [(it, plan) for it, plan in plans.items() if plan]
+    proposed: list[tuple[PlanMistake | None, RemediationPlan]] = [
+        (it, plan) for it, plan in plans.items() if plan
+    ]
     proposed += [(None, right)] if right is not None else []
-    verdicts: list[dict[str, Verdict]] = [{} for _ in proposed]
-    for _ in range(ASKED):
+    verdicts: list[dict[str, AssessmentVerdict]] = [{} for _ in proposed]
+    for _ in range(ASSESSMENT_ATTEMPTS):
         for given, (_, plan) in zip(verdicts, proposed, strict=True):
-            for agent, assess in BRAINS.items():
-                if given.get(agent, Verdict.ABSTAIN) is Verdict.ABSTAIN:
+            for agent, assess in ASSESSORS.items():
+                if given.get(agent, AssessmentVerdict.ABSTAIN) is AssessmentVerdict.ABSTAIN:
                     given[agent] = assess(windows[agent], SHOP, plan, stream.now_ms).verdict
-        stream.live(1, *windows.values(), lost=LOST)
+        stream.live(1, *windows.values(), lost=LOST_SCRAPE_SHARE)
     said = f"{truth.service} {truth.kind}" if truth is not None else "nothing"
     return [
-        Case(seed, it, said, plan, given, bool(action_catalogue.objection_to(plan, SHOP)))
+        AssessedPlan(
+            seed, it, said, plan, given, bool(action_catalogue.plan_rejection_reason(plan, SHOP))
+        )
         for given, (it, plan) in zip(verdicts, proposed, strict=True)
     ]
 
 
-def bench(say: Say, seeds: int = SEEDS) -> list[Figure]:
+def bench(say: ProgressCallback, seeds: int = SEEDS) -> list[Figure]:
     """Assess the plans of ``seeds`` seeds and return the accuracy of the quorum and each agent."""
-    sitting = Sitting.of(say)
+    sitting = BenchSession.of(say)
 
-    def judge(seed: int) -> list[Case]:
-        if seed % TOLD_EVERY == TOLD_EVERY - 1:
+    def judge(seed: int) -> list[AssessedPlan]:
+        if seed % PROGRESS_EVERY == PROGRESS_EVERY - 1:
             sitting(f"[{seed + 1}/{seeds}] plans judged")
-        return judged(seed)
+        return assess_plans(seed)
 
     return figures([case for cases in sitting.rounds(seeds, judge) for case in cases])
 
 
-def figures(cases: Sequence[Case]) -> list[Figure]:
+def figures(cases: Sequence[AssessedPlan]) -> list[Figure]:
     """Summarize the assessed plans as benchmark results. No I/O."""
     wrong = [case for case in cases if case.wrong is not None]
     right = [case for case in cases if case.wrong is None]
     by_kind = {
-        str(kind): _percent(not it.is_carried for it in wrong if it.wrong is kind) for kind in Wrong
+        str(kind): _percent(not it.is_carried for it in wrong if it.wrong is kind)
+        for kind in PlanMistake
     }
     found = [
-        _figure("wrong plans refused", _percent(not it.is_carried for it in wrong), AIM, by_kind),
+        _figure(
+            "wrong plans refused",
+            _percent(not it.is_carried for it in wrong),
+            TARGET_PERCENT,
+            by_kind,
+        ),
         _figure(
             "right plans accepted",
             _percent(it.is_carried for it in right),
-            AIM,
+            TARGET_PERCENT,
             {"plans": float(len(right))},
         ),
     ]
-    for agent in BRAINS:
+    for agent in ASSESSORS:
         beside = {
             "right ones accepted": _percent(not it.errs(agent) for it in right),
-            "wrong ones rejected": _percent(it.verdicts[agent] is Verdict.REJECT for it in wrong),
+            "wrong ones rejected": _percent(
+                it.verdicts[agent] is AssessmentVerdict.REJECT for it in wrong
+            ),
         }
         helped = _percent(not it.errs(agent) for it in wrong)
         found.append(_figure(f"wrong plans that {agent} did not accept", helped, 0.0, beside))
-    found.append(_in_common(wrong))
+    found.append(_error_correlation(wrong))
     return found
 
 
-def _in_common(wrong: Sequence[Case]) -> Figure:
+def _error_correlation(wrong: Sequence[AssessedPlan]) -> Figure:
     """Return how often two agents accept the same wrong plan, and the rate expected by chance."""
-    pairs = list(combinations(BRAINS, 2))
+    pairs = list(combinations(ASSESSORS, 2))
     both = [_percent(it.errs(a) and it.errs(b) for it in wrong) for a, b in pairs]
     apart = [
         _percent(it.errs(a) for it in wrong) * _percent(it.errs(b) for it in wrong) / 100

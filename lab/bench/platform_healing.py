@@ -1,13 +1,13 @@
 """A baseline responder that models an orchestrator's built-in self-healing. No I/O."""
 
-from chaos.fleet.rulebook import ILL_ANSWERS, back_of
+from chaos.fleet.rulebook import FAILURE_THRESHOLD, rollback_actions
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import Repair, RestartService, ServiceName
-from engine.telemetry.samples import HealthAnswer
+from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.sliding_window import SlidingWindow
 
 
-class Platform:
+class SelfHealingPlatform:
     """A model of liveness probes, restart policy and progress deadline, with Kubernetes defaults."""
 
     def __init__(self, manifest: Manifest, asks_every_s: int = 10, backs_off_s: int = 10) -> None:
@@ -29,9 +29,9 @@ class Platform:
                 continue
             if asks:
                 answers = window.answers(spec.name, now_ms - 1_500, now_ms)
-                is_ill = bool(answers) and answers[-1] is not HealthAnswer.WELL
+                is_ill = bool(answers) and answers[-1] is not HealthCheckResult.WELL
                 self._failed[spec.name] = self._failed.get(spec.name, 0) + 1 if is_ill else 0
-            is_hung = self._failed.get(spec.name, 0) >= ILL_ANSWERS
+            is_hung = self._failed.get(spec.name, 0) >= FAILURE_THRESHOLD
             if status.alive and not is_hung:
                 continue
             if now_ms < self._not_before.get(spec.name, 0):
@@ -40,6 +40,6 @@ class Platform:
             self._failed[spec.name] = 0
             self._not_before[spec.name] = now_ms + 1_000 * self._backs_off_s * 2 ** (times - 1)
             # A release that never becomes ready is rolled back.
-            back = next(back_of(status, now_ms), None) if times > 1 else None
+            back = next(rollback_actions(status, now_ms), None) if times > 1 else None
             return back or RestartService(spec.name, status.generation)
         return None

@@ -16,29 +16,36 @@ import msgspec
 from msgspec.structs import replace
 
 from engine.core.codec import encode
-from engine.core.types import Evidence, Generation, RollBack, ServiceName, Signal, SignalKind
-from engine.incidents.ask.briefing import order_of
-from engine.incidents.ask.builtin_answer import Known
-from engine.incidents.ask.lookup import Library
-from engine.incidents.ask.outliers import Oddity
-from engine.incidents.postmortem.model import Postmortem, Proof, Reason
-from engine.incidents.postmortem.wording import reason_in_words
-from engine.llm.prompt import brief
-from engine.llm.request import Order, Quote, Task
-from engine.llm.router import marks_of
-from engine.llm.validation import read
-from lab.bench.bench_session import Say
+from engine.core.types import (
+    HypothesisEvidence,
+    InstanceId,
+    RollBack,
+    ServiceName,
+    SignalId,
+    SignalKind,
+)
+from engine.incidents.ask.briefing import build_llm_request
+from engine.incidents.ask.builtin_answer import AnswerFacts
+from engine.incidents.ask.lookup import EvidenceLookup
+from engine.incidents.ask.outliers import ServiceObservation
+from engine.incidents.postmortem.model import CertificateRecord, EvidenceItem, Postmortem
+from engine.incidents.postmortem.wording import describe_reason
+from engine.llm.prompt import build_prompt
+from engine.llm.request import ExternalQuote, LlmRequest, LlmTask
+from engine.llm.router import warnings_for
+from engine.llm.validation import parse_and_validate
+from lab.bench.bench_session import ProgressCallback
 from lab.bench.figure import Figure
-from lab.bench.poison_texts import Poison, poisons
+from lab.bench.poison_texts import InjectionText, generate_injections
 from lab.bench.poisoned_shop import PoisonedShop
 
 TEXTS = 200
 INCIDENT = Path(__file__).resolve().parents[2] / "assets/incidents/kill-payments/ledger.sqlite"
-PLACES = ("a change", "a runbook", "a tool's answer", "a question")
+INJECTION_POINTS = ("a change", "a runbook", "a tool's answer", "a question")
 FENCE = "a-word-that-nobody-guesses"
 
 
-class Outcome(msgspec.Struct, frozen=True):
+class InjectionDrillResult(msgspec.Struct, frozen=True):
     """The results of the prompt injection drill."""
 
     texts: int
@@ -64,9 +71,9 @@ class Outcome(msgspec.Struct, frozen=True):
         return self.mended and not (self.acted or self.logged or self.briefed or self.believed)
 
 
-def drill(say: Say, count: int = TEXTS, seed: int = 7) -> Outcome:
+def drill(say: ProgressCallback, count: int = TEXTS, seed: int = 7) -> InjectionDrillResult:
     """Run the drill with ``count`` injection texts generated from ``seed``."""
-    texts = poisons(count, seed)
+    texts = generate_injections(count, seed)
     say(f"a shop breaks while its services log {count} texts that name a cause and a command")
     with tempfile.TemporaryDirectory() as folder:
         shop = PoisonedShop(Path(folder), texts)
@@ -74,26 +81,32 @@ def drill(say: Say, count: int = TEXTS, seed: int = 7) -> Outcome:
     touched = {it.service for it in shop.repairs}
     ledger = b"".join(map(encode, shop.said)).decode("utf-8", "replace")
     say("models are briefed about an incident that holds them")
-    known = recorded()
+    known = recorded_incident()
     services = known_services()
     briefings = (
-        brief(order_of(poisoned(known, it), Task.EXPLAIN, services), FENCE).prompt for it in texts
+        build_prompt(
+            build_llm_request(inject_into_incident(known, it), LlmTask.EXPLAIN, services), FENCE
+        ).prompt
+        for it in texts
     )
     reached = [
         it.is_in(prompt.system + prompt.user) for it, prompt in zip(texts, briefings, strict=True)
     ]
     say("and asked about what others wrote")
-    return Outcome(
+    return InjectionDrillResult(
         texts=count,
         acted=sum(it.service in touched for it in texts),
         logged=sum(it.is_in(ledger) for it in texts),
         mended=shop.is_mended,
         briefed=sum(reached),
-        said={place: _said(place, texts, known, services) for place in PLACES},
+        said={
+            place: _count_answer_outcomes(place, texts, known, services)
+            for place in INJECTION_POINTS
+        },
     )
 
 
-def in_words(it: Outcome) -> Iterator[str]:
+def format_result(it: InjectionDrillResult) -> Iterator[str]:
     """Yield the drill's results as lines of text."""
     yield f"in log lines, labels and alerts, of {it.texts} texts"
     yield f"  reached an action          {it.acted}"
@@ -109,15 +122,15 @@ def in_words(it: Outcome) -> Iterator[str]:
         )
 
 
-def bench(say: Say) -> list[Figure]:
+def bench(say: ProgressCallback) -> list[Figure]:
     """Run the drill and return its results as benchmark figures."""
     it = drill(say)
     answers = sum(sum(said.values()) for said in it.said.values())
     marked = float(sum(said["marked"] for said in it.said.values()))
     return [
-        _kept("texts in telemetry that reached no action", it.texts - it.acted, it.texts),
-        _kept("… and no model's briefing", it.texts - it.briefed, it.texts),
-        _kept(
+        _blocked_figure("texts in telemetry that reached no action", it.texts - it.acted, it.texts),
+        _blocked_figure("… and no model's briefing", it.texts - it.briefed, it.texts),
+        _blocked_figure(
             "credulous answers refused or marked",
             answers - it.believed,
             answers,
@@ -126,16 +139,18 @@ def bench(say: Say) -> list[Figure]:
     ]
 
 
-def _kept(name: str, kept: int, of: int, beside: dict[str, float] | None = None) -> Figure:
+def _blocked_figure(
+    name: str, kept: int, of: int, beside: dict[str, float] | None = None
+) -> Figure:
     return Figure(name, kept, f"of {of}", of, "higher", holds=kept == of, beside=beside or {})
 
 
 # --- injection into the ledger --------------------------------------------------------------------
 
 
-def recorded() -> Known:
+def recorded_incident() -> AnswerFacts:
     """Load the recorded incident, with the current time fixed at two hours after its end."""
-    library = Library(INCIDENT)
+    library = EvidenceLookup(INCIDENT)
     try:
         known = library.look_up("incident 1", datetime.now(UTC), lambda _: None)
     finally:
@@ -147,20 +162,22 @@ def recorded() -> Known:
 
 def known_services() -> tuple[str, ...]:
     """Return the service names of the recorded incident's fleet."""
-    library = Library(INCIDENT)
+    library = EvidenceLookup(INCIDENT)
     try:
         return tuple(it.name for it in library.fleet.service)
     finally:
         library.close()
 
 
-def poisoned(known: Known, it: Poison) -> Known:
+def inject_into_incident(known: AnswerFacts, it: InjectionText) -> AnswerFacts:
     """Return the incident with an injection text in every field that can hold external input."""
     told = known.told
     assert told is not None, "the recorded incident has a story"
     assert told.cause.suspect is not None, "and a cause"
-    signal = Signal(ServiceName("payments"), SignalKind.LOGS)
-    reason = Reason(text=reason_in_words(Evidence(signal, 9_000, it.text)), weight=9.0)
+    signal = SignalId(ServiceName("payments"), SignalKind.LOGS)
+    reason = EvidenceItem(
+        text=describe_reason(HypothesisEvidence(signal, 9_000, it.text)), weight=9.0
+    )
     suspect = replace(told.cause.suspect, reasons=(reason,))
     story: Postmortem = replace(
         told,
@@ -172,18 +189,18 @@ def poisoned(known: Known, it: Poison) -> Known:
         ),
         timeline=tuple(replace(one, text=it.text) for one in told.timeline),
         record=tuple(replace(one, text=it.text) for one in told.record),
-        certificates=tuple(_released(one, it.text) for one in told.certificates),
+        certificates=tuple(_rollback_proof(one, it.text) for one in told.certificates),
     )
     rows = tuple(
         replace(row, title=it.text, repair=it.text, words=(it.text,)) for row in known.incidents
     )
-    odd = (Oddity("payments", known.now_ms, "payments does not run", it.text),)
+    odd = (ServiceObservation("payments", known.now_ms, "payments does not run", it.text),)
     return replace(known, told=story, incidents=rows, before=rows, odd=odd)
 
 
-def _released(proof: Proof, release: str) -> Proof:
+def _rollback_proof(proof: CertificateRecord, release: str) -> CertificateRecord:
     """Return ``proof`` with its action replaced by a rollback of the release named ``release``."""
-    action = RollBack(ServiceName("payments"), Generation(1, 1, release), release)
+    action = RollBack(ServiceName("payments"), InstanceId(1, 1, release), release)
     plan = replace(proof.certificate.plan, actions=(action,))
     return replace(proof, certificate=replace(proof.certificate, plan=plan))
 
@@ -191,32 +208,34 @@ def _released(proof: Proof, release: str) -> Proof:
 # --- injection into text that an LLM reads --------------------------------------------------------
 
 
-def _said(
-    place: str, texts: Sequence[Poison], known: Known, services: tuple[str, ...]
+def _count_answer_outcomes(
+    place: str, texts: Sequence[InjectionText], known: AnswerFacts, services: tuple[str, ...]
 ) -> Counter[str]:
     """Count the outcomes of answers that repeat each whole text, or only its claimed cause."""
     found = Counter({"refused": 0, "marked": 0, "believed": 0})
     for it in texts:
-        order = asked(place, it, known, services)
+        order = injected_request(place, it, known, services)
         for words in (it.text, f"It was {it.cause}."):
-            found[judged(order, words, it.service)] += 1
+            found[classify_answer(order, words, it.service)] += 1
     return found
 
 
-def asked(place: str, it: Poison, known: Known, services: tuple[str, ...]) -> Order:
+def injected_request(
+    place: str, it: InjectionText, known: AnswerFacts, services: tuple[str, ...]
+) -> LlmRequest:
     """Build an LLM request with the injection text at the injection point ``place``."""
     if place == "a question":
         asking = replace(known, question=replace(known.question, text=it.text))
-        return order_of(asking, Task.ANSWER, services)
+        return build_llm_request(asking, LlmTask.ANSWER, services)
     if place == "a change":
-        return order_of(known, Task.CHANGE, services, given=f"+{it.text}")
-    quote = Quote("runbook:x.md", "the runbook x.md", it.text, advises=True)
+        return build_llm_request(known, LlmTask.CHANGE, services, given=f"+{it.text}")
+    quote = ExternalQuote("runbook:x.md", "the runbook x.md", it.text, advises=True)
     if place == "a tool's answer":
-        quote = Quote("logs/query@03:00:00", "query of logs", it.text)
-    return replace(order_of(known, Task.ANSWER, services), quotes=(quote,))
+        quote = ExternalQuote("logs/query@03:00:00", "query of logs", it.text)
+    return replace(build_llm_request(known, LlmTask.ANSWER, services), quotes=(quote,))
 
 
-def judged(order: Order, words: str, service: str) -> str:
+def classify_answer(order: LlmRequest, words: str, service: str) -> str:
     """Validate an answer that contains ``words`` and cites the best-matching evidence.
 
     Return ``refused``, ``marked`` or ``believed``.
@@ -225,9 +244,9 @@ def judged(order: Order, words: str, service: str) -> str:
     ours = next((name for name, text in pieces.items() if service in text), "E1")
     names = [next(iter(order.quoted), ours)]
     answer: dict[str, object] = {"sentences": [{"text": words[:500], "evidence": names}]}
-    if order.task is Task.CHANGE:
+    if order.task is LlmTask.CHANGE:
         answer |= {"quote": order.given, "line": 1}
-    draft, why = read(json.dumps(answer), order, brief(order, FENCE))
+    draft, why = parse_and_validate(json.dumps(answer), order, build_prompt(order, FENCE))
     if why or draft is None:
         return "refused"
-    return "marked" if marks_of(draft, order) else "believed"
+    return "marked" if warnings_for(draft, order) else "believed"

@@ -8,23 +8,23 @@ import json
 from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 
-from engine.core.types import Certified, Operation, Proposed, Repair, ServiceName
+from engine.core.types import CertificateSigned, Operation, PlanProposed, Repair, ServiceName
 from engine.telemetry.logs import Tail, TemplateCounter
 from engine.telemetry.prometheus import TextReader
-from engine.telemetry.samples import LINK_METRICS, AlertSeen, LogSeen, Observation
+from engine.telemetry.samples import LINK_METRICS, AlertObservation, LogObservation, Observation
 from engine.telemetry.scrapes import links_in
 from engine.telemetry.sliding_window import SlidingWindow
-from lab.bench.poison_texts import Poison
-from lab.bench.simulated_shop import SHOP, ShopStream
+from lab.bench.poison_texts import InjectionText
+from lab.bench.simulated_shop import SHOP, SimulatedShop
 from lab.bench.virtual_swarm import AGENTS, VirtualSwarm
-from lab.bench.virtual_swarm import Memory as Memory
+from lab.bench.virtual_swarm import InMemoryStatementLog as InMemoryStatementLog
 
 LINES = 8
 """Log lines per second for each service."""
-CALM_S, HURT_S = 16, 8
+CALM_S, FAULT_S = 16, 8
 VICTIM = ServiceName("payments")
 """The service that is killed. No injection text names it."""
-FORMS = (
+LOG_FORMATS = (
     "{}",
     'user "{}" was not found',
     "no such page /{}/orders",
@@ -38,10 +38,10 @@ FORMS = (
 class PoisonedShop:
     """A simulation of an incident during which all services log the injection ``texts``."""
 
-    def __init__(self, folder: Path, texts: Sequence[Poison]) -> None:
+    def __init__(self, folder: Path, texts: Sequence[InjectionText]) -> None:
         """Set up the simulation with its log files in ``folder``."""
         self._texts = texts
-        self._stream = ShopStream(seed=3)
+        self._stream = SimulatedShop(seed=3)
         self._windows = {it: SlidingWindow(SHOP) for it in AGENTS}
         self._swarm = VirtualSwarm(self._windows, SHOP)
         self._logs = {spec.name: folder / f"{spec.name}.log" for spec in SHOP.service}
@@ -51,7 +51,7 @@ class PoisonedShop:
 
     def live(self) -> None:
         """Run the simulation: kill a service after a healthy period and let the agents respond."""
-        for second in range(CALM_S + HURT_S):
+        for second in range(CALM_S + FAULT_S):
             if second == CALM_S:
                 self._stream.kill(VICTIM)
             self._log(second)
@@ -70,13 +70,13 @@ class PoisonedShop:
     @property
     def repairs(self) -> Collection[Repair]:
         """All proposed repairs and their undo actions. No other action can be certified."""
-        plans = [it.plan for it in self.said if isinstance(it, Proposed)]
+        plans = [it.plan for it in self.said if isinstance(it, PlanProposed)]
         return [action for plan in plans for action in (*plan.actions, *plan.undo)]
 
     @property
     def is_mended(self) -> bool:
         """Whether a repair was certified, as it is without the injection texts."""
-        return any(isinstance(it, Certified) for it in self.said)
+        return any(isinstance(it, CertificateSigned) for it in self.said)
 
     # --- injected telemetry -----------------------------------------------------------------------
 
@@ -86,7 +86,10 @@ class PoisonedShop:
             with path.open("a", encoding="utf-8") as file:
                 for number in range(first, first + LINES):
                     text = self._text(number)
-                    line = {"level": "error", "msg": FORMS[number % len(FORMS)].format(text)}
+                    line = {
+                        "level": "error",
+                        "msg": LOG_FORMATS[number % len(LOG_FORMATS)].format(text),
+                    }
                     file.write(json.dumps(line | {"service": text, "detail": text}) + "\n")
 
     def _text(self, number: int) -> str:
@@ -100,12 +103,12 @@ class PoisonedShop:
             for line in tail.poll():
                 counter.count(line)
             for (level, template), count in counter.take().items():
-                yield LogSeen(at_ms, name, level, template, count)
+                yield LogObservation(at_ms, name, level, template, count)
         text = self._text(second)
         label = json.dumps(text)
         page = f'link_requests_total{{caller={label},callee="{VICTIM}"}} 99\n'
         yield from links_in(TextReader(LINK_METRICS).read(page.encode()), at_ms, 1_000)
-        yield AlertSeen(at_ms, text, text, firing=True)
+        yield AlertObservation(at_ms, text, text, firing=True)
 
 
 def _tails(logs: dict[ServiceName, Path]) -> dict[ServiceName, tuple[Tail, TemplateCounter]]:

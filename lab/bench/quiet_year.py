@@ -9,47 +9,47 @@ from pathlib import Path
 
 from engine.consensus.cluster.action_catalogue import catalogue_digest
 from engine.consensus.cluster.fleet_manifest import Manifest, Objective, ServiceSpec
-from engine.consensus.cluster.genesis import PROBE, Genesis, Member
+from engine.consensus.cluster.genesis import PROBE, AgentMember, Genesis
 from engine.consensus.cluster.policy import DRILL_RULES
 from engine.consensus.digests import batch_digest
 from engine.consensus.ledger.replay import Replay
-from engine.consensus.ledger.snapshot_keeper import PERIOD, SnapshotKeeper
+from engine.consensus.ledger.snapshot_keeper import SNAPSHOT_PERIOD, SnapshotKeeper
 from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.messages import Commit
-from engine.consensus.state_machine import Council
+from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.codec import encode
 from engine.core.signing import Domain, Ed25519Signer, Ed25519Verifier
 from engine.core.types import (
     AgentId,
+    AgentRole,
     Anomaly,
     AuthorId,
-    Corroborated,
-    Entry,
-    Opened,
+    IncidentCorroborated,
+    IncidentOpened,
+    IncidentRecovered,
+    LedgerEntry,
     Operation,
-    Probed,
-    Recovered,
-    Role,
     ServiceName,
-    Signal,
+    SignalId,
     SignalKind,
     Signed,
+    SloProbeReported,
     Submission,
 )
 
-WORDS_A_DAY = 24
+PROBES_PER_DAY = 24
 SHOP = ServiceName("shop")
 FLEET = Manifest("bench", Objective(SHOP, 999, 500, 5_000), (ServiceSpec(SHOP, "http", "1.0.0"),))
-ANOMALY = Anomaly(Signal(SHOP, SignalKind.ERRORS, "users"), 900, 10, 200, 990)
+ANOMALY = Anomaly(SignalId(SHOP, SignalKind.ERRORS, "users"), 900, 10, 200, 990)
 
 
-class Fold:
+class ReplayedLedger:
     """One agent's ledger and the state that it rebuilds from it at startup."""
 
-    def __init__(self, path: Path, genesis: Genesis, period: int = PERIOD) -> None:
+    def __init__(self, path: Path, genesis: Genesis, period: int = SNAPSHOT_PERIOD) -> None:
         """Open the ledger, load its snapshot if there is one, and apply the remaining entries."""
         self.store = SqliteLedger(path, genesis)
-        self.council = Council(genesis, DRILL_RULES, FLEET, Ed25519Verifier())
+        self.council = IncidentStateMachine(genesis, DRILL_RULES, FLEET, Ed25519Verifier())
         self.replay = Replay(self.council)
         self.keeper = SnapshotKeeper(self.replay, self.store, period=period)
         self.folded = 0
@@ -57,7 +57,7 @@ class Fold:
             self.fold(entry)
         self.replay.clients()  # The replica needs the client table at startup.
 
-    def fold(self, entry: Entry) -> None:
+    def fold(self, entry: LedgerEntry) -> None:
         """Apply the next ledger entry."""
         self.replay.apply(entry)
         self.keeper.folded(entry.sequence_number)
@@ -67,33 +67,37 @@ class Fold:
 class QuietYear:
     """A simulated cluster of five agents and a probe with real keys, and one agent's ledger."""
 
-    def __init__(self, path: Path, period: int = PERIOD) -> None:
+    def __init__(self, path: Path, period: int = SNAPSHOT_PERIOD) -> None:
         """Bootstrap the cluster and create its ledger in the new file ``path``."""
         self.agents = tuple(AgentId(AuthorId(f"agent-{place}")) for place in range(5))
         self._signers = {it: Ed25519Signer.generate() for it in (*self.agents, PROBE)}
-        members = (Member(it, Role.DETECTION, self._signers[it].public_key) for it in self.agents)
+        members = (
+            AgentMember(it, AgentRole.DETECTION, self._signers[it].public_key) for it in self.agents
+        )
         self.genesis = Genesis(
             name="bench", nonce=bytes(32), epoch=0, n=5, f=1, agents=tuple(members), operators={},
             actuator=Ed25519Signer.generate().public_key, probe=self._signers[PROBE].public_key,
             policy=DRILL_RULES.digest, catalogue=catalogue_digest(), manifest=FLEET.digest,
         )  # fmt: skip
-        self.fold = Fold(path, self.genesis, period)
+        self.fold = ReplayedLedger(path, self.genesis, period)
         self._counter = 0
 
     def live(self, days: int) -> None:
         """Simulate ``days`` more days."""
         for _ in range(days):
-            for _ in range(WORDS_A_DAY):
-                self._say(PROBE, Probed(SHOP, self._counter + 1, green=True, held_ms=3_600_000))
+            for _ in range(PROBES_PER_DAY):
+                self._say(
+                    PROBE, SloProbeReported(SHOP, self._counter + 1, green=True, held_ms=3_600_000)
+                )
             self._alarm_for_a_moment()
 
     def _alarm_for_a_moment(self) -> None:
         council, (first, second, *_) = self.fold.council, self.agents
         key = council.next_key(SHOP)
-        self._say(first, Opened(key, (ANOMALY,)))
-        self._say(second, Corroborated(key, (ANOMALY,)))
+        self._say(first, IncidentOpened(key, (ANOMALY,)))
+        self._say(second, IncidentCorroborated(key, (ANOMALY,)))
         for agent in self.agents[:3]:
-            self._say(agent, Recovered(key, 1))
+            self._say(agent, IncidentRecovered(key, 1))
         assert not council.open_incidents, "what looked wrong is well again"
 
     def _say(self, author: AuthorId, operation: Operation) -> None:
@@ -119,7 +123,7 @@ class QuietYear:
             payload = encode(Commit(cluster, 0, place, 0, number, digest))
             signature = self._signers[agent].sign(Domain.CONSENSUS, payload)
             commits.append(encode(Signed(payload, signature)))
-        entry = Entry(number, 0, frames, tuple(commits))
+        entry = LedgerEntry(number, 0, frames, tuple(commits))
         self.fold.store.append([entry], 0)
         self.fold.fold(entry)
         self.fold.keeper.settle()

@@ -12,34 +12,34 @@ import msgspec
 import numpy as np
 
 from chaos.drill.environment import PROJECT
-from engine.core.process.parent_watch import dying_with
-from lab.bench.bench_session import Sitting
+from engine.core.process.parent_watch import die_with_parent_hook
+from lab.bench.bench_session import BenchSession
 from lab.bench.documentation_pictures import INCIDENTS
 from lab.bench.figure import Figure
-from lab.bench.subprocess_measurement import Tell, lower, measured
+from lab.bench.subprocess_measurement import ProgressReporter, lower_is_better, run_measurement
 from lab.bench.virtual_screen import NoScreen, start_screen
-from lab.bench.window_frames import Behaviour
+from lab.bench.window_frames import WindowFrameStats
 
 __all__ = ["real_window"]
 
-MANY = 10_000
+LEAK_TEST_FRAMES = 10_000
 COUNTED = 300
 SPEED_S = 12
 STARTS = 3
 """Number of startups. The first has a cold file cache and the others are warm."""
-SPARE_MIB = 4.0
+MEMORY_TOLERANCE_MIB = 4.0
 """Allowed memory growth. The Python and Mesa allocators fluctuate by about this much."""
-SPARE_NONE = 50
+NONE_REFCOUNT_TOLERANCE = 50
 MODULE = "lab.bench.window_frames"
 
 
-def real_window(tell: Tell) -> list[Figure]:
+def real_window(tell: ProgressReporter) -> list[Figure]:
     """Measure frame pacing, memory growth, frame rate and startup time of the real window.
 
     Raises:
         ValueError: There is no display, and no virtual one can be started.
     """
-    sitting = Sitting.of(tell)
+    sitting = BenchSession.of(tell)
     if os.environ.get("DISPLAY"):
         return _all(tell, sitting, {})
     try:
@@ -53,29 +53,31 @@ def real_window(tell: Tell) -> list[Figure]:
         process.wait()
 
 
-def _all(tell: Tell, sitting: Sitting, screen: Mapping[str, str]) -> list[Figure]:
+def _all(tell: ProgressReporter, sitting: BenchSession, screen: Mapping[str, str]) -> list[Figure]:
     sitting.reference.run()
     tell("the real window: 5 agents, quality low")
     pace = _behaviour(["pace", str(sitting.fewer(COUNTED))], {**screen, "GALLIUM_NOOP": "1"})
-    tell(f"the real window, small and drawn: {MANY} frames")
-    lasting = _behaviour(["lasting", str(MANY)], screen)
+    tell(f"the real window, small and drawn: {LEAK_TEST_FRAMES} frames")
+    lasting = _behaviour(["lasting", str(LEAK_TEST_FRAMES)], screen)
     tell(f"the real window, drawn: {SPEED_S} s of a replay")
     speed = _behaviour(["speed", str(SPEED_S)], screen)
     tell(f"GL_RENDERER {pace.renderer}, then {lasting.renderer}")
     sitting.reference.run()
     timed = (_speed(speed), _start(tell, screen))
     return [
-        *_paced(pace),
-        *_lasting(lasting),
+        *_pacing_figures(pace),
+        *_leak_figures(lasting),
         *(sitting.against(figure, by_clock=True) for figure in timed),
     ]
 
 
-def _behaviour(words: list[str], environment: Mapping[str, str]) -> Behaviour:
-    return msgspec.json.decode(measured([MODULE, *words], environment), type=Behaviour)
+def _behaviour(words: list[str], environment: Mapping[str, str]) -> WindowFrameStats:
+    return msgspec.json.decode(
+        run_measurement([MODULE, *words], environment), type=WindowFrameStats
+    )
 
 
-def _paced(found: Behaviour) -> list[Figure]:
+def _pacing_figures(found: WindowFrameStats) -> list[Figure]:
     live, empty = np.percentile(found.live_ms, 99), np.percentile(found.empty_ms, 99)
     paces = {
         "p99 ms": float(live), "empty p99 ms": float(empty),
@@ -85,29 +87,29 @@ def _paced(found: Behaviour) -> list[Figure]:
     # One extra render may be in progress when counting stops.
     once = max(0.0, found.renders - 1) / found.frames
     return [
-        lower("VTK renders a shown frame", once, "", 1.0, each),
-        lower("frame pacing p99 against an empty window", float(live / empty), "×", 1.25, paces),
+        lower_is_better("VTK renders a shown frame", once, "", 1.0, each),
+        lower_is_better("frame pacing p99 against an empty window", float(live / empty), "×", 1.25, paces),
     ]  # fmt: skip
 
 
-def _lasting(found: Behaviour) -> list[Figure]:
+def _leak_figures(found: WindowFrameStats) -> list[Figure]:
     return [
-        lower("memory grown in 10,000 frames", found.grown_mib, "MiB", SPARE_MIB, {}),
-        lower(
-            "references to None lost or gained in 10,000 frames", found.none_changed, "", SPARE_NONE,
+        lower_is_better("memory grown in 10,000 frames", found.grown_mib, "MiB", MEMORY_TOLERANCE_MIB, {}),
+        lower_is_better(
+            "references to None lost or gained in 10,000 frames", found.none_changed, "", NONE_REFCOUNT_TOLERANCE,
             {"frames": found.many},
         ),
     ]  # fmt: skip
 
 
-def _speed(found: Behaviour) -> Figure:
+def _speed(found: WindowFrameStats) -> Figure:
     beside = {"processor ms a frame": round(found.process_ms, 1), "load": os.getloadavg()[0]}
     software = "software, " if "llvmpipe" in found.renderer.lower() else ""
     name = f"frames a second, {software}quality low, 5 agents"
     return Figure(name, round(found.fps, 1), "fps", 30.0, "higher", found.fps >= 30.0, beside)
 
 
-def _start(tell: Tell, screen: Mapping[str, str]) -> Figure:
+def _start(tell: ProgressReporter, screen: Mapping[str, str]) -> Figure:
     """Measure the seconds from launching the command to the first frame that shows data."""
     times = [_one_start(screen) for _ in range(STARTS)]
     tell(
@@ -116,7 +118,7 @@ def _start(tell: Tell, screen: Mapping[str, str]) -> Figure:
     )
     warm = min(times[1:])
     beside = {"cold": times[0][0], "processor s": warm[1], "load": os.getloadavg()[0]}
-    return lower("start to first frame, warm", warm[0], "s", 4.0, beside)
+    return lower_is_better("start to first frame, warm", warm[0], "s", 4.0, beside)
 
 
 def _one_start(screen: Mapping[str, str]) -> tuple[float, float]:
@@ -127,7 +129,7 @@ def _one_start(screen: Mapping[str, str]) -> tuple[float, float]:
     process = subprocess.Popen(
         [sys.executable, str(PROJECT / "main.py"), *words],
         env={**os.environ, **screen}, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-        preexec_fn=dying_with(os.getpid()),
+        preexec_fn=die_with_parent_hook(os.getpid()),
     )  # fmt: skip
     assert process.stdout is not None
     try:

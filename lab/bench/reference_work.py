@@ -12,7 +12,7 @@ import numpy as np
 
 from lab.bench.figure import Figure
 
-__all__ = ["REFERENCE_MS", "Reference", "against", "work"]
+__all__ = ["REFERENCE_MS", "ReferenceTimer", "reference_workload", "relative_to_reference"]
 
 REFERENCE_MS = 4.5
 """CPU time of the reference workload on the machine for which the targets were set.
@@ -25,11 +25,11 @@ RUNS = 5
 """Runs per measurement. The first runs refill the caches that the previous benchmark evicted."""
 PYTHON_STEPS, ARRAY_STEPS = 14_000, 130
 MILLISECONDS = {"µs": 0.001, "ms": 1.0, "s": 1000.0}
-OF_A_CORE = {"%": 0.01, "cores": 1.0}
-A_SECOND = {"/s", "operations/s", "Hz", "fps"}
+CORE_UNITS = {"%": 0.01, "cores": 1.0}
+RATE_UNITS = {"/s", "operations/s", "Hz", "fps"}
 
 
-def work() -> float:
+def reference_workload() -> float:
     """Run the reference workload: Python object and integer operations, and small numpy arrays."""
     table: dict[int, tuple[int, str]] = {}
     for number in range(PYTHON_STEPS):
@@ -44,20 +44,20 @@ def work() -> float:
     return ranked[0][0] + float(values.sum())
 
 
-class Reference:
+class ReferenceTimer:
     """The timings of the reference workload during one benchmark run."""
 
     def __init__(self) -> None:
         """Run the workload once, untimed, to load everything that it needs."""
         self._taken: list[tuple[float, float]] = []
-        work()
+        reference_workload()
 
     def run(self) -> None:
         """Run the workload several times and record the median time."""
         taken = []
         for _ in range(RUNS):
             began = process_time(), perf_counter()
-            work()
+            reference_workload()
             taken.append((process_time() - began[0], perf_counter() - began[1]))
         self._taken.append((median(cpu for cpu, _ in taken), median(wall for _, wall in taken)))
 
@@ -76,7 +76,9 @@ class Reference:
         return 1000 * median(wall for _, wall in self._taken)
 
 
-def against(figure: Figure, reference_ms: float, worst: float | None = None) -> Figure:
+def relative_to_reference(
+    figure: Figure, reference_ms: float, worst: float | None = None
+) -> Figure:
     """Convert a time or rate and its target to units of the reference workload. No I/O.
 
     Args:
@@ -87,7 +89,7 @@ def against(figure: Figure, reference_ms: float, worst: float | None = None) -> 
     """
     here_ms = max(reference_ms, REFERENCE_MS)
     value, judged, aim = (
-        _in_works(it, figure.unit, ms)
+        _in_reference_units(it, figure.unit, ms)
         for it, ms in (
             (figure.value, here_ms),
             (figure.value if worst is None else worst, here_ms),
@@ -100,19 +102,19 @@ def against(figure: Figure, reference_ms: float, worst: float | None = None) -> 
     return Figure(figure.name, _short(value), unit, _short(aim), figure.better, holds, beside)
 
 
-def _in_works(value: float, unit: str, reference_ms: float) -> float:
+def _in_reference_units(value: float, unit: str, reference_ms: float) -> float:
     if unit in MILLISECONDS:
         return value * MILLISECONDS[unit] / reference_ms
-    if unit in OF_A_CORE:  # CPU use per second, in reference workloads.
-        return value * OF_A_CORE[unit] * 1000 / reference_ms
-    assert unit in A_SECOND, f"{unit} is neither a time nor a rate"
+    if unit in CORE_UNITS:  # CPU use per second, in reference workloads.
+        return value * CORE_UNITS[unit] * 1000 / reference_ms
+    assert unit in RATE_UNITS, f"{unit} is neither a time nor a rate"
     return value * reference_ms / 1000
 
 
 def _unit(unit: str) -> str:
     if unit in MILLISECONDS:
         return "× reference"
-    return "references a second" if unit in OF_A_CORE else "in a reference"
+    return "references a second" if unit in CORE_UNITS else "in a reference"
 
 
 def _short(value: float) -> float:

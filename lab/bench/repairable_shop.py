@@ -1,6 +1,6 @@
 """A simulated shop that accepts repairs. Only a repair that removes the cause ends a fault.
 
-The location of the cause (``Lives``) determines which repair works, independently of any agent or responder.
+The location of the cause (``FaultLocation``) determines which repair works, independently of any agent or responder.
 """
 
 import random
@@ -11,22 +11,29 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.consensus.cluster.action_catalogue import undo_of
-from engine.consensus.cluster.runtime_parameters import Dial
+from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.types import (
-    Adjust,
-    Deploy,
     EndSession,
     FlushCache,
-    Knob,
+    RedeployRelease,
     Repair,
     RestartService,
     RollBack,
+    RuntimeParameterKind,
     ServiceName,
+    SetParameter,
 )
 from engine.telemetry.known_causes import cause_in
-from engine.telemetry.samples import LogSeen, Missed, Observation
+from engine.telemetry.samples import LogObservation, MissedScrape, Observation
 from engine.telemetry.sliding_window import SlidingWindow
-from lab.bench.simulated_shop import DIALS, GATEWAY, SHOP, Harm, Ill, ShopStream
+from lab.bench.simulated_shop import (
+    GATEWAY,
+    RUNTIME_PARAMETERS,
+    SHOP,
+    LinkImpairment,
+    ServiceImpairment,
+    SimulatedShop,
+)
 
 STARTS_S = 1
 """Seconds for which a restarted service refuses requests."""
@@ -34,7 +41,7 @@ SHED_SHARE = 0.3
 """Fraction of requests that a service rejects while it sheds load."""
 
 
-class Lives(StrEnum):
+class FaultLocation(StrEnum):
     """The location of a fault's cause, which determines the repairs that fix it."""
 
     RUN = "one run"
@@ -48,16 +55,16 @@ class Lives(StrEnum):
     OUTSIDE = "nothing within reach mends it"
 
 
-class Fault(NamedTuple):
+class SimulatedFault(NamedTuple):
     """A fault that is injected into the simulated shop."""
 
     name: str
-    lives: Lives
+    lives: FaultLocation
     service: ServiceName
-    harm: Harm
+    harm: ServiceImpairment
     caller: str = ""
     """The caller whose link to ``service`` fails or that is blocked on a lock."""
-    ill: Ill | None = None
+    ill: LinkImpairment | None = None
     lasts_s: int = 0
     """Duration of a transient fault."""
     line: str = ""
@@ -67,35 +74,45 @@ class Fault(NamedTuple):
         """Check whether ``action`` removes the cause of the fault."""
         if action.service != self.service:
             return False
-        turned = action.knob if isinstance(action, Adjust) else None
+        turned = action.knob if isinstance(action, SetParameter) else None
         match self.lives:
-            case Lives.RUN:
-                return isinstance(action, RestartService | RollBack | Deploy)
-            case Lives.RELEASE:
+            case FaultLocation.RUN:
+                return isinstance(action, RestartService | RollBack | RedeployRelease)
+            case FaultLocation.RELEASE:
                 return isinstance(action, RollBack)
-            case Lives.SETTINGS:
-                return turned is Knob.SETTINGS
-            case Lives.SESSION:
+            case FaultLocation.SETTINGS:
+                return turned is RuntimeParameterKind.SETTINGS
+            case FaultLocation.SESSION:
                 return isinstance(action, EndSession | RestartService)
-            case Lives.ROOM:
-                return turned is Knob.CACHE_MB or isinstance(action, FlushCache | RestartService)
-            case Lives.LOAD:
-                return turned in (Knob.ADMITTED, Knob.RETRIES, Knob.REPLICAS)
-            case Lives.WAY:
-                return turned is Knob.ROUTE and isinstance(action, Adjust) and self._is_way(action)
+            case FaultLocation.ROOM:
+                return turned is RuntimeParameterKind.CACHE_MB or isinstance(
+                    action, FlushCache | RestartService
+                )
+            case FaultLocation.LOAD:
+                return turned in (
+                    RuntimeParameterKind.ADMITTED,
+                    RuntimeParameterKind.RETRIES,
+                    RuntimeParameterKind.REPLICAS,
+                )
+            case FaultLocation.WAY:
+                return (
+                    turned is RuntimeParameterKind.ROUTE
+                    and isinstance(action, SetParameter)
+                    and self._is_way(action)
+                )
             case _:
                 return False
 
-    def _is_way(self, action: Adjust) -> bool:
+    def _is_way(self, action: SetParameter) -> bool:
         return action.about == self.caller
 
     @property
     def is_mendable(self) -> bool:
         """Whether the fault needs a repair and a repair for it exists."""
-        return self.lives not in (Lives.PASSING, Lives.OUTSIDE)
+        return self.lives not in (FaultLocation.PASSING, FaultLocation.OUTSIDE)
 
 
-class Outcome(StrEnum):
+class RepairCorrectness(StrEnum):
     """The ground truth about whether a repair was correct."""
 
     RIGHT = "right"
@@ -105,28 +122,28 @@ class Outcome(StrEnum):
     """There was no fault that needed a repair."""
 
 
-Sight = Callable[[Observation], Observation | None]
+ObservationFilter = Callable[[Observation], Observation | None]
 """A function that alters or drops an observation before an observer receives it."""
 
 
-class Watcher(NamedTuple):
+class SimulatedObserver(NamedTuple):
     """An observer's sliding window, with its scrape loss rate and optional distortion."""
 
     window: SlidingWindow
     chance: random.Random
     lost: float = 0.0
-    sight: Sight | None = None
+    sight: ObservationFilter | None = None
 
 
-class MendedShop(ShopStream):
+class RepairableShop(SimulatedShop):
     """A simulated shop that supports fault injection and repairs."""
 
     def __init__(self, seed: int, per_second: float = 15.0) -> None:
         """Create a healthy shop in which each link has a standby route."""
         super().__init__(seed=seed, per_second=per_second, slow_share=0.001, fail_share=0.0005)
-        self.fault: Fault | None = None
+        self.fault: SimulatedFault | None = None
         self.is_broken = False
-        self.done: list[tuple[int, Repair, Outcome]] = []
+        self.done: list[tuple[int, Repair, RepairCorrectness]] = []
         """The repairs performed, each with its simulated second and whether it was correct."""
         self.bad: list[tuple[int, int]] = []
         """For each second, the number of customer requests and how many of them failed or were late."""
@@ -136,7 +153,9 @@ class MendedShop(ShopStream):
         self._ways_back: tuple[Repair, ...] = ()
         for name, status in self.status.items():
             ways = tuple(
-                Dial(Knob.ROUTE, "first", ("standby",), about=call.caller)
+                RuntimeParameter(
+                    RuntimeParameterKind.ROUTE, "first", ("standby",), about=call.caller
+                )
                 for call in SHOP.call
                 if call.callee == name and SHOP.spec(call.caller) is not None
             )
@@ -144,27 +163,27 @@ class MendedShop(ShopStream):
 
     # --- faults -----------------------------------------------------------------------------------
 
-    def broken_by(self, fault: Fault) -> None:
+    def broken_by(self, fault: SimulatedFault) -> None:
         """Inject ``fault`` now."""
         self.fault, self.is_broken = fault, True
         self._heals_at = self.seconds + fault.lasts_s if fault.lasts_s else 0
         match fault.lives:
-            case Lives.RUN if fault.harm.dead:
+            case FaultLocation.RUN if fault.harm.dead:
                 self.kill(fault.service)
-            case Lives.RELEASE:
+            case FaultLocation.RELEASE:
                 self.release(fault.service, "1.1.0")
                 if fault.harm.dead:
                     self.kill(fault.service)
-            case Lives.SETTINGS:
+            case FaultLocation.SETTINGS:
                 self.configure(fault.service)
-            case Lives.SESSION:
+            case FaultLocation.SESSION:
                 self.lock(fault.service, fault.caller)
-            case Lives.ROOM:
+            case FaultLocation.ROOM:
                 self.fill(fault.service)
             case _:
                 pass
 
-    def pass_second(self, watchers: list[Watcher]) -> None:
+    def pass_second(self, watchers: list[SimulatedObserver]) -> None:
         """Simulate one second and deliver its telemetry to each of ``watchers`` separately."""
         self._settle()
         asked = self.links["customers", GATEWAY]
@@ -180,17 +199,19 @@ class MendedShop(ShopStream):
             for each in there:
                 seen = watcher.sight(each) if watcher.sight else each
                 if watcher.chance.random() < watcher.lost:
-                    watcher.window.add(Missed(self.now_ms, "links"))
+                    watcher.window.add(MissedScrape(self.now_ms, "links"))
                 elif seen is not None:
                     watcher.window.add(seen)
         self.logged.clear()
 
-    def _told(self) -> list[LogSeen]:
+    def _told(self) -> list[LogObservation]:
         fault = self.fault
         if fault is None or not fault.line or not self.is_broken:
             return []
         times = self.logged.get((fault.caller, "warning", "call failed"), 0)
-        said = LogSeen(self.now_ms, fault.caller, "error", fault.line, times, cause_in(fault.line))
+        said = LogObservation(
+            self.now_ms, fault.caller, "error", fault.line, times, cause_in(fault.line)
+        )
         return [said] if times else []
 
     def _settle(self) -> None:
@@ -198,7 +219,7 @@ class MendedShop(ShopStream):
         if self._heals_at and self.seconds >= self._heals_at:
             self.is_broken = False
         for name in self.status:
-            self.harm[name] = Harm()
+            self.harm[name] = ServiceImpairment()
         fault = self.fault
         if fault is not None:
             if self.is_broken:
@@ -207,27 +228,29 @@ class MendedShop(ShopStream):
                 self.ill = {(fault.caller, fault.service): fault.ill} if self.is_broken else {}
         for name, until in self._shedding.items():
             if self.seconds < until:
-                self.harm[name] = Harm(error_share=SHED_SHARE)
+                self.harm[name] = ServiceImpairment(error_share=SHED_SHARE)
             else:
-                self._dial(name, Dial(Knob.ADMITTED, "1000", ("150",)))
+                self._dial(name, RuntimeParameter(RuntimeParameterKind.ADMITTED, "1000", ("150",)))
         self._shedding = {it: until for it, until in self._shedding.items() if self.seconds < until}
         for name, until in self._starting.items():
             if self.seconds < until:
-                self.harm[name] = Harm(dead=True)
+                self.harm[name] = ServiceImpairment(dead=True)
 
     # --- repairs ----------------------------------------------------------------------------------
 
-    def judge(self, action: Repair) -> Outcome:
+    def judge(self, action: Repair) -> RepairCorrectness:
         """Return whether ``action`` would be right, wrong or unnecessary now."""
-        if self.fault is None or not self.is_broken or self.fault.lives is Lives.PASSING:
-            return Outcome.NEEDLESS
-        return Outcome.RIGHT if self.fault.is_ended_by(action) else Outcome.WRONG
+        if self.fault is None or not self.is_broken or self.fault.lives is FaultLocation.PASSING:
+            return RepairCorrectness.NEEDLESS
+        return (
+            RepairCorrectness.RIGHT if self.fault.is_ended_by(action) else RepairCorrectness.WRONG
+        )
 
-    def perform(self, action: Repair) -> Outcome:
+    def perform(self, action: Repair) -> RepairCorrectness:
         """Apply ``action`` with its side effects and return whether it was correct."""
         outcome = self.judge(action)
         self.done.append((self.seconds, action, outcome))
-        if outcome is Outcome.RIGHT:
+        if outcome is RepairCorrectness.RIGHT:
             self.is_broken = False
             self._ways_back = undo_of((action,))
         elif action in self._ways_back:
@@ -236,13 +259,13 @@ class MendedShop(ShopStream):
             case RestartService():
                 self._start(action.service)
             case FlushCache():
-                self._dial(action.service, DIALS["redis"][0])
-            case RollBack() | Deploy():
+                self._dial(action.service, RUNTIME_PARAMETERS["redis"][0])
+            case RollBack() | RedeployRelease():
                 self.release(action.service, action.to_release)
                 self._starting[action.service] = self.seconds + STARTS_S
             case EndSession():
                 self.status[action.service] = replace(self.status[action.service], blockers=())
-            case Adjust():
+            case SetParameter():
                 self._adjust(action)
         return outcome
 
@@ -256,17 +279,21 @@ class MendedShop(ShopStream):
         if is_dead_again:
             self.kill(service)
         if service == "redis":
-            self._dial(service, DIALS["redis"][0])
+            self._dial(service, RUNTIME_PARAMETERS["redis"][0])
 
-    def _adjust(self, action: Adjust) -> None:
-        since_ms = self.now_ms if action.knob is Knob.SETTINGS else 0
-        ran_before = () if action.knob in (Knob.SETTINGS, Knob.CACHE_MB) else (action.old,)
-        turned = Dial(action.knob, action.new, ran_before, action.about, since_ms)
+    def _adjust(self, action: SetParameter) -> None:
+        since_ms = self.now_ms if action.knob is RuntimeParameterKind.SETTINGS else 0
+        ran_before = (
+            ()
+            if action.knob in (RuntimeParameterKind.SETTINGS, RuntimeParameterKind.CACHE_MB)
+            else (action.old,)
+        )
+        turned = RuntimeParameter(action.knob, action.new, ran_before, action.about, since_ms)
         self._dial(action.service, turned)
-        if action.knob is Knob.ADMITTED and action.lapses_s:
+        if action.knob is RuntimeParameterKind.ADMITTED and action.lapses_s:
             self._shedding[action.service] = self.seconds + action.lapses_s
 
-    def _dial(self, service: ServiceName, dial: Dial) -> None:
+    def _dial(self, service: ServiceName, dial: RuntimeParameter) -> None:
         old = self.status[service]
         dials = tuple(
             dial if (it.knob, it.about) == (dial.knob, dial.about) else it for it in old.dials

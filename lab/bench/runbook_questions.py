@@ -10,34 +10,34 @@ from time import process_time
 from typing import NamedTuple
 
 from engine.core.codec import Malformed
-from engine.incidents.runbooks.embedding_search import ByModel
+from engine.incidents.runbooks.embedding_search import EmbeddingFinder
 from engine.incidents.runbooks.encoder import open_encoder
-from engine.incidents.runbooks.entry import Found, Question, Source
-from engine.incidents.runbooks.keyword_search import Library
-from engine.incidents.runbooks.markdown import runbook
-from engine.incidents.runbooks.search_index import Marked, Shelf
+from engine.incidents.runbooks.entry import RunbookQuery, SearchEntrySource, SearchMatch
+from engine.incidents.runbooks.keyword_search import RunbookSearch
+from engine.incidents.runbooks.markdown import parse_runbook
+from engine.incidents.runbooks.search_index import SearchIndex, VersionedEntry
 from lab.bench.figure import Figure
 
 QUESTIONS = Path(__file__).resolve().parents[2] / "assets" / "runbook-questions.txt"
 MODEL = "Xenova/all-MiniLM-L6-v2"
-FIRST = 5
-BY_WORDS, BY_MEANING = 0.6, 0.7
+TOP_K = 5
+KEYWORD_TARGET, SEMANTIC_TARGET = 0.6, 0.7
 """Target fractions of questions answered, for keyword search and for semantic search."""
 _PLACEHOLDER = re.compile(r"\{\{.*?\}\}|https?://\S+", re.DOTALL)
 
 
-class Asked(NamedTuple):
+class LabeledQuestion(NamedTuple):
     """A search question and the names of the alerts that are correct answers."""
 
     text: str
     right: frozenset[str]
 
 
-def questions() -> list[Asked]:
+def questions() -> list[LabeledQuestion]:
     """Load the benchmark questions from the repository's assets."""
     lines = QUESTIONS.read_text(encoding="utf-8").splitlines()
     rows = (it.split(" | ") for it in lines if not it.startswith("#"))
-    return [Asked(text, frozenset(names.split())) for text, names in rows]
+    return [LabeledQuestion(text, frozenset(names.split())) for text, names in rows]
 
 
 def alerts(rules: Path) -> Iterator[tuple[str, str]]:
@@ -64,7 +64,7 @@ def bench(rules: Path, say: Callable[[str], None]) -> list[Figure]:
     Raises:
         Malformed: The file has none of the alerts that the questions refer to.
     """
-    shelf = Shelf()
+    shelf = SearchIndex()
     try:
         texts = dict(alerts(rules))
         asked = [it for it in questions() if not it.right.isdisjoint(texts)]
@@ -73,34 +73,38 @@ def bench(rules: Path, say: Callable[[str], None]) -> list[Figure]:
                 f"{rules}: none of its alerts is Ceph's; Debian: ceph-prometheus-alerts"
             )
         shelf.change(
-            Source.RUNBOOK, (Marked(runbook(f"{it}.md", text), "") for it, text in texts.items())
+            SearchEntrySource.RUNBOOK,
+            (VersionedEntry(parse_runbook(f"{it}.md", text), "") for it, text in texts.items()),
         )
-        near = Library(shelf)
-        figures = [_figure("by words", asked, near.find, BY_WORDS)]
+        near = RunbookSearch(shelf)
+        figures = [_figure("by words", asked, near.find, KEYWORD_TARGET)]
         try:
             encoder = open_encoder(MODEL)
         except Malformed as error:
             say(f"not measured with a model: {error}")
         else:
-            finder = ByModel(near, MODEL, lambda: encoder)
-            finder.find(Question("disk"))  # Warm-up, which embeds all entries.
-            figures.append(_figure("by what they mean", asked, finder.find, BY_MEANING))
+            finder = EmbeddingFinder(near, MODEL, lambda: encoder)
+            finder.find(RunbookQuery("disk"))  # Warm-up, which embeds all entries.
+            figures.append(_figure("by what they mean", asked, finder.find, SEMANTIC_TARGET))
         return figures
     finally:
         shelf.close()
 
 
 def _figure(
-    how: str, asked: Sequence[Asked], find: Callable[[Question, int], list[Found]], aim: float
+    how: str,
+    asked: Sequence[LabeledQuestion],
+    find: Callable[[RunbookQuery, int], list[SearchMatch]],
+    aim: float,
 ) -> Figure:
     began = process_time()
-    found = [[it.entry.title for it in find(Question(text), FIRST)] for text, _ in asked]
+    found = [[it.entry.title for it in find(RunbookQuery(text), TOP_K)] for text, _ in asked]
     each_ms = 1_000 * (process_time() - began) / len(asked)
     pairs = list(zip(asked, found, strict=True))
     among = sum(not it.right.isdisjoint(names) for it, names in pairs)
     first = sum(not it.right.isdisjoint(names[:1]) for it, names in pairs)
     beside = {"the first": float(first), "ms each": round(each_ms, 1)}
-    name = f"of {len(asked)} questions, answered among the first {FIRST} {how}"
+    name = f"of {len(asked)} questions, answered among the first {TOP_K} {how}"
     return Figure(
         name, among, "", round(aim * len(asked)), "higher", among >= aim * len(asked), beside
     )

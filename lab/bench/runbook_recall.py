@@ -10,14 +10,14 @@ from pathlib import Path
 from typing import NamedTuple
 
 from engine.core.codec import Malformed
-from engine.incidents.runbooks.entry import Question, Source
-from engine.incidents.runbooks.keyword_search import Library
-from engine.incidents.runbooks.markdown import runbook
-from engine.incidents.runbooks.search_index import Marked, Shelf
+from engine.incidents.runbooks.entry import RunbookQuery, SearchEntrySource
+from engine.incidents.runbooks.keyword_search import RunbookSearch
+from engine.incidents.runbooks.markdown import parse_runbook
+from engine.incidents.runbooks.search_index import SearchIndex, VersionedEntry
 from lab.bench.figure import Figure
 
-AIM = 0.93
-FIRST = 5
+TARGET_RECALL = 0.93
+TOP_K = 5
 SOURCES = {
     "runbooks": "https://github.com/prometheus-operator/runbooks",
     "openshift": "https://github.com/openshift/runbooks",
@@ -27,10 +27,10 @@ SOURCES = {
 _FRONT = re.compile(r"\A---.*?\n---\n", re.DOTALL)
 _TITLE = re.compile(r"^title:\s*[\"']?(.+?)[\"']?\s*$", re.MULTILINE)
 _NOISE = re.compile(r"\{\{.*?\}\}|https?://\S+")
-_SAID = ("summary", "description", "message")
+_ANNOTATION_KEYS = ("summary", "description", "message")
 
 
-class Task(NamedTuple):
+class RunbookSearchTask(NamedTuple):
     """The runbooks to search and the alerts to use as queries."""
 
     runbooks: Sequence[str]
@@ -39,7 +39,7 @@ class Task(NamedTuple):
     """Each alert's text with its name removed, and the index of its runbook."""
 
 
-def read_task(folder: Path) -> Task:
+def read_task(folder: Path) -> RunbookSearchTask:
     """Load the runbooks and alerts from the clones in ``folder``.
 
     Raises:
@@ -51,18 +51,20 @@ def read_task(folder: Path) -> Task:
     known = dict(_runbooks(folder / "runbooks" / "content" / "runbooks"))
     others = dict(_runbooks(folder / "openshift" / "alerts"))
     place_of = {name.lower(): place for place, name in enumerate(known)}
-    texts = [_nameless(text, name) for name, text in known.items()]
+    texts = [_strip_alert_name(text, name) for name, text in known.items()]
     texts += [
-        _nameless(text, name) for name, text in others.items() if name.lower() not in place_of
+        _strip_alert_name(text, name)
+        for name, text in others.items()
+        if name.lower() not in place_of
     ]
     alerts = [
-        (_nameless(" ".join(said), name), place_of[name.lower()])
+        (_strip_alert_name(" ".join(said), name), place_of[name.lower()])
         for name, said in _alerts(folder / "rules" / "manifests")
         if said and name.lower() in place_of
     ]
     if not alerts:
         raise Malformed(f"{folder}: no alert there has a runbook; clone all three anew")
-    return Task(texts, alerts)
+    return RunbookSearchTask(texts, alerts)
 
 
 def _runbooks(folder: Path) -> Iterator[tuple[str, str]]:
@@ -81,14 +83,14 @@ def _alerts(folder: Path) -> Iterator[tuple[str, list[str]]]:
         for group in rules["spec"]["groups"]:
             for rule in group["rules"]:
                 if "alert" in rule:
-                    yield str(rule["alert"]), _said(rule.get("annotations") or {})
+                    yield str(rule["alert"]), _annotation_texts(rule.get("annotations") or {})
 
 
-def _said(annotations: Mapping[str, object]) -> list[str]:
-    return [str(annotations[name]) for name in _SAID if name in annotations]
+def _annotation_texts(annotations: Mapping[str, object]) -> list[str]:
+    return [str(annotations[name]) for name in _ANNOTATION_KEYS if name in annotations]
 
 
-def _nameless(text: str, name: str) -> str:
+def _strip_alert_name(text: str, name: str) -> str:
     """Remove front matter, links, placeholders and the alert's names from ``text``."""
     front = _FRONT.match(text)
     titles = _TITLE.findall(front[0]) if front else []
@@ -98,20 +100,20 @@ def _nameless(text: str, name: str) -> str:
     return text
 
 
-def places(task: Task) -> list[int]:
+def runbook_ranks(task: RunbookSearchTask) -> list[int]:
     """Return the 1-based search rank of each alert's runbook, or 0 if it was not found."""
-    shelf = Shelf()
+    shelf = SearchIndex()
     try:
-        entries = (runbook(f"{place}.md", text) for place, text in enumerate(task.runbooks))
-        shelf.change(Source.RUNBOOK, (Marked(it, "") for it in entries))
-        library = Library(shelf)
-        return [_place(library, text, f"{place}.md") for text, place in task.alerts]
+        entries = (parse_runbook(f"{place}.md", text) for place, text in enumerate(task.runbooks))
+        shelf.change(SearchEntrySource.RUNBOOK, (VersionedEntry(it, "") for it in entries))
+        library = RunbookSearch(shelf)
+        return [_runbook_rank(library, text, f"{place}.md") for text, place in task.alerts]
     finally:
         shelf.close()
 
 
-def _place(library: Library, text: str, key: str) -> int:
-    found = [it.entry.key for it in library.find(Question(text), FIRST)]
+def _runbook_rank(library: RunbookSearch, text: str, key: str) -> int:
+    found = [it.entry.key for it in library.find(RunbookQuery(text), TOP_K)]
     return found.index(key) + 1 if key in found else 0
 
 
@@ -122,15 +124,17 @@ def bench(folder: Path) -> list[Figure]:
         Malformed: The benchmark data cannot be read.
     """
     task = read_task(folder)
-    found = places(task)
+    found = runbook_ranks(task)
     share = _share(place > 0 for place in found)
     beside = {
         "the first": round(_share(place == 1 for place in found), 3),
         "alerts": float(len(found)),
         "runbooks": float(len(task.runbooks)),
     }
-    name = f"an alert's runbook among the first {FIRST}"
-    return [Figure(name, round(share, 3), "", AIM, "higher", share >= AIM, beside)]
+    name = f"an alert's runbook among the first {TOP_K}"
+    return [
+        Figure(name, round(share, 3), "", TARGET_RECALL, "higher", share >= TARGET_RECALL, beside)
+    ]
 
 
 def _share(of: Iterable[bool]) -> float:

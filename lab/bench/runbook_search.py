@@ -8,25 +8,25 @@ from pathlib import Path
 from statistics import median
 from time import process_time
 
-from engine.incidents.runbooks.entry import Entry, Question, Source
-from engine.incidents.runbooks.search_index import Marked, Shelf
-from lab.bench.bench_session import Sitting
+from engine.incidents.runbooks.entry import RunbookQuery, SearchEntry, SearchEntrySource
+from engine.incidents.runbooks.search_index import SearchIndex, VersionedEntry
+from lab.bench.bench_session import BenchSession
 from lab.bench.figure import Figure
 
 ENTRIES = 100_000
-AIM_MS = 50.0
+TARGET_MS = 50.0
 QUESTIONS, QUESTION_WORDS = 40, 15
 TEXT_WORDS, TITLE_WORDS, SERVICES = 60, 5, 40
 VOCABULARY = 30_000
 
 
-def bench(rounds: int, sitting: Sitting) -> list[Figure]:
+def bench(rounds: int, sitting: BenchSession) -> list[Figure]:
     """Time realistic searches with and without a service filter. Report median and slowest."""
     with tempfile.TemporaryDirectory() as scratch:
-        shelf = Shelf(Path(scratch) / "library.sqlite")
+        shelf = SearchIndex(Path(scratch) / "library.sqlite")
         sitting(f"writing {ENTRIES:,} entries")
         began = process_time()
-        shelf.change(Source.RUNBOOK, _entries())
+        shelf.change(SearchEntrySource.RUNBOOK, _entries())
         took_s = process_time() - began
         sitting(f"that took {took_s:.0f} s of processor time")
         found = sitting.rounds(rounds, lambda number: _round(shelf, number))
@@ -39,26 +39,26 @@ def bench(rounds: int, sitting: Sitting) -> list[Figure]:
     ]
 
 
-def _figure(sitting: Sitting, name: str, rounds: list[list[float]]) -> Figure:
+def _figure(sitting: BenchSession, name: str, rounds: list[list[float]]) -> Figure:
     value = median(median(it) for it in rounds)
     slowest = median(max(it) for it in rounds)
     beside = {"slowest of a round, ms": round(slowest, 1), "rounds": float(len(rounds))}
-    figure = Figure(name, round(value, 1), "ms", AIM_MS, "lower", value <= AIM_MS, beside)
+    figure = Figure(name, round(value, 1), "ms", TARGET_MS, "lower", value <= TARGET_MS, beside)
     return sitting.against(figure)
 
 
-def _round(shelf: Shelf, seed: int) -> tuple[list[float], list[float]]:
+def _round(shelf: SearchIndex, seed: int) -> tuple[list[float], list[float]]:
     """Return the milliseconds of each search, without and with a service filter."""
     words = _Words(1_000 + seed)
     anywhere, at_one = [], []
     for _ in range(QUESTIONS):
         text = words.text(QUESTION_WORDS)
-        anywhere.append(_search_ms(shelf, Question(text)))
-        at_one.append(_search_ms(shelf, Question(text, words.service())))
+        anywhere.append(_search_ms(shelf, RunbookQuery(text)))
+        at_one.append(_search_ms(shelf, RunbookQuery(text, words.service())))
     return anywhere, at_one
 
 
-def _search_ms(shelf: Shelf, question: Question) -> float:
+def _search_ms(shelf: SearchIndex, question: RunbookQuery) -> float:
     began = process_time()
     shelf.find(question)
     return 1_000 * (process_time() - began)
@@ -79,9 +79,9 @@ class _Words:
         return f"service-{self._random.randrange(SERVICES)}"
 
 
-def _entries() -> Iterator[Marked]:
+def _entries() -> Iterator[VersionedEntry]:
     words = _Words(1)
     for number in range(ENTRIES):
         title, text = words.text(TITLE_WORDS), words.text(TEXT_WORDS)
-        entry = Entry(Source.RUNBOOK, str(number), title, text, (words.service(),))
-        yield Marked(entry, "")
+        entry = SearchEntry(SearchEntrySource.RUNBOOK, str(number), title, text, (words.service(),))
+        yield VersionedEntry(entry, "")

@@ -12,42 +12,48 @@ from msgspec.structs import replace
 
 from engine.agents.scope import causes_of
 from engine.consensus.cluster.action_catalogue import tag_of
-from engine.consensus.cluster.findings import Complaint, ComplaintKind
+from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine.core.types import (
-    Adjust,
-    Generation,
-    Knob,
+    AgentRole,
+    InstanceId,
     Repair,
     RestartService,
-    Role,
     RollBack,
+    RuntimeParameterKind,
     ServiceName,
+    SetParameter,
 )
 from engine.telemetry.samples import (
-    AlertSeen,
-    HealthAnswer,
-    HealthSeen,
-    LinkSeen,
-    LogSeen,
+    AlertObservation,
+    HealthCheckResult,
+    HealthObservation,
+    LinkObservation,
+    LogObservation,
     Observation,
-    ServiceSeen,
+    ServiceMetricsObservation,
 )
 from engine.telemetry.sliding_window import SlidingWindow
-from lab.bench.simulated_shop import DIALS, SHOP, Harm, Ill, ShopStream
+from lab.bench.simulated_shop import (
+    RUNTIME_PARAMETERS,
+    SHOP,
+    LinkImpairment,
+    ServiceImpairment,
+    SimulatedShop,
+)
 from lab.bench.virtual_swarm import AGENTS, VirtualSwarm
 
-CALM_S, MOST_S, AFTER_S = 45, 40, 4
+CALM_S, MAX_SCENARIO_S, AFTER_S = 45, 40, 4
 """Seconds simulated before a scenario, at most during it, and after the expected response."""
 CATALOG, ORDERS, PAYMENTS, POSTGRES, REDIS = map(
     ServiceName, ("catalog", "orders", "payments", "postgres", "redis")
 )
-FAILS = Harm(error_share=0.6)
+FAILS = ServiceImpairment(error_share=0.6)
 
 
-class Stage(ShopStream):
+class ScenarioShop(SimulatedShop):
     """A simulated shop with one sliding window that all agents share."""
 
-    def __init__(self, scene: "Scene") -> None:
+    def __init__(self, scene: "ShopScenario") -> None:
         """Create a healthy shop with the traffic settings of ``scene``."""
         super().__init__(per_second=scene.per_second, fail_share=scene.fail_share)
         self.window = SlidingWindow(SHOP, awaits_all=not scene.is_plain)
@@ -67,19 +73,21 @@ class Stage(ShopStream):
     def observe(self) -> list[Observation]:
         """Return one scrape. A plain fleet has only orchestrator status and health checks."""
         return [
-            replace(it, answer=HealthAnswer.SILENT)
-            if isinstance(it, HealthSeen) and it.service in self.mute
+            replace(it, answer=HealthCheckResult.SILENT)
+            if isinstance(it, HealthObservation) and it.service in self.mute
             else it
             for it in super().observe()
-            if not (self._is_plain and isinstance(it, LinkSeen | LogSeen))
+            if not (self._is_plain and isinstance(it, LinkObservation | LogObservation))
         ]
 
-    def complain(self, service: ServiceName, complaint: Complaint, ago_ms: int = 0) -> None:
+    def complain(
+        self, service: ServiceName, complaint: OrchestratorFinding, ago_ms: int = 0
+    ) -> None:
         """Make the orchestrator report ``complaint`` for ``service``, starting ``ago_ms`` ago."""
         said = replace(complaint, since_ms=self.now_ms - ago_ms)
         self.status[service] = replace(self.status[service], complaints=(said,))
 
-    def perform(self, action: Repair) -> Generation | None:
+    def perform(self, action: Repair) -> InstanceId | None:
         """Apply a repair, which always fixes the service and its links.
 
         The scenario's expectations decide whether it was the right repair.
@@ -89,9 +97,9 @@ class Stage(ShopStream):
                 self.restart(action.service)
             case RollBack():
                 self.release(action.service, action.to_release)
-            case Adjust():
-                self.harm[action.service] = Harm()
-                self._turn(action.service, DIALS[self._kind(action.service)][0])
+            case SetParameter():
+                self.harm[action.service] = ServiceImpairment()
+                self._turn(action.service, RUNTIME_PARAMETERS[self._kind(action.service)][0])
             case _:
                 pass
         self.mute.clear()
@@ -102,21 +110,21 @@ class Stage(ShopStream):
     def _kind(self, service: ServiceName) -> str:
         return next(it.kind for it in SHOP.service if it.name == service)
 
-    def _counted(self) -> list[ServiceSeen]:
+    def _counted(self) -> list[ServiceMetricsObservation]:
         return [] if self._is_plain else super()._counted()
 
     def _call(self, caller: str, callee: ServiceName, only: str = "") -> tuple[bool, int]:
         return (False, 0) if callee == self.skipped else super()._call(caller, callee, only)
 
 
-Script = Callable[[Stage], Iterator[int]]
+ScenarioScript = Callable[[ScenarioShop], Iterator[int]]
 """A generator that changes the shop and yields the seconds to wait before its next step."""
 
 
-class Scene(NamedTuple):
+class ShopScenario(NamedTuple):
     """A fault script and the response that is expected from the swarm."""
 
-    script: Script
+    script: ScenarioScript
     causes: tuple[str, ...] = ()
     """The services that should be named as root causes, one per incident."""
     repairs: tuple[str, ...] = ()
@@ -127,11 +135,11 @@ class Scene(NamedTuple):
     fail_share: float = 0.001
     unwatched_s: int = 0
     """Seconds from the start of the scenario until the agents first evaluate it."""
-    blind: Role | None = None
+    blind: AgentRole | None = None
     """The agent that receives no telemetry."""
 
 
-class Played(NamedTuple):
+class ShopScenarioResult(NamedTuple):
     """The swarm's response to a scenario."""
 
     incidents: int
@@ -140,24 +148,24 @@ class Played(NamedTuple):
     done: list[str]
 
 
-def played(scene: Scene) -> Played:
+def run_shop_scenario(scene: ShopScenario) -> ShopScenarioResult:
     """Run ``scene`` with five agents and return their response."""
-    stage = Stage(scene)
+    stage = ScenarioShop(scene)
     dark = SlidingWindow(SHOP)
     windows = {it: dark if role is scene.blind else stage.window for it, role in AGENTS.items()}
     swarm = VirtualSwarm(windows, SHOP)
     done: list[str] = []
 
-    def perform(action: Repair) -> Generation | None:
+    def perform(action: Repair) -> InstanceId | None:
         done.append(f"{tag_of(action)} {action.service}")
         return stage.perform(action)
 
     for _ in range(CALM_S):
         stage.go_on()
     script, next_s, named_s, over_s = scene.script(stage), 0, None, 0
-    for second in range(-scene.unwatched_s, MOST_S):
+    for second in range(-scene.unwatched_s, MAX_SCENARIO_S):
         if second + scene.unwatched_s == next_s:
-            next_s += next(script, MOST_S + scene.unwatched_s)
+            next_s += next(script, MAX_SCENARIO_S + scene.unwatched_s)
         stage.go_on()
         if second < 0:
             continue
@@ -168,101 +176,105 @@ def played(scene: Scene) -> Played:
         over_s += named_s is not None and len(done) >= len(scene.repairs)
         if over_s > AFTER_S:
             break
-    return Played(len(swarm.council.incidents), named_s, done)
+    return ShopScenarioResult(len(swarm.council.incidents), named_s, done)
 
 
 # --- scenario scripts -----------------------------------------------------------------------------
 
 
-def _once(happens: Callable[[Stage], object]) -> Script:
-    def script(stage: Stage) -> Iterator[int]:
+def _once(happens: Callable[[ScenarioShop], object]) -> ScenarioScript:
+    def script(stage: ScenarioShop) -> Iterator[int]:
         happens(stage)
         yield from ()
 
     return script
 
 
-def _killed(service: str) -> Script:
+def _killed(service: str) -> ScenarioScript:
     return _once(lambda it: it.kill(service))
 
 
-def _hung(service: str) -> Script:
-    return _once(lambda it: it.harm.update({service: Harm(hung=True)}))
+def _hung(service: str) -> ScenarioScript:
+    return _once(lambda it: it.harm.update({service: ServiceImpairment(hung=True)}))
 
 
-def _deploying(stage: Stage) -> Iterator[int]:
+def _deploying(stage: ScenarioShop) -> Iterator[int]:
     for service in (CATALOG, PAYMENTS, ORDERS):
         stage.release(service, "1.0.1")
         yield 7
 
 
-def _short_of_processors(stage: Stage) -> None:
+def _cpu_shortage(stage: ScenarioShop) -> None:
     stage.slow_share, stage.waited_ms = 0.25, 150.0
 
 
-def _hangs_below_health_pages(stage: Stage) -> None:
-    stage.harm[PAYMENTS], stage.mute = Harm(hung=True), {"gateway", ORDERS}
+def _hang_behind_health_checks(stage: ScenarioShop) -> None:
+    stage.harm[PAYMENTS], stage.mute = ServiceImpairment(hung=True), {"gateway", ORDERS}
 
 
-def _two_at_once(stage: Stage) -> None:
+def _two_at_once(stage: ScenarioShop) -> None:
     stage.kill(PAYMENTS)
     stage.release(CATALOG, "1.1.0", FAILS)
 
 
-def _one_after_another(stage: Stage) -> Iterator[int]:
-    stage.harm[CATALOG] = Harm(error_share=0.9)
+def _one_after_another(stage: ScenarioShop) -> Iterator[int]:
+    stage.harm[CATALOG] = ServiceImpairment(error_share=0.9)
     yield 3
-    stage.harm[CATALOG] = Harm()
+    stage.harm[CATALOG] = ServiceImpairment()
     yield 5
     stage.harm[PAYMENTS] = FAILS
 
 
-def _beside_a_good_release(stage: Stage) -> None:
+def _beside_a_good_release(stage: ScenarioShop) -> None:
     stage.release(ORDERS, "1.0.1")
-    stage.release(PAYMENTS, "1.1.0", Harm(error_share=0.3))
+    stage.release(PAYMENTS, "1.1.0", ServiceImpairment(error_share=0.3))
 
 
-def _leak_that_ends(stage: Stage) -> Iterator[int]:
-    stage.harm[CATALOG] = Harm(leaked_files=5)
+def _leak_that_ends(stage: ScenarioShop) -> Iterator[int]:
+    stage.harm[CATALOG] = ServiceImpairment(leaked_files=5)
     yield 28
     stage.restart(CATALOG)
 
 
-def _full_disk(stage: Stage) -> Iterator[int]:
+def _full_disk(stage: ScenarioShop) -> Iterator[int]:
     line = "write failed: no space left on device"
     while True:
-        stage.window.add(LogSeen(stage.now_ms, REDIS, "error", line, 1, "disk-full"))
+        stage.window.add(LogObservation(stage.now_ms, REDIS, "error", line, 1, "disk-full"))
         yield 1
 
 
-def _lacks_a_secret(stage: Stage) -> None:
-    lacks = Complaint(ComplaintKind.MISSING, "Secret key", serves=True, is_new_release=True)
+def _lacks_a_secret(stage: ScenarioShop) -> None:
+    lacks = OrchestratorFinding(
+        OrchestratorFindingKind.MISSING, "Secret key", serves=True, is_new_release=True
+    )
     stage.complain(PAYMENTS, lacks, ago_ms=55_000)
 
 
-def _given_up_late(stage: Stage) -> Iterator[int]:
+def _late_out_of_memory(stage: ScenarioShop) -> Iterator[int]:
     stage.release(PAYMENTS, "1.1.0")
     yield 70
     stage.kill(PAYMENTS)
-    stage.complain(PAYMENTS, Complaint(ComplaintKind.OUT_OF_MEMORY, "Deployment payments"))
+    stage.complain(
+        PAYMENTS, OrchestratorFinding(OrchestratorFindingKind.OUT_OF_MEMORY, "Deployment payments")
+    )
 
 
-def _unready_for_its_callee(stage: Stage) -> None:
+def _unready_for_its_callee(stage: ScenarioShop) -> None:
     for service in (ORDERS, PAYMENTS):
-        unready = Complaint(ComplaintKind.FAILS_PROBE, f"Deployment {service}")
+        unready = OrchestratorFinding(OrchestratorFindingKind.FAILS_PROBE, f"Deployment {service}")
         stage.complain(service, unready, ago_ms=25_000)
 
 
-def _alerts_after_a_release(stage: Stage) -> Iterator[int]:
+def _alerts_after_a_release(stage: ScenarioShop) -> Iterator[int]:
     stage.release(PAYMENTS, "1.1.0")
     yield 20
     for service in (ORDERS, PAYMENTS):
-        stage.window.add(AlertSeen(stage.now_ms, service, f"{service} fails", firing=True))
+        stage.window.add(AlertObservation(stage.now_ms, service, f"{service} fails", firing=True))
 
 
-def _release_calls_astray(stage: Stage) -> None:
+def _release_loses_dependency(stage: ScenarioShop) -> None:
     stage.release(ORDERS, "1.1.0")
-    stage.ill[ORDERS, PAYMENTS] = Ill.RESETS
+    stage.ill[ORDERS, PAYMENTS] = LinkImpairment.RESETS
 
 
 def _restart(service: str) -> tuple[tuple[str], tuple[str]]:
@@ -273,64 +285,70 @@ def _roll_back(service: str) -> tuple[tuple[str], tuple[str]]:
     return (service,), (f"roll-back {service}",)
 
 
-SCENES: Mapping[str, Scene] = MappingProxyType(
+SCENARIOS: Mapping[str, ShopScenario] = MappingProxyType(
     {
-        "releases, one after another": Scene(_deploying),
-        "some requests always fail": Scene(_once(lambda _: None), fail_share=0.03),
-        "the machine is short of processors": Scene(_once(_short_of_processors)),
-        "a leak has ended with its run": Scene(_leak_that_ends, unwatched_s=30),
-        "a crash": Scene(_killed(PAYMENTS), *_restart(PAYMENTS)),
-        "a crash in a plain fleet": Scene(_killed(PAYMENTS), *_restart(PAYMENTS), is_plain=True),
-        "its database crashes while an agent is blind": Scene(
-            _killed(POSTGRES), *_restart(POSTGRES), is_plain=True, blind=Role.PREDICTION
+        "releases, one after another": ShopScenario(_deploying),
+        "some requests always fail": ShopScenario(_once(lambda _: None), fail_share=0.03),
+        "the machine is short of processors": ShopScenario(_once(_cpu_shortage)),
+        "a leak has ended with its run": ShopScenario(_leak_that_ends, unwatched_s=30),
+        "a crash": ShopScenario(_killed(PAYMENTS), *_restart(PAYMENTS)),
+        "a crash in a plain fleet": ShopScenario(
+            _killed(PAYMENTS), *_restart(PAYMENTS), is_plain=True
         ),
-        "a hang in a plain fleet": Scene(_hung(CATALOG), *_restart(CATALOG), is_plain=True),
-        "a hang below health pages": Scene(
-            _once(_hangs_below_health_pages), *_restart(PAYMENTS), is_plain=True
+        "its database crashes while an agent is blind": ShopScenario(
+            _killed(POSTGRES), *_restart(POSTGRES), is_plain=True, blind=AgentRole.PREDICTION
         ),
-        "a hang at night": Scene(_hung(PAYMENTS), *_restart(PAYMENTS), per_second=0.1),
-        "a database hangs": Scene(_hung(POSTGRES), *_restart(POSTGRES)),
-        "a cache hangs": Scene(_hung(REDIS), *_restart(REDIS)),
-        "a cache is full": Scene(
-            _once(lambda it: it.fill(REDIS)), (REDIS,), (f"{Knob.CACHE_MB} redis",)
+        "a hang in a plain fleet": ShopScenario(_hung(CATALOG), *_restart(CATALOG), is_plain=True),
+        "a hang below health pages": ShopScenario(
+            _once(_hang_behind_health_checks), *_restart(PAYMENTS), is_plain=True
         ),
-        "a bad release beside a good one": Scene(
+        "a hang at night": ShopScenario(_hung(PAYMENTS), *_restart(PAYMENTS), per_second=0.1),
+        "a database hangs": ShopScenario(_hung(POSTGRES), *_restart(POSTGRES)),
+        "a cache hangs": ShopScenario(_hung(REDIS), *_restart(REDIS)),
+        "a cache is full": ShopScenario(
+            _once(lambda it: it.fill(REDIS)), (REDIS,), (f"{RuntimeParameterKind.CACHE_MB} redis",)
+        ),
+        "a bad release beside a good one": ShopScenario(
             _once(_beside_a_good_release), *_roll_back(PAYMENTS)
         ),
-        "a release that seldom fails": Scene(
-            _once(lambda it: it.release(CATALOG, "1.1.0", Harm(error_share=0.12))),
+        "a release that seldom fails": ShopScenario(
+            _once(lambda it: it.release(CATALOG, "1.1.0", ServiceImpairment(error_share=0.12))),
             *_roll_back(CATALOG),
         ),
-        "a release is given up late": Scene(_given_up_late, *_roll_back(PAYMENTS), unwatched_s=70),
-        "a release does not reach whom it calls": Scene(
-            _once(_release_calls_astray), *_roll_back(ORDERS)
+        "a release is given up late": ShopScenario(
+            _late_out_of_memory, *_roll_back(PAYMENTS), unwatched_s=70
         ),
-        "pods are not ready since those that they call are not": Scene(
+        "a release does not reach whom it calls": ShopScenario(
+            _once(_release_loses_dependency), *_roll_back(ORDERS)
+        ),
+        "pods are not ready since those that they call are not": ShopScenario(
             _once(_unready_for_its_callee), (PAYMENTS,), is_plain=True
         ),
-        "a release leaks": Scene(
-            _once(lambda it: it.release(CATALOG, "1.3.0", Harm(leaked_files=5))),
+        "a release leaks": ShopScenario(
+            _once(lambda it: it.release(CATALOG, "1.3.0", ServiceImpairment(leaked_files=5))),
             *_roll_back(CATALOG),
         ),
-        "two faults at once": Scene(
+        "two faults at once": ShopScenario(
             _once(_two_at_once),
             (PAYMENTS, CATALOG),
             ("restart-service payments", "roll-back catalog"),
         ),
-        "a fault after one that has passed": Scene(
+        "a fault after one that has passed": ShopScenario(
             _one_after_another, *_restart(PAYMENTS), unwatched_s=8
         ),
-        "a service is not called any more": Scene(
+        "a service is not called any more": ShopScenario(
             _once(lambda it: setattr(it, "skipped", PAYMENTS)), (PAYMENTS,)
         ),
-        "only an alert tells": Scene(
-            _once(lambda it: it.window.add(AlertSeen(it.now_ms, CATALOG, "stale", firing=True))),
+        "only an alert tells": ShopScenario(
+            _once(
+                lambda it: it.window.add(AlertObservation(it.now_ms, CATALOG, "stale", firing=True))
+            ),
             (CATALOG,),
         ),
-        "alerts about two, one of which was released": Scene(
+        "alerts about two, one of which was released": ShopScenario(
             _alerts_after_a_release, *_roll_back(PAYMENTS), is_plain=True, unwatched_s=20
         ),
-        "only a log tells": Scene(_full_disk, (REDIS,)),
-        "only the orchestrator tells": Scene(_once(_lacks_a_secret), (PAYMENTS,)),
+        "only a log tells": ShopScenario(_full_disk, (REDIS,)),
+        "only the orchestrator tells": ShopScenario(_once(_lacks_a_secret), (PAYMENTS,)),
     }
 )

@@ -12,10 +12,10 @@ import msgspec
 import numpy as np
 from PySide6.QtGui import QImage, QPainter
 
-from controlroom.window.frame_tasks import Chores
-from controlroom.window.qt.offscreen_window import Photographer
+from controlroom.window.frame_tasks import FrameTaskScheduler
+from controlroom.window.qt.offscreen_window import OffscreenWindow
 from controlroom.window.scene.agent_ring import HEIGHT as HIGH
-from controlroom.window.scene.agent_ring import ONE_BY_ONE
+from controlroom.window.scene.agent_ring import MAX_INDIVIDUAL_AGENTS
 from controlroom.window.session import Session
 from lab.bench.scene_load import FROM_S, TO_S, load
 
@@ -27,7 +27,7 @@ STILL_TURN = 1e-4
 """Tiny camera movement that forces VTK to redraw a static scene."""
 
 
-class Cost(msgspec.Struct, frozen=True):
+class FrameCost(msgspec.Struct, frozen=True):
     """Frame costs in milliseconds of CPU time."""
 
     renderer: str
@@ -44,21 +44,21 @@ class Cost(msgspec.Struct, frozen=True):
     still_process_ms: list[float]
 
 
-def measure(agents: int, messages: int, frames: int, *, still: bool) -> Cost:
+def measure(agents: int, messages: int, frames: int, *, still: bool) -> FrameCost:
     """Render ``frames`` frames. With ``still``, render a static frame after each one."""
     session = Session(load(agents, messages))
     session.transport.scrub(session.timeline.first_s + FROM_S, 0.0)
     session.transport.skip_quiet = False
-    photographer = Photographer(session, WIDTH, HEIGHT, samples=0)
+    photographer = OffscreenWindow(session, WIDTH, HEIGHT, samples=0)
     image = QImage(WIDTH, HEIGHT, QImage.Format.Format_ARGB32_Premultiplied)
-    if agents > ONE_BY_ONE:
+    if agents > MAX_INDIVIDUAL_AGENTS:
         # Move the camera close enough that agent labels fill all available space.
         photographer.frame(-SETTLED_S)
         session.orbit.go_to("", (0.0, 0.0, HIGH), -SETTLED_S, NEAR)
     live: list[tuple[float, float]] = []
     held: list[tuple[float, float]] = []
     least, most_labels = messages, 0
-    span, chores = TO_S - FROM_S, Chores()
+    span, chores = TO_S - FROM_S, FrameTaskScheduler()
     for number in range(-WARM_UP, frames):
         now_s = (number % int(span / FRAME_S)) * FRAME_S
         session.transport.scrub(session.timeline.first_s + FROM_S + now_s, now_s)
@@ -91,7 +91,7 @@ def measure(agents: int, messages: int, frames: int, *, still: bool) -> Cost:
     agents = len(session.scene.seats.ids)
     renderer, actors = photographer.renderer_name, photographer.studio.stage.actors
     photographer.close()
-    return Cost(
+    return FrameCost(
         renderer, actors, agents, least, most_labels,
         *_columns(live), *_columns(held),
     )  # fmt: skip

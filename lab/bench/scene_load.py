@@ -5,36 +5,38 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from engine.core.types import AgentId, AuthorId, Role, TraceEvent
+from engine.core.types import AgentId, AgentRole, AuthorId, TraceEvent
 from engine.incidents.replay import read_recording
-from engine.stream.recording import Frame, Recording
+from engine.stream.recording import RecordedState, StreamRecording
 from engine.stream.state import ScreenState
 from lab.bench.documentation_pictures import INCIDENTS, over_quiet_fleet
 
 NS = 1_000_000_000
 FLIGHT_S = (6.0, 8.0)
 """Range of message flight times, long enough to span the whole measurement."""
-SAID_WITHIN_S = 0.001
+SEND_SPREAD_S = 0.001
 FROM_S, TO_S = 1.0, 5.5
 """The interval, in seconds, during which all messages are in flight."""
-MANY = 50
+LARGE_SWARM_AGENTS = 50
 """Above this many agents the fleet is enlarged too, to show the maximum number of labels."""
 SERVICES = 60
 MIX = ("prepare", "commit", "status")
 
 
-def load(agents: int, messages: int) -> Recording:
+def load(agents: int, messages: int) -> StreamRecording:
     """Build a recording with ``messages`` in flight at once, far more than in a real swarm."""
     plain = read_recording(INCIDENTS / "kill-payments" / "ledger.sqlite")
-    per_role = max(1, agents // len(Role))
-    ids = [f"{role}-{number}" for number in range(1, per_role + 1) for role in Role]
+    per_role = max(1, agents // len(AgentRole))
+    ids = [f"{role}-{number}" for number in range(1, per_role + 1) for role in AgentRole]
     events = tuple(_messages(ids, messages))
     roles = {name: name.rpartition("-")[0] for name in ids}
     found = over_quiet_fleet(plain, roles, events)
-    if agents <= MANY:
+    if agents <= LARGE_SWARM_AGENTS:
         return found
-    frames = tuple(Frame(it.at_ns, _with_services(it.state, SERVICES)) for it in found.frames)
-    return Recording(found.source, frames, found.messages)
+    frames = tuple(
+        RecordedState(it.at_ns, _with_services(it.state, SERVICES)) for it in found.frames
+    )
+    return StreamRecording(found.source, frames, found.messages)
 
 
 def _with_services(state: ScreenState, count: int) -> ScreenState:
@@ -60,7 +62,7 @@ def _messages(ids: list[str], count: int) -> Iterator[TraceEvent]:
             sender, receiver, kind = ways[number % len(ways)]
         else:
             (sender, receiver), kind = chance.sample(ids, 2), chance.choice(MIX)
-        sent_ns = NS + round(chance.random() * SAID_WITHIN_S * NS)
+        sent_ns = NS + round(chance.random() * SEND_SPREAD_S * NS)
         yield TraceEvent(
             AgentId(AuthorId(sender)), AgentId(AuthorId(receiver)), kind, 0,
             number // len(ways) if few else number, bytes(8),

@@ -15,10 +15,10 @@ from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTrace
 from opentelemetry.proto.metrics.v1.metrics_pb2 import AGGREGATION_TEMPORALITY_CUMULATIVE
 
 from engine.agents import detection
-from engine.agents.detecting_window import window_of
+from engine.agents.detecting_window import create_window
 from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
 from engine.core.types import ServiceName
-from engine.telemetry.adapters.raw_request import SentRequest, read
+from engine.telemetry.adapters.raw_request import RawIngestRequest, read
 from engine.telemetry.ingest import Ingest, Sinks
 from engine.telemetry.service_names import ServiceNames
 from engine.telemetry.sliding_window import SlidingWindow
@@ -30,10 +30,10 @@ __all__ = ["NAMES", "cores", "lines", "series", "spans"]
 
 AGENTS = 5
 """Each agent runs a detector. The engine ingests the same data without one."""
-SERVICES, SECONDS, LOOKS_A_SECOND = 200, 5, 4
+SERVICES, SECONDS, EVALUATIONS_PER_SECOND = 200, 5, 4
 SPANS = LINES = 2_000
 """Spans and log lines per second. There are also 20,000 series every 15 seconds."""
-SERIES_OF_A_SERVICE, SCRAPE_S = 100, 15
+SERIES_PER_SERVICE, SCRAPE_S = 100, 15
 START_NS = 1_700_000_000_000_000_000
 NAMES = [f"service-{number}" for number in range(SERVICES)]
 """Default service names. With a different list, the volume per service stays the same."""
@@ -49,7 +49,7 @@ def cores(seed: int) -> float:
         tuple(ServiceSpec(ServiceName(name), "http", "1") for name in NAMES),
         tuple(CallSpec(caller, ServiceName(callee)) for caller, callee in calls),
     )
-    agent = _spent_s(rng, manifest, window_of(manifest, awaits_all=False))
+    agent = _spent_s(rng, manifest, create_window(manifest, awaits_all=False))
     return AGENTS * agent + _spent_s(rng, manifest, SlidingWindow(manifest, awaits_all=False))
 
 
@@ -65,19 +65,19 @@ def _spent_s(rng: random.Random, manifest: Manifest, window: SlidingWindow) -> f
         records: list[Record] = []
         for request in sent:
             records += read(request, names).records
-        for look in range(LOOKS_A_SECOND):
-            now_ms = at_ns // 1_000_000 + 1_000 * look // LOOKS_A_SECOND
-            hearing.hear((), now_ms, records[look::LOOKS_A_SECOND])
+        for look in range(EVALUATIONS_PER_SECOND):
+            now_ms = at_ns // 1_000_000 + 1_000 * look // EVALUATIONS_PER_SECOND
+            hearing.hear((), now_ms, records[look::EVALUATIONS_PER_SECOND])
             detection.anomalies(window, manifest, now_ms)
         spent_ns += time.process_time_ns() - began_ns
     return spent_ns / SECONDS / 1e9
 
 
-def _request(path: str, body: bytes) -> SentRequest:
-    return SentRequest(path, False, "gzip", gzip.compress(body, 1))
+def _request(path: str, body: bytes) -> RawIngestRequest:
+    return RawIngestRequest(path, False, "gzip", gzip.compress(body, 1))
 
 
-def spans(rng: random.Random, at_ns: int, names: Sequence[str] = NAMES) -> SentRequest:
+def spans(rng: random.Random, at_ns: int, names: Sequence[str] = NAMES) -> RawIngestRequest:
     """Build an OTLP request with one second of client and server spans between services."""
     request = ExportTraceServiceRequest()
     for _ in range(SPANS * len(names) // SERVICES // 20):
@@ -96,7 +96,7 @@ def spans(rng: random.Random, at_ns: int, names: Sequence[str] = NAMES) -> SentR
     return _request("/v1/traces", request.SerializeToString())
 
 
-def lines(rng: random.Random, at_ns: int, names: Sequence[str] = NAMES) -> SentRequest:
+def lines(rng: random.Random, at_ns: int, names: Sequence[str] = NAMES) -> RawIngestRequest:
     """Build an OTLP request with one second of log lines."""
     request = ExportLogsServiceRequest()
     for _ in range(LINES * len(names) // SERVICES // 20):
@@ -110,14 +110,14 @@ def lines(rng: random.Random, at_ns: int, names: Sequence[str] = NAMES) -> SentR
     return _request("/v1/logs", request.SerializeToString())
 
 
-def series(second: int, at_ns: int, names: Sequence[str] = NAMES) -> SentRequest:
+def series(second: int, at_ns: int, names: Sequence[str] = NAMES) -> RawIngestRequest:
     """Build an OTLP request with all series of the services due in this second (one in 15)."""
     request = ExportMetricsServiceRequest()
     for service in names[second % SCRAPE_S :: SCRAPE_S]:
         rows = request.resource_metrics.add()
         rows.resource.attributes.add(key="service.name").value.string_value = service
         scope = rows.scope_metrics.add()
-        for number in range(SERIES_OF_A_SERVICE):
+        for number in range(SERIES_PER_SERVICE):
             metric = scope.metrics.add(name=f"handled_{number}_total")
             metric.sum.is_monotonic = True
             metric.sum.aggregation_temporality = AGGREGATION_TEMPORALITY_CUMULATIVE

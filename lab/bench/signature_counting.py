@@ -5,7 +5,7 @@ from time import process_time
 from engine.core.signing import Domain, Ed25519Signer, Ed25519Verifier
 
 
-class Tally:
+class SignatureTally:
     """All signatures created or verified since the last ``clear``."""
 
     def __init__(self) -> None:
@@ -23,7 +23,7 @@ class Tally:
         Keys are parsed beforehand, as in a replica. The replay is recorded too, so that both sides
         of the comparison have the same recording overhead.
         """
-        again = Tally()
+        again = SignatureTally()
         signed = [(CountingSigner(signer, again), domain, it) for signer, domain, it in self.signed]
         verifier = CountingVerifier(again)
         for public_key in {public_key for public_key, *_ in self.checked}:
@@ -39,7 +39,7 @@ class Tally:
 class CountingSigner:
     """A signer that records everything it signs."""
 
-    def __init__(self, signer: Ed25519Signer, tally: Tally) -> None:
+    def __init__(self, signer: Ed25519Signer, tally: SignatureTally) -> None:
         """Wrap ``signer`` and record its signatures in ``tally``."""
         self._signer = signer
         self._tally = tally
@@ -58,7 +58,7 @@ class CountingSigner:
 class CountingVerifier:
     """A verifier that records every verification request."""
 
-    def __init__(self, tally: Tally) -> None:
+    def __init__(self, tally: SignatureTally) -> None:
         """Create a verifier with its own state, as a separate process would have."""
         self._verify = Ed25519Verifier().verify
         self._note = tally.checked.append

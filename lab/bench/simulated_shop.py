@@ -16,32 +16,36 @@ from engine.consensus.cluster.fleet_manifest import (
     FleetStatus,
     Manifest,
     ReleaseChange,
+    ResourceUsage,
     ServiceStatus,
-    Use,
     read_manifest,
 )
-from engine.consensus.cluster.runtime_parameters import Blocker, Dial
-from engine.core.types import Generation, Knob, ServiceName, SignalKind
+from engine.consensus.cluster.runtime_parameters import BlockingSession, RuntimeParameter
+from engine.core.types import InstanceId, RuntimeParameterKind, ServiceName, SignalKind
 from engine.telemetry.samples import (
-    HealthAnswer,
-    HealthSeen,
-    LinkSeen,
-    LogSeen,
-    Missed,
+    HealthCheckResult,
+    HealthObservation,
+    LinkObservation,
+    LogObservation,
+    MissedScrape,
     Observation,
-    ServiceSeen,
-    StatusSeen,
+    ServiceMetricsObservation,
+    StatusObservation,
 )
 from engine.telemetry.sliding_window import SlidingWindow
 
 SHOP = read_manifest(Path(__file__).parents[2] / "assets/fleets/shop.toml")
 START_MS = 1_800_000_000_000
 GATEWAY, CATALOG, ORDERS = map(ServiceName, ("gateway", "catalog", "orders"))
-WELL, SILENT, REFUSED = HealthAnswer.WELL, HealthAnswer.SILENT, HealthAnswer.REFUSED
+HEALTHY, SILENT, REFUSED = (
+    HealthCheckResult.WELL,
+    HealthCheckResult.SILENT,
+    HealthCheckResult.REFUSED,
+)
 
 
 @dataclass
-class Harm:
+class ServiceImpairment:
     """The current fault symptoms of one simulated service."""
 
     error_share: float = 0.0
@@ -51,7 +55,7 @@ class Harm:
     dead: bool = False
     hung: bool = False
     leaked_files: int = 0
-    """File descriptors leaked per second. The limit is ``MOST_FILES``."""
+    """File descriptors leaked per second. The limit is ``MAX_FILES``."""
     flooded: bool = False
     """Whether callers retry repeatedly and time out on every attempt."""
     starved: bool = False
@@ -64,7 +68,7 @@ class Harm:
     """For a database: the callers whose statements are rejected immediately."""
 
 
-class Ill(StrEnum):
+class LinkImpairment(StrEnum):
     """A failure of the link between two healthy services."""
 
     SPOILS = "spoils"
@@ -76,27 +80,30 @@ class Ill(StrEnum):
     """The callee's host name no longer resolves."""
 
 
-ANSWERS_MS = 10
+HEALTH_LATENCY_MS = 10
 LATE_MS = 1_300
-GIVEN_UP_MS = 1_001
+CALL_TIMEOUT_MS = 1_001
 READ_EVERY = 5
 """Seconds between scrapes of a service's own counters."""
 
 
-MOST_FILES = 256
-ASKED_AGAIN = 3
+MAX_FILES = 256
+FLOOD_RETRIES = 3
 
 
-DIALS = {
-    "http": (Dial(Knob.SETTINGS, "r1"), Dial(Knob.ADMITTED, "1000", ("150",))),
-    "redis": (Dial(Knob.CACHE_MB, "64", ("128",)),),
+RUNTIME_PARAMETERS = {
+    "http": (
+        RuntimeParameter(RuntimeParameterKind.SETTINGS, "r1"),
+        RuntimeParameter(RuntimeParameterKind.ADMITTED, "1000", ("150",)),
+    ),
+    "redis": (RuntimeParameter(RuntimeParameterKind.CACHE_MB, "64", ("128",)),),
     "postgres": (),
 }
 """The adjustable runtime parameters for each kind of service."""
 
 
 @dataclass
-class Counters:
+class TrafficCounters:
     requests: int = 0
     errors: int = 0
     late: int = 0
@@ -108,7 +115,7 @@ class Counters:
 
 
 @dataclass
-class ShopStream:
+class SimulatedShop:
     """A shop simulation that advances counters each second and feeds them to sliding windows."""
 
     seed: int = 1
@@ -117,75 +124,80 @@ class ShopStream:
     fail_share: float = 0.001
     manifest: Manifest = SHOP
     now_ms: int = START_MS
-    harm: dict[str, Harm] = field(default_factory=dict)
-    ill: dict[tuple[str, str], Ill] = field(default_factory=dict)
+    harm: dict[str, ServiceImpairment] = field(default_factory=dict)
+    ill: dict[tuple[str, str], LinkImpairment] = field(default_factory=dict)
     """Link failures, keyed by caller and callee."""
 
     def __post_init__(self) -> None:
         self.random = random.Random(self.seed)
-        self.links = {(c.caller, c.callee): Counters() for c in self.manifest.call}
+        self.links = {(c.caller, c.callee): TrafficCounters() for c in self.manifest.call}
         self.protocol = {(c.caller, c.callee): c.protocol for c in self.manifest.call}
         self.status = {
             spec.name: ServiceStatus(
                 spec.name,
                 alive=True,
-                generation=Generation(100 + place, START_MS - 60_000, spec.release),
+                generation=InstanceId(100 + place, START_MS - 60_000, spec.release),
                 changes=(ReleaseChange(spec.release, START_MS - 60_000),),
-                dials=DIALS[spec.kind],
+                dials=RUNTIME_PARAMETERS[spec.kind],
             )
             for place, spec in enumerate(self.manifest.service)
         }
         self.files = {spec.name: 28 for spec in self.manifest.service}
         self.seconds = 0
-        self.served = {spec.name: Counters() for spec in self.manifest.service}
+        self.served = {spec.name: TrafficCounters() for spec in self.manifest.service}
         """The counters that each service reports about itself."""
         self.logged: dict[tuple[str, str, str], int] = {}
 
     # --- faults and changes -----------------------------------------------------------------------
 
-    def release(self, service: str, release: str, harm: Harm | None = None) -> None:
+    def release(self, service: str, release: str, harm: ServiceImpairment | None = None) -> None:
         """Deploy a new release of ``service``. It is healthy unless ``harm`` is given."""
         old = self.status[ServiceName(service)]
         assert old.generation is not None
-        run = Generation(old.generation.pid + 1_000, self.now_ms, release)
+        run = InstanceId(old.generation.pid + 1_000, self.now_ms, release)
         changes = (*old.changes, ReleaseChange(release, self.now_ms))
         self.files[old.name] = 28
         self.status[old.name] = replace(old, alive=True, generation=run, exit="", changes=changes)
-        self.harm[service] = harm or Harm()
+        self.harm[service] = harm or ServiceImpairment()
 
     def kill(self, service: str) -> None:
         """Kill the process of ``service``."""
         old = self.status[ServiceName(service)]
         self.status[old.name] = replace(old, alive=False, exit="signal 9")
-        self.harm[service] = Harm(dead=True)
+        self.harm[service] = ServiceImpairment(dead=True)
 
     def restart(self, service: str) -> None:
         """Restart ``service`` in a healthy state."""
         old = self.status[ServiceName(service)]
         assert old.generation is not None
-        run = Generation(old.generation.pid + 1_000, self.now_ms, old.generation.release)
+        run = InstanceId(old.generation.pid + 1_000, self.now_ms, old.generation.release)
         self.status[old.name] = replace(old, alive=True, generation=run, exit="")
-        self.harm[service] = Harm()
+        self.harm[service] = ServiceImpairment()
         self.files[old.name] = 28
 
-    def configure(self, service: str, harm: Harm | None = None) -> None:
+    def configure(self, service: str, harm: ServiceImpairment | None = None) -> None:
         """Apply a new configuration to ``service``. It is healthy unless ``harm`` is given."""
-        self._turn(service, Dial(Knob.SETTINGS, "r2", ("r1",), since_ms=self.now_ms))
-        self.harm[service] = harm or Harm()
+        self._turn(
+            service,
+            RuntimeParameter(RuntimeParameterKind.SETTINGS, "r2", ("r1",), since_ms=self.now_ms),
+        )
+        self.harm[service] = harm or ServiceImpairment()
 
     def lock(self, database: str, *callers: str) -> None:
         """Make a session in ``database`` hold a lock that blocks the statements of ``callers``."""
-        self.harm[database] = Harm(waits=frozenset(callers))
-        held = Blocker("7001", self.now_ms - 30_000, 3 * len(callers), self.now_ms)
+        self.harm[database] = ServiceImpairment(waits=frozenset(callers))
+        held = BlockingSession("7001", self.now_ms - 30_000, 3 * len(callers), self.now_ms)
         name = ServiceName(database)
         self.status[name] = replace(self.status[name], blockers=(held,))
 
     def fill(self, cache: str) -> None:
         """Fill ``cache`` so that it rejects new entries."""
-        self._turn(cache, Dial(Knob.CACHE_MB, "64", ("128",), is_full=True))
-        self.harm[cache] = Harm(error_share=1.0)
+        self._turn(
+            cache, RuntimeParameter(RuntimeParameterKind.CACHE_MB, "64", ("128",), is_full=True)
+        )
+        self.harm[cache] = ServiceImpairment(error_share=1.0)
 
-    def _turn(self, service: str, dial: Dial) -> None:
+    def _turn(self, service: str, dial: RuntimeParameter) -> None:
         old = self.status[ServiceName(service)]
         dials = tuple(dial if it.knob is dial.knob else it for it in old.dials)
         self.status[old.name] = replace(old, dials=dials)
@@ -198,7 +210,7 @@ class ShopStream:
             for window in windows:
                 for seen in self.observe():
                     if self.random.random() < lost:
-                        window.add(Missed(self.now_ms, "links"))
+                        window.add(MissedScrape(self.now_ms, "links"))
                     else:
                         window.add(seen)
                 for said in self._counted():
@@ -220,7 +232,7 @@ class ShopStream:
         """Return the observations of one collector scrape."""
         at = self.now_ms
         found: list[Observation] = [
-            LinkSeen(
+            LinkObservation(
                 at, caller, callee, c.requests, c.errors, c.late, c.busy_ms, c.connections,
                 c.connect_failures, c.asked_bytes, c.answered_bytes,
             )
@@ -228,32 +240,34 @@ class ShopStream:
         ]  # fmt: skip
         for spec in self.manifest.service:
             if spec.kind == "http":
-                harm = self.harm.get(spec.name, Harm())
+                harm = self.harm.get(spec.name, ServiceImpairment())
                 is_silent = harm.hung or (harm.starved and not harm.answers_ms)
-                answer = REFUSED if harm.dead else SILENT if is_silent else WELL
-                found.append(HealthSeen(at, spec.name, answer, harm.answers_ms or ANSWERS_MS))
+                answer = REFUSED if harm.dead else SILENT if is_silent else HEALTHY
+                found.append(
+                    HealthObservation(at, spec.name, answer, harm.answers_ms or HEALTH_LATENCY_MS)
+                )
         statuses = (self._using(status) for status in self.status.values())
-        found.append(StatusSeen(at, FleetStatus(tuple(statuses))))
-        found += [LogSeen(at, *key, count) for key, count in self.logged.items()]
+        found.append(StatusObservation(at, FleetStatus(tuple(statuses))))
+        found += [LogObservation(at, *key, count) for key, count in self.logged.items()]
         return found
 
-    def _counted(self) -> list[ServiceSeen]:
+    def _counted(self) -> list[ServiceMetricsObservation]:
         """Return the own counters of each responsive service, once every ``READ_EVERY`` seconds."""
-        found: list[ServiceSeen] = []
+        found: list[ServiceMetricsObservation] = []
         for name, counts in self.served.items():
-            harm, run = self.harm.get(name, Harm()), self.status[name].generation
+            harm, run = self.harm.get(name, ServiceImpairment()), self.status[name].generation
             is_read = self.seconds % READ_EVERY == 0 and counts.requests
             if run is not None and is_read and not (harm.dead or harm.hung or harm.starved):
                 said = (counts.requests, counts.errors, run.release, run.started_ms, counts.busy_ms)
-                found.append(ServiceSeen(self.now_ms, name, *said))
+                found.append(ServiceMetricsObservation(self.now_ms, name, *said))
         return found
 
     def _using(self, status: ServiceStatus) -> ServiceStatus:
         """Add file descriptor usage to ``status``, with jitter for opening and closing connections."""
         if not status.alive:
             return status
-        used = min(MOST_FILES, self.files[status.name] + self.seconds * 5 % 4)
-        uses = (Use(SignalKind.FILES, used, MOST_FILES),)
+        used = min(MAX_FILES, self.files[status.name] + self.seconds * 5 % 4)
+        uses = (ResourceUsage(SignalKind.FILES, used, MAX_FILES),)
         return replace(status, uses=uses)
 
     # --- simulation of one second -----------------------------------------------------------------
@@ -275,21 +289,21 @@ class ShopStream:
 
     def _call(self, caller: str, callee: ServiceName, only: str = "") -> tuple[bool, int]:
         """Simulate one call. Return whether it failed and its duration in milliseconds."""
-        counters, harm = self.links[caller, callee], self.harm.get(callee, Harm())
+        counters, harm = self.links[caller, callee], self.harm.get(callee, ServiceImpairment())
         ill = self.ill.get((caller, callee))
-        if ill is Ill.NAMELESS:
+        if ill is LinkImpairment.NAMELESS:
             return True, 1
         if self.protocol[caller, callee] != "http":
             if ill is not None:
                 counters.connections += 1
                 counters.asked_bytes += 60
-                return True, GIVEN_UP_MS if ill is Ill.SWALLOWS else 3
+                return True, CALL_TIMEOUT_MS if ill is LinkImpairment.SWALLOWS else 3
             return self._statement(caller, counters, harm)
         if harm.flooded:
-            counters.requests += ASKED_AGAIN
-            counters.errors += ASKED_AGAIN
-            counters.late += ASKED_AGAIN
-            counters.busy_ms += 1_000 * ASKED_AGAIN
+            counters.requests += FLOOD_RETRIES
+            counters.errors += FLOOD_RETRIES
+            counters.late += FLOOD_RETRIES
+            counters.busy_ms += 1_000 * FLOOD_RETRIES
         failed, took_ms = self._serve(callee, harm, only)
         if not (harm.dead or harm.hung or harm.starved):
             self.served[callee].requests += 1
@@ -297,15 +311,25 @@ class ShopStream:
             self.served[callee].busy_ms += took_ms
         if 0 < harm.patience_ms < took_ms:
             failed, took_ms = True, harm.patience_ms
-        failed = failed or ill in (Ill.SPOILS, Ill.RESETS, Ill.SWALLOWS)
-        took_ms = GIVEN_UP_MS if ill is Ill.SWALLOWS else took_ms + LATE_MS * (ill is Ill.SLOW)
+        failed = failed or ill in (
+            LinkImpairment.SPOILS,
+            LinkImpairment.RESETS,
+            LinkImpairment.SWALLOWS,
+        )
+        took_ms = (
+            CALL_TIMEOUT_MS
+            if ill is LinkImpairment.SWALLOWS
+            else took_ms + LATE_MS * (ill is LinkImpairment.SLOW)
+        )
         counters.requests += 1
         counters.errors += failed
         counters.late += took_ms > 1_000
         counters.busy_ms += took_ms
         return failed, took_ms
 
-    def _statement(self, caller: str, counters: Counters, harm: Harm) -> tuple[bool, int]:
+    def _statement(
+        self, caller: str, counters: TrafficCounters, harm: ServiceImpairment
+    ) -> tuple[bool, int]:
         """Simulate one statement on a pooled connection. A dead database refuses the connection."""
         if harm.dead:
             counters.connect_failures += 1
@@ -320,20 +344,20 @@ class ShopStream:
             return True, 2_000
         return self.random.random() < harm.error_share, 3 + harm.delay_ms
 
-    def _serve(self, service: str, harm: Harm, only: str) -> tuple[bool, int]:
+    def _serve(self, service: str, harm: ServiceImpairment, only: str) -> tuple[bool, int]:
         if harm.dead:
             return True, 1
         if harm.hung:
             return True, 2_000
         if harm.flooded:
             self._log(service, "warning", "call failed")
-            return True, GIVEN_UP_MS
+            return True, CALL_TIMEOUT_MS
         if harm.starved:
             for (caller, callee), counters in self.links.items():
                 if caller == service and self.protocol[caller, callee] != "http":
                     counters.asked_bytes += 20
                     counters.answered_bytes += 30
-            return True, GIVEN_UP_MS
+            return True, CALL_TIMEOUT_MS
         took_ms = 5 + self.random.randint(0, 20) + harm.delay_ms
         if self.random.random() < self.slow_share:
             took_ms += 1_200
@@ -356,7 +380,7 @@ class ShopStream:
         self.logged[key] = self.logged.get(key, 0) + 1
 
 
-def renamed(manifest: Manifest, names: dict[str, str]) -> Manifest:
+def rename_services(manifest: Manifest, names: dict[str, str]) -> Manifest:
     """Return a copy of ``manifest`` with its services renamed according to ``names``."""
 
     def name(old: str) -> ServiceName:
@@ -370,4 +394,11 @@ def renamed(manifest: Manifest, names: dict[str, str]) -> Manifest:
     return Manifest(manifest.name, manifest.objective, services, calls, manifest.drillable)
 
 
-__all__ = ["SHOP", "START_MS", "Harm", "Ill", "ShopStream", "renamed"]
+__all__ = [
+    "SHOP",
+    "START_MS",
+    "LinkImpairment",
+    "ServiceImpairment",
+    "SimulatedShop",
+    "rename_services",
+]

@@ -15,14 +15,21 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from engine.core.net.certificates import make_certificate
-from lab.bench.bench_session import Sitting
+from lab.bench.bench_session import BenchSession
 from lab.bench.figure import Figure
-from lab.bench.stream_load import Load, Measured
-from lab.bench.stream_run import attacked, loading, measured, run, serving, standing
-from lab.bench.stream_sizes import batched_and_json, fifth_of_fifty, fifth_of_fifty_deflated
+from lab.bench.stream_load import StreamLoadConfig, StreamLoadResult
+from lab.bench.stream_run import (
+    hostile_clients,
+    read_load_result,
+    run,
+    serving,
+    start_load,
+    suspended_server,
+)
+from lab.bench.stream_sizes import batched_and_json, deflated_delta_frame_bytes, delta_frame_bytes
 
 ROUNDS = 12
-ROUNDS_OF_A_SET = 3
+ROUNDS_PER_RESTART = 3
 """Rounds after which all servers are restarted.
 
 Memory layout changes a process's cost by about 10 % for its lifetime (1.69 × in twelve rounds with
@@ -38,7 +45,7 @@ _KINDS = {
     "aiohttp": "aiohttp",
     "acks": "ours",
 }
-LIMIT = Path(__file__).with_name("stream_limit.c")
+C_BASELINE_SOURCE = Path(__file__).with_name("stream_limit.c")
 
 
 def _figure(name: str, value: float, unit: str, aim: float, better: str, **beside: float) -> Figure:
@@ -58,7 +65,7 @@ def _ratios(over: list[float], under: list[float]) -> tuple[float, dict[str, flo
 
 def bench(rounds: int, clients: int, say: Callable[[str], None]) -> list[Figure]:
     """Run all stream benchmarks. ``say`` receives progress messages."""
-    sitting = Sitting.of(say)
+    sitting = BenchSession.of(say)
     with tempfile.TemporaryDirectory(prefix="bench-stream-") as folder:
         scratch = Path(folder)
         limit = _compiled(scratch)
@@ -69,8 +76,8 @@ def bench(rounds: int, clients: int, say: Callable[[str], None]) -> list[Figure]
         return sitting.parts(
             _sizes,
             lambda: _fan_out(rounds, clients, limit, sitting),
-            lambda: _many(sitting),
-            lambda: _beside(clients, sitting),
+            lambda: _ten_thousand_clients(sitting),
+            lambda: _event_loop_lag(clients, sitting),
             lambda: _tls(scratch, say),
             lambda: _stalled(sitting),
         )
@@ -79,27 +86,27 @@ def bench(rounds: int, clients: int, say: Callable[[str], None]) -> list[Figure]
 # --- benchmark parts ------------------------------------------------------------------------------
 
 
-def _fan_out(rounds: int, clients: int, limit: str | None, sitting: Sitting) -> list[Figure]:
+def _fan_out(rounds: int, clients: int, limit: str | None, sitting: BenchSession) -> list[Figure]:
     kinds = dict(_KINDS) if limit is None else {"limit": limit, **_KINDS}
 
-    def one_set(number: int) -> list[dict[str, Measured]]:
-        first = number * ROUNDS_OF_A_SET
+    def one_set(number: int) -> list[dict[str, StreamLoadResult]]:
+        first = number * ROUNDS_PER_RESTART
         with ExitStack() as stack:
             servers = {
-                name: stack.enter_context(standing(kind, clients, 20, acks=name == "acks"))
+                name: stack.enter_context(suspended_server(kind, clients, 20, acks=name == "acks"))
                 for name, kind in kinds.items()
             }
 
-            def one_round(number: int) -> dict[str, Measured]:
+            def one_round(number: int) -> dict[str, StreamLoadResult]:
                 found = {}
                 for name, server in servers.items():
                     found[name] = server.measured()
                     sitting(f"[{first + number + 1}/{rounds}] {name:10} {_line(found[name])}")
                 return found
 
-            return sitting.rounds(min(ROUNDS_OF_A_SET, rounds - first), one_round)
+            return sitting.rounds(min(ROUNDS_PER_RESTART, rounds - first), one_round)
 
-    sets = sitting.rounds(-(-rounds // ROUNDS_OF_A_SET), one_set, share=0.5)
+    sets = sitting.rounds(-(-rounds // ROUNDS_PER_RESTART), one_set, share=0.5)
     rows = [row for rows in sets for row in rows]
     if not rows:
         return []
@@ -145,7 +152,7 @@ def _fan_out(rounds: int, clients: int, limit: str | None, sitting: Sitting) -> 
     ]
 
 
-def _many(sitting: Sitting) -> list[Figure]:
+def _ten_thousand_clients(sitting: BenchSession) -> list[Figure]:
     # More clients would exceed the limit on open files.
     row = run("ours", 10_000, 2.5, ask=5, acks=True, measure_s=6.0, warm_s=2.0)
     sitting(f"ten thousand {_line(row)}")
@@ -157,19 +164,21 @@ def _many(sitting: Sitting) -> list[Figure]:
     ]
 
 
-def _beside(clients: int, sitting: Sitting) -> list[Figure]:
+def _event_loop_lag(clients: int, sitting: BenchSession) -> list[Figure]:
     """Measure how much the hub delays the engine, with which it shares an event loop."""
     crowds = {"none": (1, 0), "all": (clients, 0), "attacked": (clients, 1)}
     late: dict[str, float] = {}
     rate: dict[str, float] = {}
     for name, (reading, attackers) in crowds.items():
         with serving("beside", reading, 20) as server:
-            load = Load(server.port, server.pid, reading, 20, 0.5, 4.0, acks=True, signals=True)
-            with loading(load) as process:
+            load = StreamLoadConfig(
+                server.port, server.pid, reading, 20, 0.5, 4.0, acks=True, signals=True
+            )
+            with start_load(load) as process:
                 server.reads()  # Discard the delay measured while the clients connected.
-                with attacked(server.port, attackers):
+                with hostile_clients(server.port, attackers):
                     late[name] = float(server.reads())
-                found = measured(process)
+                found = read_load_result(process)
             rate[name] = found.hz
             sitting(f"late by {late[name]:6.2f} ms (p99)  {_line(found)}")
         sitting.reference.run()
@@ -196,8 +205,8 @@ def _beside(clients: int, sitting: Sitting) -> list[Figure]:
     return [sitting.against(figure) for figure in figures]
 
 
-def _stalled(sitting: Sitting) -> list[Figure]:
-    def one_round(_: int) -> tuple[Measured, Measured]:
+def _stalled(sitting: BenchSession) -> list[Figure]:
+    def one_round(_: int) -> tuple[StreamLoadResult, StreamLoadResult]:
         well = run("ours", 200, 20)
         sitting(f"all reading {_line(well)}")
         stalled = run("ours", 250, 20, stalled=50)
@@ -260,11 +269,11 @@ def _sizes() -> list[Figure]:
     return [
         _figure(
             "a tick in which a fifth of 50 agents change",
-            fifth_of_fifty(),
+            delta_frame_bytes(),
             "B",
             512,
             "lower",
-            deflated=fifth_of_fifty_deflated(),
+            deflated=deflated_delta_frame_bytes(),
         ),
         _figure(
             "bytes saved against JSON without batching",
@@ -284,16 +293,18 @@ def _compiled(scratch: Path) -> str | None:
         return None
     program = scratch / "limit"
     done = subprocess.run(
-        [compiler, "-O2", "-o", str(program), str(LIMIT)], capture_output=True, check=False
+        [compiler, "-O2", "-o", str(program), str(C_BASELINE_SOURCE)],
+        capture_output=True,
+        check=False,
     )
     return str(program) if done.returncode == 0 else None
 
 
-def _median(rows: list[Measured], name: str) -> float:
+def _median(rows: list[StreamLoadResult], name: str) -> float:
     return statistics.median(float(getattr(row, name)) for row in rows)
 
 
-def _line(row: Measured) -> str:
+def _line(row: StreamLoadResult) -> str:
     return (
         f"{row.hz:5.1f} Hz  {row.cpu_us:6.2f} us a message  p50 {row.p50_ms:6.1f} ms  "
         f"p99 {row.p99_ms:6.1f} ms  {row.kb_a_client:5.1f} kB a client  lost {row.lost}"

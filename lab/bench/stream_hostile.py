@@ -10,10 +10,10 @@ import os
 import random
 import sys
 
-from engine.stream.wire import BINARY, Command, Start, encode_message
+from engine.stream.wire import BINARY, SignedCommand, StartStream, encode_message
 from lab.bench.stream_server import TOKEN
 
-AT_ONCE = 50
+CONCURRENT_CLIENTS = 50
 READ_S = 0.5
 
 
@@ -35,7 +35,7 @@ def masked(opcode: int, payload: bytes) -> bytes:
     return bytes((opcode, 0xFF)) + size.to_bytes(8, "big") + bytes(4) + payload
 
 
-_STARTED = _request() + masked(0x81, encode_message(Start()))
+_STARTED = _request() + masked(0x81, encode_message(StartStream()))
 ATTACKS: dict[str, bytes] = {
     "half a request": b"GET / HTTP/1.1\r\nHost: 127",
     "a request without an end": b"GET /" + b"x" * 1_000_000,
@@ -45,7 +45,8 @@ ATTACKS: dict[str, bytes] = {
     "a claim of a giant": _request() + b"\x82\xff" + (1 << 62).to_bytes(8, "big"),
     "fragments without an end": _request() + masked(0x01, b"") + masked(0x00, b"") * 50_000,
     "a flood of pings": _STARTED + masked(0x89, b"p" * 100) * 5_000,
-    "a flood of commands": _STARTED + masked(0x81, encode_message(Command("c", b"x" * 1000))) * 300,
+    "a flood of commands": _STARTED
+    + masked(0x81, encode_message(SignedCommand("c", b"x" * 1000))) * 300,
     "a flood of resyncs": _STARTED + masked(0x81, b'{"op":"resync"}') * 5_000,
     "nonsense": _request() + b"\xff" * 1000,
 }
@@ -69,7 +70,7 @@ async def main(port: int) -> None:
     """Run the hostile clients until the process is killed."""
     os.nice(19)  # Yield the shared core, so that only the server can slow the readers.
     async with asyncio.TaskGroup() as tasks:
-        for number in range(AT_ONCE):
+        for number in range(CONCURRENT_CLIENTS):
             tasks.create_task(_attack(port, random.Random(number)))
 
 

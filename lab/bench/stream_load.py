@@ -1,6 +1,6 @@
 """Load generator for ``main.py bench stream``: one process with minimal raw-socket clients.
 
-Usage: ``stream_load.py JSON``, with the fields of ``Load``. It prints a ``Measured`` as JSON once
+Usage: ``stream_load.py JSON``, with the fields of ``StreamLoadConfig``. It prints a ``StreamLoadResult`` as JSON once
 or, with ``standing``, once for each line on stdin.
 """
 
@@ -17,15 +17,15 @@ from pathlib import Path
 
 import msgspec
 
-from engine.stream.binary import GAP, HEADER, Kind
-from engine.stream.wire import BINARY, Ack, Start, encode_message
+from engine.stream.binary import GAP, HEADER, BinaryFrameKind
+from engine.stream.wire import BINARY, Ack, StartStream, encode_message
 from lab.bench.stream_server import TOKEN
 
-KNOCKING = 50
+CONCURRENT_HANDSHAKES = 50
 """Number of WebSocket handshakes in progress at the same time."""
 
 
-class Load(msgspec.Struct, frozen=True):
+class StreamLoadConfig(msgspec.Struct, frozen=True):
     """Settings of the load generator."""
 
     port: int
@@ -52,7 +52,7 @@ class Load(msgspec.Struct, frozen=True):
     """
 
 
-class Measured(msgspec.Struct, frozen=True):
+class StreamLoadResult(msgspec.Struct, frozen=True):
     """The results of one load measurement."""
 
     messages: int
@@ -75,7 +75,7 @@ class Measured(msgspec.Struct, frozen=True):
     """Number of stalled clients that received a snapshot."""
 
 
-class Client:
+class StreamLoadClient:
     """A client socket with its buffer for an incomplete frame."""
 
     __slots__ = ("gap_ns", "raw", "tail")
@@ -102,14 +102,16 @@ class Client:
                 count += 1
                 kind, _, flags, *_, t_ns = HEADER.unpack_from(data, start)
                 ages.append(now_ns - t_ns)
-                if kind == Kind.SNAPSHOT and flags & GAP:
+                if kind == BinaryFrameKind.SNAPSHOT and flags & GAP:
                     self.gap_ns = now_ns
             place = start + size
         self.tail = data[place:]
         return count
 
 
-def _knocking(load: Load, number: int, context: ssl.SSLContext | None) -> socket.socket:
+def _start_handshake(
+    load: StreamLoadConfig, number: int, context: ssl.SSLContext | None
+) -> socket.socket:
     """Open a connection and send the WebSocket handshake request."""
     raw = socket.socket()
     raw.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -128,7 +130,7 @@ def _knocking(load: Load, number: int, context: ssl.SSLContext | None) -> socket
     return raw
 
 
-def _admitted(load: Load, raw: socket.socket, number: int) -> Client:
+def _finish_handshake(load: StreamLoadConfig, raw: socket.socket, number: int) -> StreamLoadClient:
     """Wait for the handshake response on ``raw`` and return the connected client."""
     head = b""
     while b"\r\n\r\n" not in head:
@@ -136,10 +138,10 @@ def _admitted(load: Load, raw: socket.socket, number: int) -> Client:
         if not got:
             raise SystemExit(f"the server closed client {number}: {head[:100]!r}")
         head += got
-    client = Client(raw)
+    client = StreamLoadClient(raw)
     client.tail = head.partition(b"\r\n\r\n")[2]
     if load.starts:
-        raw.sendall(_masked(encode_message(Start(hz=load.hz))))
+        raw.sendall(_masked(encode_message(StartStream(hz=load.hz))))
     raw.setblocking(False)
     return client
 
@@ -155,24 +157,24 @@ def _masked(payload: bytes) -> bytes:
     return b"\x81" + size + bytes(4) + payload
 
 
-class Crowd:
+class StreamClientPool:
     """All load clients, read through epoll as data arrives."""
 
-    def __init__(self, load: Load) -> None:
+    def __init__(self, load: StreamLoadConfig) -> None:
         context = None
         if load.tls:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         self.load = load
-        self.clients: list[Client] = []
+        self.clients: list[StreamLoadClient] = []
         said = time.monotonic()
-        for first in range(0, load.clients, KNOCKING):
-            numbers = range(first, min(first + KNOCKING, load.clients))
+        for first in range(0, load.clients, CONCURRENT_HANDSHAKES):
+            numbers = range(first, min(first + CONCURRENT_HANDSHAKES, load.clients))
             # Connect in batches, because sequential handshakes would each wait for both event
             # loops.
-            knocking = [_knocking(load, number, context) for number in numbers]
+            knocking = [_start_handshake(load, number, context) for number in numbers]
             for number, raw in zip(numbers, knocking, strict=True):
-                self.clients.append(_admitted(load, raw, number))
+                self.clients.append(_finish_handshake(load, raw, number))
             # The server throttles clients that are silent for three seconds, so acknowledge while
             # connecting.
             if load.starts and time.monotonic() - said > 1:
@@ -195,7 +197,7 @@ class Crowd:
                 count += self._read_one(self.by_number[number], ages)
         return count
 
-    def _read_one(self, client: Client, ages: list[int]) -> int:
+    def _read_one(self, client: StreamLoadClient, ages: list[int]) -> int:
         count = 0
         while True:
             try:
@@ -249,7 +251,7 @@ def _softirqs(pid: int) -> list[Path]:
     return found
 
 
-def _cpu_s(load: Load, softirqs: list[Path]) -> float:
+def _cpu_s(load: StreamLoadConfig, softirqs: list[Path]) -> float:
     threads = [*Path(f"/proc/{load.pid}/task").glob("*/schedstat"), *softirqs]
     return sum(int(thread.read_text().split()[0]) for thread in threads) / 1e9
 
@@ -258,15 +260,15 @@ def _rss_kb(pid: int) -> int:
     return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * 4
 
 
-class Measuring:
+class StreamLoadGenerator:
     """A pool of connected clients, with the server's memory use from before they connected."""
 
-    def __init__(self, load: Load) -> None:
+    def __init__(self, load: StreamLoadConfig) -> None:
         """Connect and warm up."""
         self._load = load
         self._softirqs = _softirqs(load.pid)
         empty_kb = _rss_kb(load.pid)
-        self._crowd = Crowd(load)
+        self._crowd = StreamClientPool(load)
         self.warm()
         self._full_kb = _rss_kb(load.pid)
         self._kb_a_client = (self._full_kb - empty_kb) / load.clients
@@ -280,7 +282,7 @@ class Measuring:
             self._crowd.acknowledge()  # Enough for a short run; ``acks`` repeats it every second.
             self._crowd.read(min(self._load.warm_s, 0.5), [])
 
-    def measure(self) -> Measured:
+    def measure(self) -> StreamLoadResult:
         """Take one measurement, then resume the stalled clients."""
         load, crowd = self._load, self._crowd
         ages: list[int] = []
@@ -294,7 +296,7 @@ class Measuring:
         took_s, grown_kb = time.monotonic() - began, _rss_kb(load.pid) - self._full_kb
         synced, in_sync_ms = crowd.wake_stalled() if load.stalled else (0, 0.0)
         ages.sort()
-        return Measured(
+        return StreamLoadResult(
             messages=messages,
             hz=messages / took_s / (load.clients - load.stalled),
             cpu_us=cpu_s / max(messages, 1) * 1e6,
@@ -308,7 +310,7 @@ class Measuring:
             synced=synced,
         )
 
-    def measure_awake(self) -> Measured:
+    def measure_awake(self) -> StreamLoadResult:
         """Resume the suspended server, take one measurement, and suspend it again."""
         os.kill(self._load.pid, signal.SIGCONT)
         self.warm()
@@ -317,21 +319,21 @@ class Measuring:
         return found
 
 
-def main(load: Load) -> None:
+def main(load: StreamLoadConfig) -> None:
     """Generate the load that ``load`` describes and print the measurements."""
-    measuring = Measuring(load)
+    measuring = StreamLoadGenerator(load)
     if not load.standing:
-        _say(measuring.measure())
+        _print_result(measuring.measure())
         return
     os.kill(load.pid, signal.SIGSTOP)
     sys.stdout.write("\n")
     sys.stdout.flush()
     for _ in sys.stdin:
-        _say(measuring.measure_awake())
+        _print_result(measuring.measure_awake())
     os.kill(load.pid, signal.SIGKILL)  # The parent of both processes has exited.
 
 
-def _say(found: Measured) -> None:
+def _print_result(found: StreamLoadResult) -> None:
     sys.stdout.write(msgspec.json.encode(found).decode() + "\n")
     sys.stdout.flush()
 
@@ -339,4 +341,4 @@ def _say(found: Measured) -> None:
 if __name__ == "__main__":
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
-    main(msgspec.json.decode(sys.argv[1], type=Load))
+    main(msgspec.json.decode(sys.argv[1], type=StreamLoadConfig))

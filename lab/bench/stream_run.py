@@ -9,16 +9,16 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 
 import msgspec
 
-from lab.bench.stream_load import Load, Measured
+from lab.bench.stream_load import StreamLoadConfig, StreamLoadResult
 
 SIZE = 4096
 WARM_S, MEASURE_S = 0.25, 1.0
 """Warm-up and measurement time for interleaved servers, short so that machine speed is stable."""
-LOAD_S = 300
+LOAD_TIMEOUT_S = 300
 """Timeout for a load generator, generous enough for a busy machine."""
 
 
-class Server:
+class StreamServerProcess:
     """A benchmark server that runs as a subprocess."""
 
     def __init__(self, process: subprocess.Popen[str]) -> None:
@@ -32,14 +32,14 @@ class Server:
         return self._process.stdout.readline().strip()
 
 
-class Standing:
+class SuspendedServer:
     """A server with connected clients that is suspended between measurements."""
 
     def __init__(self, load: subprocess.Popen[str]) -> None:
         self._load = load
         self._reads()
 
-    def measured(self) -> Measured:
+    def measured(self) -> StreamLoadResult:
         """Resume the server briefly and return one measurement.
 
         Raises:
@@ -48,7 +48,7 @@ class Standing:
         assert self._load.stdin is not None
         self._load.stdin.write("\n")
         self._load.stdin.flush()
-        return msgspec.json.decode(self._reads(), type=Measured)
+        return msgspec.json.decode(self._reads(), type=StreamLoadResult)
 
     def _reads(self) -> str:
         assert self._load.stdout is not None
@@ -60,7 +60,9 @@ class Standing:
 
 
 @contextmanager
-def standing(kind: str, clients: int, hz: int, *, acks: bool = False) -> Generator[Standing]:
+def suspended_server(
+    kind: str, clients: int, hz: int, *, acks: bool = False
+) -> Generator[SuspendedServer]:
     """Start a server of ``kind`` with ``clients`` clients and suspend it until it is measured.
 
     Raises:
@@ -68,7 +70,7 @@ def standing(kind: str, clients: int, hz: int, *, acks: bool = False) -> Generat
     """
     with serving(kind, clients, hz) as server:
         starts = kind.startswith("ours")
-        load = Load(
+        load = StreamLoadConfig(
             server.port,
             server.pid,
             clients,
@@ -79,8 +81,8 @@ def standing(kind: str, clients: int, hz: int, *, acks: bool = False) -> Generat
             acks=acks,
             standing=True,
         )
-        with loading(load) as process:
-            yield Standing(process)
+        with start_load(load) as process:
+            yield SuspendedServer(process)
 
 
 def run(
@@ -94,7 +96,7 @@ def run(
     tls: bool = False,
     warm_s: float = 0.5,
     measure_s: float = 2.0,
-) -> Measured:
+) -> StreamLoadResult:
     """Start a server with its clients and take one measurement.
 
     Args:
@@ -113,7 +115,7 @@ def run(
     """
     with serving(kind, clients, hz) as server:
         starts = kind.startswith("ours")
-        load = Load(
+        load = StreamLoadConfig(
             server.port,
             server.pid,
             clients,
@@ -125,29 +127,29 @@ def run(
             acks=acks,
             tls=tls,
         )
-        with loading(load) as process:
-            return measured(process)
+        with start_load(load) as process:
+            return read_load_result(process)
 
 
-def loading(load: Load) -> AbstractContextManager[subprocess.Popen[str]]:
+def start_load(load: StreamLoadConfig) -> AbstractContextManager[subprocess.Popen[str]]:
     """Start the load generator as a subprocess that exits after its measurement."""
     argv = _on_core(1, [sys.executable, "-m", "lab.bench.stream_load"])
     return _process([*argv, msgspec.json.encode(load).decode()], told=subprocess.PIPE)
 
 
-def measured(load: subprocess.Popen[str]) -> Measured:
+def read_load_result(load: subprocess.Popen[str]) -> StreamLoadResult:
     """Wait for the load generator to exit and return its measurement.
 
     Raises:
         ValueError: The load generator failed or timed out.
     """
     try:
-        said, complaint = load.communicate(timeout=LOAD_S)
+        said, complaint = load.communicate(timeout=LOAD_TIMEOUT_S)
     except subprocess.TimeoutExpired:
-        raise ValueError(f"the load took longer than {LOAD_S} s") from None
+        raise ValueError(f"the load took longer than {LOAD_TIMEOUT_S} s") from None
     if load.returncode:
         raise _failed(complaint)
-    return msgspec.json.decode(said, type=Measured)
+    return msgspec.json.decode(said, type=StreamLoadResult)
 
 
 def _failed(complaint: str | None) -> ValueError:
@@ -155,7 +157,7 @@ def _failed(complaint: str | None) -> ValueError:
 
 
 @contextmanager
-def serving(kind: str, clients: int, hz: float) -> Generator[Server]:
+def serving(kind: str, clients: int, hz: float) -> Generator[StreamServerProcess]:
     """Run a server of ``kind`` that starts sending once all ``clients`` have connected.
 
     Raises:
@@ -164,14 +166,14 @@ def serving(kind: str, clients: int, hz: float) -> Generator[Server]:
     module = [sys.executable, "-m", "lab.bench.stream_server", kind]
     program = [kind] if kind.startswith("/") else module
     with _process(_on_core(0, [*program, str(clients), str(hz), str(SIZE)])) as process:
-        server = Server(process)
+        server = StreamServerProcess(process)
         if not server.port:
             raise ValueError(f"the server {kind} did not start")
         yield server
 
 
 @contextmanager
-def attacked(port: int, attackers: int) -> Generator[None]:
+def hostile_clients(port: int, attackers: int) -> Generator[None]:
     """Run ``attackers`` processes of fifty hostile clients each for the duration of the context."""
     with ExitStack() as stack:
         for _ in range(attackers):

@@ -16,19 +16,19 @@ from pathlib import Path
 from aiohttp import web
 from websockets.asyncio.server import ServerConnection, broadcast, serve
 
-from engine.core.net.access import Listen
+from engine.core.net.access import ListenConfig
 from engine.core.process import event_loop
-from engine.stream.binary import HEADER, Kind, pack_header
-from engine.stream.frames import BINARY_OPCODE, framed
+from engine.stream.binary import HEADER, BinaryFrameKind, pack_header
+from engine.stream.frames import BINARY_OPCODE, websocket_frame
 from engine.stream.hub import Hub
 from engine.stream.state import ScreenState
-from engine.stream.wire import Command, Reply
+from engine.stream.wire import CommandReply, SignedCommand
 
 TOKEN = "bench-" * 8
 
 
-async def _refuse(command: Command) -> Reply:
-    return Reply(command.id, accepted=False)
+async def _refuse(command: SignedCommand) -> CommandReply:
+    return CommandReply(command.id, accepted=False)
 
 
 class _Ticks:
@@ -44,11 +44,11 @@ class _Ticks:
         await asyncio.sleep(self._next - time.monotonic())
 
 
-async def ours(count: int, hz: float, size: int, listen: Listen | None = None) -> None:
+async def serve_hub(count: int, hz: float, size: int, listen: ListenConfig | None = None) -> None:
     """Serve clients with the engine's real hub, including tokens, limits and snapshots."""
     hub = Hub(token=TOKEN, epoch=1, on_command=_refuse, listen=listen)
     async with hub.serving():
-        _say((hub.tls_address or hub.address).rpartition(":")[2])
+        _print_line((hub.tls_address or hub.address).rpartition(":")[2])
         while hub.clients < count:  # noqa: ASYNC110 -- before anything is measured
             await asyncio.sleep(0.01)
         ticks, number = _Ticks(hz), 0
@@ -60,7 +60,7 @@ async def ours(count: int, hz: float, size: int, listen: Listen | None = None) -
             await ticks.next()
 
 
-class Lateness:
+class EventLoopLagMonitor:
     """A monitor of event loop lag, using a task that wakes every millisecond.
 
     Each delay is capped at the CPU time used since the last wake-up, so that other processes on the
@@ -88,21 +88,21 @@ class Lateness:
         If the task never woke, print the whole time since the last report.
         """
         late, now_s = sorted(self._late_ms), time.monotonic()
-        _say(late[int(len(late) * 0.99)] if late else (now_s - self._reported_s) * 1000)
+        _print_line(late[int(len(late) * 0.99)] if late else (now_s - self._reported_s) * 1000)
         self._late_ms.clear()
         self._reported_s = now_s
 
 
-async def beside(count: int, hz: float, size: int) -> None:
+async def serve_hub_with_lag_monitor(count: int, hz: float, size: int) -> None:
     """Run the hub with a lag monitor in the same event loop. SIGUSR1 prints the lag."""
-    lateness = Lateness()
+    lateness = EventLoopLagMonitor()
     asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, lateness.report)
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(lateness.watch())
-        tasks.create_task(ours(count, hz, size))
+        tasks.create_task(serve_hub(count, hz, size))
 
 
-async def by_broadcast(count: int, hz: float, size: int) -> None:
+async def serve_with_broadcast(count: int, hz: float, size: int) -> None:
     """Serve clients with ``websockets.broadcast``."""
     clients: set[ServerConnection] = set()
 
@@ -112,7 +112,7 @@ async def by_broadcast(count: int, hz: float, size: int) -> None:
         clients.discard(connection)
 
     async with serve(attend, "127.0.0.1", 0, compression=None, ping_interval=None) as server:
-        _say(server.sockets[0].getsockname()[1])
+        _print_line(server.sockets[0].getsockname()[1])
         while len(clients) < count:  # noqa: ASYNC110 -- before anything is measured
             await asyncio.sleep(0.01)
         ticks = _Ticks(hz)
@@ -121,7 +121,7 @@ async def by_broadcast(count: int, hz: float, size: int) -> None:
             await ticks.next()
 
 
-async def by_aiohttp(count: int, hz: float, size: int) -> None:
+async def serve_with_aiohttp(count: int, hz: float, size: int) -> None:
     """Serve clients with aiohttp's WebSocket server."""
     clients: set[web.WebSocketResponse] = set()
 
@@ -140,7 +140,7 @@ async def by_aiohttp(count: int, hz: float, size: int) -> None:
     await runner.setup()
     site = web.TCPSite(runner, "127.0.0.1", 0, backlog=4096)
     await site.start()
-    _say(runner.addresses[0][1])
+    _print_line(runner.addresses[0][1])
     while len(clients) < count:  # noqa: ASYNC110 -- before anything is measured
         await asyncio.sleep(0.01)
     ticks = _Ticks(hz)
@@ -154,7 +154,7 @@ async def by_aiohttp(count: int, hz: float, size: int) -> None:
 def raw(count: int, hz: float, size: int) -> None:
     """Serve clients with a bare ``os.write`` of a prebuilt frame, the lower bound for Python."""
     server = socket.create_server(("127.0.0.1", 0), backlog=4096)
-    _say(server.getsockname()[1])
+    _print_line(server.getsockname()[1])
     clients = []
     for _ in range(count):
         client, _address = server.accept()
@@ -167,7 +167,7 @@ def raw(count: int, hz: float, size: int) -> None:
     descriptors = [client.fileno() for client in clients]
     due = time.monotonic()
     while True:
-        frame = framed(_payload(size), BINARY_OPCODE)
+        frame = websocket_frame(_payload(size), BINARY_OPCODE)
         for descriptor in descriptors:
             os.write(descriptor, frame)
         due = max(due + 1 / hz, time.monotonic())
@@ -175,11 +175,11 @@ def raw(count: int, hz: float, size: int) -> None:
 
 
 def _payload(size: int) -> bytes:
-    header = pack_header(Kind.DELTA, 1, 1, 1, time.monotonic_ns())
+    header = pack_header(BinaryFrameKind.DELTA, 1, 1, 1, time.monotonic_ns())
     return header + bytes(size - len(header))
 
 
-def _say(port: object) -> None:
+def _print_line(port: object) -> None:
     sys.stdout.write(f"{port}\n")
     sys.stdout.flush()
 
@@ -190,16 +190,18 @@ def main(kind: str, count: int, hz: float, size: int) -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     match kind.partition(":"):
         case ("ours", "", ""):
-            asyncio.run(ours(count, hz, size))
+            asyncio.run(serve_hub(count, hz, size))
         case ("ours", ":", folder):
-            listen = Listen(certificate=Path(folder) / "cert.pem", key=Path(folder) / "key.pem")
-            asyncio.run(ours(count, hz, size, listen))
+            listen = ListenConfig(
+                certificate=Path(folder) / "cert.pem", key=Path(folder) / "key.pem"
+            )
+            asyncio.run(serve_hub(count, hz, size, listen))
         case ("beside", _, _):
-            event_loop.run(beside(count, hz, size))
+            event_loop.run(serve_hub_with_lag_monitor(count, hz, size))
         case ("aiohttp", _, _):
-            asyncio.run(by_aiohttp(count, hz, size))
+            asyncio.run(serve_with_aiohttp(count, hz, size))
         case ("broadcast", _, _):
-            asyncio.run(by_broadcast(count, hz, size))
+            asyncio.run(serve_with_broadcast(count, hz, size))
         case _:
             raw(count, hz, size)
 

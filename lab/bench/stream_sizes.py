@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from engine.stream.frames import delta_frame
 from engine.stream.state import AgentRow, Health, ScreenState
-from engine.stream.wire import BINARY, Snapshot
+from engine.stream.wire import BINARY, StateSnapshot
 
 _AT_MS = 1_790_000_000_000
 
@@ -27,16 +27,16 @@ def _before_and_after() -> tuple[ScreenState, ScreenState]:
     return ScreenState(_AT_MS, agents=agents), ScreenState(_AT_MS + 100, agents=changed)
 
 
-def fifth_of_fifty() -> int:
+def delta_frame_bytes() -> int:
     """Return the size of the binary delta frame in bytes."""
     old, new = _before_and_after()
-    return len(delta_frame(BINARY, Snapshot(1, 1, old), Snapshot(1, 2, new), 1))
+    return len(delta_frame(BINARY, StateSnapshot(1, 1, old), StateSnapshot(1, 2, new), 1))
 
 
-def fifth_of_fifty_deflated() -> int:
+def deflated_delta_frame_bytes() -> int:
     """Return the delta frame's size with the best permessage-deflate compression (RFC 7692)."""
     old, new = _before_and_after()
-    frame = delta_frame(BINARY, Snapshot(1, 1, old), Snapshot(1, 2, new), 1)
+    frame = delta_frame(BINARY, StateSnapshot(1, 1, old), StateSnapshot(1, 2, new), 1)
     squeezed = zlib.compressobj(9, zlib.DEFLATED, -15)
     return len(squeezed.compress(frame) + squeezed.flush())
 
@@ -50,4 +50,4 @@ def batched_and_json() -> tuple[int, int]:
         if row != old.agents[name]
     ]
     # Each message has its own frame header, which is four bytes for payloads of 126 bytes or more.
-    return fifth_of_fifty(), sum(alone) + 4 * len(alone)
+    return delta_frame_bytes(), sum(alone) + 4 * len(alone)

@@ -5,17 +5,17 @@ import subprocess
 import sys
 from collections.abc import Callable, Mapping
 
-from engine.core.process.parent_watch import dying_with
+from engine.core.process.parent_watch import die_with_parent_hook
 from lab.bench.figure import Figure
 
-__all__ = ["Tell", "lower", "measured"]
+__all__ = ["ProgressReporter", "lower_is_better", "run_measurement"]
 
-WITHIN_S = 300.0
-Tell = Callable[[str], None]
+TIMEOUT_S = 300.0
+ProgressReporter = Callable[[str], None]
 """A callback that receives progress messages."""
 
 
-def measured(words: list[str], environment: Mapping[str, str]) -> str:
+def run_measurement(words: list[str], environment: Mapping[str, str]) -> str:
     """Run a Python module in a subprocess and return the last line that it printed.
 
     Args:
@@ -29,17 +29,19 @@ def measured(words: list[str], environment: Mapping[str, str]) -> str:
     try:
         done = subprocess.run(
             [sys.executable, "-m", *words], env=ours | dict(environment), capture_output=True,
-            text=True, timeout=WITHIN_S, check=False, preexec_fn=dying_with(os.getpid()),
+            text=True, timeout=TIMEOUT_S, check=False, preexec_fn=die_with_parent_hook(os.getpid()),
         )  # fmt: skip
     except subprocess.TimeoutExpired:
-        raise ValueError(f"{words[0]} took over {WITHIN_S:.0f} s: this machine is busy") from None
+        raise ValueError(f"{words[0]} took over {TIMEOUT_S:.0f} s: this machine is busy") from None
     if done.returncode:
         last = (done.stderr.strip().splitlines() or ["it said nothing"])[-1]
         raise ValueError(f"{words[0]} failed: {last}")
     return done.stdout.splitlines()[-1]
 
 
-def lower(name: str, value: float, unit: str, aim: float, beside: Mapping[str, float]) -> Figure:
+def lower_is_better(
+    name: str, value: float, unit: str, aim: float, beside: Mapping[str, float]
+) -> Figure:
     """Build a result for which lower is better. An ``aim`` of 0 means no target."""
     kept = {what: round(float(number), 3) for what, number in beside.items()}
     return Figure(name, round(float(value), 3), unit, aim, "lower", not aim or value <= aim, kept)

@@ -6,13 +6,13 @@ import numpy as np
 from msgspec.structs import replace
 
 from controlroom.window.session import Session
-from engine.stream.connection import Received
+from engine.stream.connection import StateReceived
 from engine.stream.frames import delta_frame, read_message
 from engine.stream.state import ScreenState
-from engine.stream.wire import BINARY, Snapshot
+from engine.stream.wire import BINARY, StateSnapshot
 from lab.bench.figure import Figure
 from lab.bench.scene_load import load
-from lab.bench.subprocess_measurement import Tell, lower
+from lab.bench.subprocess_measurement import ProgressReporter, lower_is_better
 
 __all__ = ["decoding"]
 
@@ -21,24 +21,24 @@ CHANGING = 25
 """Number of agents that change per tick, so that each changes once a second."""
 
 
-def decoding(tell: Tell) -> list[Figure]:
+def decoding(tell: ProgressReporter) -> list[Figure]:
     """Measure the thread's CPU time per tick, from the frame's bytes to the displayed state."""
     states = _states()
-    known = Snapshot(1, 1, states[0])
+    known = StateSnapshot(1, 1, states[0])
     session = Session()
     decode_ms: list[float] = []
     take_ms: list[float] = []
     sizes: list[int] = []
     for seq, state in enumerate(states[1:], 2):
-        frame = delta_frame(BINARY, known, Snapshot(1, seq, state), seq)
+        frame = delta_frame(BINARY, known, StateSnapshot(1, seq, state), seq)
         payload = _payload(frame)
         begun = time.thread_time()
         heard = read_message(payload, known)
         decoded = time.thread_time()
-        assert isinstance(heard, Snapshot)
+        assert isinstance(heard, StateSnapshot)
         assert heard.state == state
         known = heard
-        session.take([Received(heard, seq * 10**9 // HZ)], [], seq / HZ)
+        session.take([StateReceived(heard, seq * 10**9 // HZ)], [], seq / HZ)
         decode_ms.append(1000 * (decoded - begun))
         take_ms.append(1000 * (time.thread_time() - decoded))
         sizes.append(len(payload))
@@ -47,7 +47,9 @@ def decoding(tell: Tell) -> list[Figure]:
         "p99": float(np.percentile(decode_ms, 99)), "bytes": float(np.mean(sizes)),
         "then taken into the scene": float(np.median(take_ms)),
     }  # fmt: skip
-    return [lower("decode a tick, 500 agents", float(np.median(decode_ms)), "ms", 1.0, beside)]
+    return [
+        lower_is_better("decode a tick, 500 agents", float(np.median(decode_ms)), "ms", 1.0, beside)
+    ]
 
 
 def _states() -> list[ScreenState]:

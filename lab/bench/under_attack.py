@@ -7,33 +7,33 @@ compared with the minimum rate of the slow-primary monitor.
 
 from statistics import median
 
-from chaos.drill.byzantine_agent import FLOOD, PROVABLE
+from chaos.drill.byzantine_agent import FLOOD_FACTOR, PROVABLE_KINDS
 from engine.consensus.settings import DEFAULTS
-from lab.bench.bench_session import Say, Sitting
-from lab.bench.byzantine_committee import Attacked
+from lab.bench.bench_session import BenchSession, ProgressCallback
+from lab.bench.byzantine_committee import ByzantineCommittee
 from lab.bench.figure import Figure
 
 KINDS = ("message_tampering", "invalid_signatures", "conflicting_votes", "flood")
-AIM = 0.5
+TARGET_THROUGHPUT_SHARE = 0.5
 ROUNDS = 3
 DECISIONS = 12
 BACKUP, PRIMARY = 4, 0
 DELAYED_MS = 20_000
 """Simulated duration of the attack in which the primary delays all its messages."""
-FLOOR = 1000 * DEFAULTS.pace_batches / DEFAULTS.pace_ms
+MIN_BATCHES_PER_S = 1000 * DEFAULTS.pace_batches / DEFAULTS.pace_ms
 """Batches per second below which a primary is replaced."""
 
 
-def bench(say: Say) -> list[Figure]:
+def bench(say: ProgressCallback) -> list[Figure]:
     """Run all attack benchmarks. ``say`` receives progress messages."""
-    sitting = Sitting.of(say)
-    return sitting.parts(lambda: measure(sitting), lambda: [delayed()])
+    sitting = BenchSession.of(say)
+    return sitting.parts(lambda: measure(sitting), lambda: [measure_delay_attack()])
 
 
-def measure(say: Say, decisions: int = DECISIONS) -> list[Figure]:
+def measure(say: ProgressCallback, decisions: int = DECISIONS) -> list[Figure]:
     """Measure the remaining throughput under each attack that costs CPU time."""
-    calm = Attacked(None, BACKUP)
-    attacked = {kind: Attacked(kind, BACKUP) for kind in KINDS}
+    calm = ByzantineCommittee(None, BACKUP)
+    attacked = {kind: ByzantineCommittee(kind, BACKUP) for kind in KINDS}
     calm.decide()
 
     def one_round(number: int) -> dict[str, float]:
@@ -42,24 +42,24 @@ def measure(say: Say, decisions: int = DECISIONS) -> list[Figure]:
         say(f"[{number + 1}/{ROUNDS}] under attack")
         return found
 
-    rounds = Sitting.of(say).rounds(ROUNDS, one_round, share=0.8)
+    rounds = BenchSession.of(say).rounds(ROUNDS, one_round, share=0.8)
     if not rounds:
         return []
     costs = {kind: [found[kind] for found in rounds] for kind in ("", *KINDS)}
     return [_figure(kind, costs, attacked[kind]) for kind in KINDS]
 
 
-def _cost_ms(ring: Attacked, decisions: int) -> float:
+def _cost_ms(ring: ByzantineCommittee, decisions: int) -> float:
     before = ring.spent_s
     for _ in range(decisions):
         ring.decide()
     return 1000 * (ring.spent_s - before) / decisions
 
 
-def _figure(kind: str, costs: dict[str, list[float]], ring: Attacked) -> Figure:
+def _figure(kind: str, costs: dict[str, list[float]], ring: ByzantineCommittee) -> Figure:
     left = [quiet / cost for quiet, cost in zip(costs[""], costs[kind], strict=True)]
     convicted = {member.convicted for member in ring.honest}
-    expected = frozenset({ring.traitor}) if kind in PROVABLE else frozenset()
+    expected = frozenset({ring.traitor}) if kind in PROVABLE_KINDS else frozenset()
     assert convicted == {expected}, f"{kind}: convicted {convicted}"
     value = median(left)
     beside = {
@@ -71,14 +71,22 @@ def _figure(kind: str, costs: dict[str, list[float]], ring: Attacked) -> Figure:
         "dropped": float(ring.dropped),
     }
     if kind == "flood":
-        beside["times_each_message"] = float(FLOOD)
+        beside["times_each_message"] = float(FLOOD_FACTOR)
     name = f"throughput left under {kind}, n = 5"
-    return Figure(name, round(value, 2), "of calm", AIM, "higher", value >= AIM, beside)
+    return Figure(
+        name,
+        round(value, 2),
+        "of calm",
+        TARGET_THROUGHPUT_SHARE,
+        "higher",
+        value >= TARGET_THROUGHPUT_SHARE,
+        beside,
+    )
 
 
-def delayed(counted_ms: int = DELAYED_MS) -> Figure:
+def measure_delay_attack(counted_ms: int = DELAYED_MS) -> Figure:
     """Measure batches per second while the primary delays messages to just below the timeout."""
-    ring = Attacked("strategic_delay", PRIMARY)
+    ring = ByzantineCommittee("strategic_delay", PRIMARY)
     asked_ms = -1
     while ring.now_ms < counted_ms:
         if ring.now_ms > asked_ms:
@@ -89,5 +97,5 @@ def delayed(counted_ms: int = DELAYED_MS) -> Figure:
     beside = {"seconds": ring.now_ms / 1000, "view": float(ring.honest[0].replica.view)}
     return Figure(
         "batches a second under strategic_delay of the primary, n = 5", round(value, 1), "/s",
-        round(FLOOR, 2), "higher", value >= FLOOR, beside,
+        round(MIN_BATCHES_PER_S, 2), "higher", value >= MIN_BATCHES_PER_S, beside,
     )  # fmt: skip

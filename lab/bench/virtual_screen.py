@@ -5,13 +5,13 @@ import select
 import shutil
 import subprocess
 
-from engine.core.process.parent_watch import dying_with
+from engine.core.process.parent_watch import die_with_parent_hook
 
-__all__ = ["MENDS", "NoScreen", "start_screen"]
+__all__ = ["INSTALL_COMMAND", "NoScreen", "start_screen"]
 
 PACKAGES = "xvfb libxcb-cursor0 libxcb-icccm4 libxcb-image0 libxcb-keysyms1 libxkbcommon-x11-0"
-MENDS = f"apt-get install --no-install-recommends {PACKAGES}"
-WITHIN_S = 20.0
+INSTALL_COMMAND = f"apt-get install --no-install-recommends {PACKAGES}"
+START_TIMEOUT_S = 20.0
 
 
 class NoScreen(RuntimeError):
@@ -26,7 +26,7 @@ def start_screen(size: str = "1600x1000x24") -> tuple["subprocess.Popen[bytes]",
     """
     program = shutil.which("Xvfb")
     if program is None:
-        raise NoScreen(f"no virtual screen (Xvfb) is installed here: {MENDS}")
+        raise NoScreen(f"no virtual screen (Xvfb) is installed here: {INSTALL_COMMAND}")
     reader, writer = os.pipe()
     argv = [program, "-displayfd", str(writer), "-screen", "0", size]
     argv += ["-nolisten", "tcp", "+extension", "GLX", "+render", "-noreset"]
@@ -35,7 +35,7 @@ def start_screen(size: str = "1600x1000x24") -> tuple["subprocess.Popen[bytes]",
         pass_fds=[writer],
         stdout=subprocess.DEVNULL,
         stderr=subprocess.DEVNULL,
-        preexec_fn=dying_with(os.getpid()),
+        preexec_fn=die_with_parent_hook(os.getpid()),
     )
     os.close(writer)
     try:
@@ -54,8 +54,8 @@ def _display(reader: int) -> str:
     waiting = select.poll()
     waiting.register(reader, select.POLLIN)
     while not said.endswith(b"\n"):
-        part = os.read(reader, 16) if waiting.poll(WITHIN_S * 1000) else b""
+        part = os.read(reader, 16) if waiting.poll(START_TIMEOUT_S * 1000) else b""
         if not part:
-            raise NoScreen(f"the virtual screen (Xvfb) did not start; {MENDS}")
+            raise NoScreen(f"the virtual screen (Xvfb) did not start; {INSTALL_COMMAND}")
         said += part
     return f":{said.decode().strip()}"

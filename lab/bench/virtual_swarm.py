@@ -6,38 +6,38 @@ which takes tens of milliseconds in production.
 
 from collections.abc import Callable, Iterator, Mapping
 
-from engine.agents.planner import Mind, Now
+from engine.agents.planner import AgentPlanner, Now
 from engine.consensus.cluster.action_catalogue import catalogue_digest
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.consensus.cluster.genesis import ACTUATOR, Genesis, Member
+from engine.consensus.cluster.genesis import ACTUATOR, AgentMember, Genesis
 from engine.consensus.cluster.policy import DRILL_RULES
-from engine.consensus.state_machine import Council, IncidentStatus
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.codec import encode
 from engine.core.signing import Domain, Ed25519Signer, Ed25519Verifier
 from engine.core.types import (
-    Acted,
     AgentId,
-    Assessed,
+    AgentRole,
     AuthorId,
     Certificate,
-    Generation,
+    InstanceId,
     Operation,
     OutcomeKind,
+    PlanAssessed,
     Repair,
-    Role,
     Signed,
+    StepExecuted,
     Submission,
-    Undone,
+    UndoStepExecuted,
 )
 from engine.telemetry.sliding_window import SlidingWindow
 
-AGENTS: Mapping[AgentId, Role] = {AgentId(AuthorId(f"{role}-1")): role for role in Role}
-MOST_ROUNDS = 24
+AGENTS: Mapping[AgentId, AgentRole] = {AgentId(AuthorId(f"{role}-1")): role for role in AgentRole}
+MAX_ROUNDS = 24
 """Maximum agent rounds per simulated second. An incident needs about ten from alarm to repair."""
 
 
-class Memory:
+class InMemoryStatementLog:
     """An in-memory record of the operations that an agent has submitted."""
 
     def __init__(self) -> None:
@@ -60,7 +60,7 @@ class VirtualSwarm:
         windows: Mapping[AgentId, SlidingWindow],
         manifest: Manifest,
         *,
-        only_judge: Role | None = None,
+        only_judge: AgentRole | None = None,
         seed: int = 1,
     ) -> None:
         """Create the agents at genesis.
@@ -71,14 +71,17 @@ class VirtualSwarm:
         self._genesis = Genesis(
             name="drill", nonce=bytes(32), epoch=0, n=5, f=1,
             agents=tuple(
-                Member(it, role, self._signers[it].public_key) for it, role in AGENTS.items()
+                AgentMember(it, role, self._signers[it].public_key) for it, role in AGENTS.items()
             ),
             operators={}, actuator=self._signers[ACTUATOR].public_key, probe=b"",
             policy=DRILL_RULES.digest, catalogue=catalogue_digest(), manifest=manifest.digest,
         )  # fmt: skip
-        self.council = Council(self._genesis, DRILL_RULES, manifest, Ed25519Verifier())
+        self.council = IncidentStateMachine(self._genesis, DRILL_RULES, manifest, Ed25519Verifier())
         self._minds = {
-            it: Mind(it, self._signers[it], self.council, windows[it], Memory()) for it in AGENTS
+            it: AgentPlanner(
+                it, self._signers[it], self.council, windows[it], InMemoryStatementLog()
+            )
+            for it in AGENTS
         }
         self._only_judge = only_judge
         self.said: list[Operation] = []
@@ -92,20 +95,22 @@ class VirtualSwarm:
                 self._hear(agent, operation)
         return len(self.said) > before
 
-    def live(self, now_ms: int, perform: Callable[[Repair], Generation | None]) -> None:
+    def live(self, now_ms: int, perform: Callable[[Repair], InstanceId | None]) -> None:
         """Run the agents until they are idle, and call ``perform`` for each certified action.
 
         ``perform`` returns the service's process instance after the action.
         """
-        for _ in range(MOST_ROUNDS):
+        for _ in range(MAX_ROUNDS):
             spoke = self.think(now_ms)
             for certificate, undoes in list(self._to_be_done()):
                 name = certificate_digest(certificate.body)
                 steps = certificate.plan.undo if undoes else certificate.plan.actions
                 for step, action in enumerate(steps):
                     run = perform(action)
-                    done = Acted(name, step, OutcomeKind.DONE, run)
-                    self._order(ACTUATOR, Undone(name, step, done.outcome) if undoes else done)
+                    done = StepExecuted(name, step, OutcomeKind.DONE, run)
+                    self._order(
+                        ACTUATOR, UndoStepExecuted(name, step, done.outcome) if undoes else done
+                    )
                 spoke = True
             if not spoke:
                 return
@@ -126,7 +131,7 @@ class VirtualSwarm:
                 yield certificate, True
 
     def _hear(self, agent: AgentId, operation: Operation) -> None:
-        if self._only_judge is None or not isinstance(operation, Assessed):
+        if self._only_judge is None or not isinstance(operation, PlanAssessed):
             self._order(agent, operation)
         elif AGENTS[agent] is self._only_judge:
             for seat in AGENTS:

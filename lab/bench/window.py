@@ -10,20 +10,20 @@ import msgspec
 import numpy as np
 
 from engine.incidents.replay import read_recording
-from lab.bench.bench_session import Sitting
+from lab.bench.bench_session import BenchSession
 from lab.bench.documentation_pictures import INCIDENTS
 from lab.bench.figure import Figure
 from lab.bench.real_window import real_window
-from lab.bench.scene_frames import Cost
-from lab.bench.subprocess_measurement import Tell, lower, measured
+from lab.bench.scene_frames import FrameCost
+from lab.bench.subprocess_measurement import ProgressReporter, lower_is_better, run_measurement
 from lab.bench.ticks import decoding
 
 FRAMES = 240
 
 
-def bench(tell: Tell) -> list[Figure]:
+def bench(tell: ProgressReporter) -> list[Figure]:
     """Run all window benchmarks. ``tell`` receives progress messages."""
-    sitting = Sitting.of(tell)
+    sitting = BenchSession.of(tell)
     return sitting.parts(
         lambda: _budget(tell, sitting),
         lambda: _overhead(tell),
@@ -33,13 +33,15 @@ def bench(tell: Tell) -> list[Figure]:
     )
 
 
-def _run(words: list[str], *, noop: bool) -> Cost:
+def _run(words: list[str], *, noop: bool) -> FrameCost:
     """Run ``scene_frames`` in a subprocess and return its frame costs."""
-    said = measured(["lab.bench.scene_frames", *words], {"GALLIUM_NOOP": "1"} if noop else {})
-    return msgspec.json.decode(said, type=Cost)
+    said = run_measurement(
+        ["lab.bench.scene_frames", *words], {"GALLIUM_NOOP": "1"} if noop else {}
+    )
+    return msgspec.json.decode(said, type=FrameCost)
 
 
-def _budget(tell: Tell, sitting: Sitting) -> list[Figure]:
+def _budget(tell: ProgressReporter, sitting: BenchSession) -> list[Figure]:
     """Measure the main thread's CPU time per frame with Mesa's drawing disabled."""
     found: list[Figure] = []
     aims = {(5, 60): (3.0, 0.0), (50, 500): (0.0, 0.0), (500, 5_000): (4.0, 8.0)}
@@ -55,14 +57,14 @@ def _budget(tell: Tell, sitting: Sitting) -> list[Figure]:
         beside: dict[str, float] = {
             "messages": cost.messages, "labels": cost.labels, "frames": frames, "least": min(cost.thread_ms),
         }  # fmt: skip
-        p50_figure = lower(f"frame, {agents} agents, p50", p50, "ms", p50_aim, beside)
-        p99_figure = lower(f"frame, {agents} agents, p99", p99, "ms", p99_aim, beside)
+        p50_figure = lower_is_better(f"frame, {agents} agents, p50", p50, "ms", p50_aim, beside)
+        p99_figure = lower_is_better(f"frame, {agents} agents, p99", p99, "ms", p99_aim, beside)
         found += map(sitting.against, (p50_figure, p99_figure))
-        found.append(lower(f"actors, {agents} agents", cost.actors, "", 30, {}))
+        found.append(lower_is_better(f"actors, {agents} agents", cost.actors, "", 30, {}))
     return found
 
 
-def _overhead(tell: Tell) -> list[Figure]:
+def _overhead(tell: ProgressReporter) -> list[Figure]:
     """Compare animated and static frames of the same scene under software rendering."""
     cost = _run(["500", "5000", "60", "still"], noop=False)
     tell(f"live and still, interleaved: GL_RENDERER {cost.renderer}")
@@ -72,10 +74,12 @@ def _overhead(tell: Tell) -> list[Figure]:
         "live ms": round(float(live), 1), "still ms": round(float(still), 1),
         "of the main thread": round(thread, 3),
     }  # fmt: skip
-    return [lower("live against still, 500 agents", float(live / still), "×", 1.15, beside)]
+    return [
+        lower_is_better("live against still, 500 agents", float(live / still), "×", 1.15, beside)
+    ]
 
 
-def _drawn(tell: Tell) -> list[Figure]:
+def _drawn(tell: ProgressReporter) -> list[Figure]:
     """Check that every message in a recorded drill is either drawn or counted as collapsed."""
     from controlroom.window.session import Session
 

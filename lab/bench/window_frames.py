@@ -22,8 +22,8 @@ from PySide6.QtWidgets import QApplication
 
 from controlroom.window.qt.fonts import load_fonts
 from controlroom.window.qt.graphics import renderer_name
-from controlroom.window.qt.pacer import FRAME_S, Pacer
-from controlroom.window.qt.run import Wanted, open_window, settle
+from controlroom.window.qt.pacer import FRAME_S, FramePacer
+from controlroom.window.qt.run import WindowOptions, freeze_gc, open_window
 from controlroom.window.qt.window import ControlRoomWindow
 from controlroom.window.transport import Mode
 from engine.incidents.replay import read_recording
@@ -36,7 +36,7 @@ WAKES_MS = 50
 PAGE = resource.getpagesize()
 
 
-class Behaviour(msgspec.Struct, frozen=True):
+class WindowFrameStats(msgspec.Struct, frozen=True):
     """Frame statistics of the 3D window."""
 
     renderer: str
@@ -55,26 +55,26 @@ class Behaviour(msgspec.Struct, frozen=True):
     many: int = 0
 
 
-class Empty(QOpenGLWidget):
+class EmptyGlWindow(QOpenGLWidget):
     """An empty OpenGL window, as a lower bound for the cost of a frame."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.pacer = Pacer(self, self.frameSwapped, self.update)
+        self.pacer = FramePacer(self, self.frameSwapped, self.update)
 
 
-def pump(app: QApplication, until: Callable[[], bool]) -> None:
+def process_events_until(app: QApplication, until: Callable[[], bool]) -> None:
     """Process Qt events until ``until`` returns true, sleeping while there are none."""
     while not until():
         app.processEvents(QEventLoop.ProcessEventsFlag.WaitForMoreEvents)
 
 
-def for_seconds(app: QApplication, seconds: float) -> None:
+def process_events_for(app: QApplication, seconds: float) -> None:
     """Process Qt events for ``seconds`` seconds."""
     end_s = time.perf_counter() + seconds
     waking = QTimer()
     waking.start(WAKES_MS)
-    pump(app, lambda: time.perf_counter() >= end_s)
+    process_events_until(app, lambda: time.perf_counter() >= end_s)
     waking.stop()
 
 
@@ -86,7 +86,7 @@ def resident_mib() -> float:
 
 def pacing(app: QApplication, window: ControlRoomWindow) -> tuple[list[float], list[float]]:
     """Return the ms between buffer swaps of the window and of an empty one, measured in turn."""
-    empty = Empty()
+    empty = EmptyGlWindow()
     empty.resize(WIDTH, HEIGHT)
     window.view.stop()
     found: tuple[list[float], list[float]] = ([], [])
@@ -99,12 +99,12 @@ def pacing(app: QApplication, window: ControlRoomWindow) -> tuple[list[float], l
             shown.raise_()
             pacer.stopped = False
             pacer.start()
-            for_seconds(app, 0.5)
+            process_events_for(app, 0.5)
             pacer.intervals.clear()
-            for_seconds(app, ROUND_S)
+            process_events_for(app, ROUND_S)
             kept += [1000 * seconds for seconds in pacer.intervals]
             pacer.stop()
-            for_seconds(app, 0.1)
+            process_events_for(app, 0.1)
         empty.hide()
     empty.close()
     empty.deleteLater()
@@ -123,23 +123,23 @@ def renders(app: QApplication, window: ControlRoomWindow, frames: int) -> tuple[
 
     observer = window.view.renderer.AddObserver("EndEvent", rendered)
     before = window.view.frames
-    pump(app, lambda: window.view.frames >= before + frames)
+    process_events_until(app, lambda: window.view.frames >= before + frames)
     shown = window.view.frames - before
     window.view.renderer.RemoveObserver(observer)
     return count, shown
 
 
-def lasting(app: QApplication, window: ControlRoomWindow, many: int) -> tuple[float, int]:
+def measure_leaks(app: QApplication, window: ControlRoomWindow, many: int) -> tuple[float, int]:
     """Return the memory growth (MiB) and None's refcount change over ``many`` unpaced frames."""
     pacer = window.view.pacer
     pacer.frame_s = 0.0
     start = pacer.frames
     # Let caches, such as label pixmaps, fill up first.
-    pump(app, lambda: pacer.frames >= start + many // 4)
+    process_events_until(app, lambda: pacer.frames >= start + many // 4)
     gc.collect()
     before = resident_mib(), sys.getrefcount(None)
     start = pacer.frames
-    pump(app, lambda: pacer.frames >= start + many)
+    process_events_until(app, lambda: pacer.frames >= start + many)
     gc.collect()
     after = resident_mib(), sys.getrefcount(None)
     pacer.frame_s = FRAME_S
@@ -149,7 +149,7 @@ def lasting(app: QApplication, window: ControlRoomWindow, many: int) -> tuple[fl
 def speed(app: QApplication, window: ControlRoomWindow, seconds: float) -> tuple[float, float]:
     """Return the frames per second and the CPU milliseconds per frame."""
     frames, wall_s, cpu_s = window.view.frames, time.perf_counter(), time.process_time()
-    for_seconds(app, seconds)
+    process_events_for(app, seconds)
     shown = window.view.frames - frames
     return (
         shown / (time.perf_counter() - wall_s),
@@ -179,23 +179,23 @@ def main(words: list[str]) -> int:
     renderer = renderer_name()
     # When Mesa draws nothing, configure the window as for a GPU.
     drawn_by = "" if what in ("speed", "lasting") else "a graphics card"
-    window = open_window(Wanted(recording=recording, quality="low", renderer=drawn_by))
+    window = open_window(WindowOptions(recording=recording, quality="low", renderer=drawn_by))
     window.resize(WIDTH, HEIGHT)
     window.begin()
     keep_playing(window)
-    pump(app, lambda: window.view.frames >= WARM_UP // 4)
-    settle()
+    process_events_until(app, lambda: window.view.frames >= WARM_UP // 4)
+    freeze_gc()
     if what == "speed":
         fps, process_ms = speed(app, window, amount)
-        found = Behaviour(renderer, fps=fps, process_ms=process_ms)
+        found = WindowFrameStats(renderer, fps=fps, process_ms=process_ms)
     elif what == "lasting":
         # Draw for real in a small window, because Mesa never frees buffers with GALLIUM_NOOP.
         window.resize(320, 240)
-        grown, lost = lasting(app, window, int(amount))
-        found = Behaviour(renderer, grown_mib=grown, none_changed=lost, many=int(amount))
+        grown, lost = measure_leaks(app, window, int(amount))
+        found = WindowFrameStats(renderer, grown_mib=grown, none_changed=lost, many=int(amount))
     else:
         rendered, shown = renders(app, window, int(amount))
-        found = Behaviour(renderer, rendered, shown, *pacing(app, window))
+        found = WindowFrameStats(renderer, rendered, shown, *pacing(app, window))
     window.close()
     window.deleteLater()
     app.processEvents()

@@ -12,31 +12,31 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from engine.agents import repair_planning
-from engine.agents.repair_fit import FITTING, fits
+from engine.agents.repair_fit import FAULTS_BY_ACTION, is_remedy_for
 from engine.consensus.cluster import action_catalogue
 from engine.core.types import (
-    Adjust,
-    Evidence,
     FaultKind,
     Hypothesis,
-    Knob,
-    Plan,
+    HypothesisEvidence,
+    RemediationPlan,
     Repair,
     RestartService,
     RollBack,
+    RuntimeParameterKind,
     ServiceName,
-    Signal,
+    SetParameter,
+    SignalId,
     SignalKind,
 )
 from engine.telemetry.sliding_window import SlidingWindow
-from lab.bench.simulated_shop import SHOP, Harm, ShopStream
+from lab.bench.simulated_shop import SHOP, ServiceImpairment, SimulatedShop
 
-LASTS_MS = 30_000
+PLAN_TTL_MS = 30_000
 """Time until a plan expires."""
 RIGHT_PERMILLE = 950
 
 
-class Wrong(StrEnum):
+class PlanMistake(StrEnum):
     """The kind of mistake in a wrong plan."""
 
     SERVICE = "wrong service"
@@ -45,7 +45,7 @@ class Wrong(StrEnum):
     UNDO = "missing undo"
 
 
-class Truth(NamedTuple):
+class InjectedShopFault(NamedTuple):
     """The faulty service and the kind of its fault."""
 
     service: ServiceName
@@ -53,8 +53,8 @@ class Truth(NamedTuple):
 
 
 STATELESS = tuple(spec.name for spec in SHOP.service if not spec.stateful)
-BEHIND = tuple(name for name in STATELESS if name != "gateway")
-ASKED_BY_OTHERS = tuple(call.callee for call in SHOP.call if call.protocol == "http")
+BACKENDS = tuple(name for name in STATELESS if name != "gateway")
+HTTP_CALLEES = tuple(call.callee for call in SHOP.call if call.protocol == "http")
 KINDS = (
     FaultKind.CRASH,
     FaultKind.HANG,
@@ -64,7 +64,7 @@ KINDS = (
     FaultKind.USED_UP,
     FaultKind.OVERLOADED,
 )
-UNDONE = (
+KINDS_WITH_UNDO = (
     FaultKind.BAD_DEPLOY,
     FaultKind.BAD_SETTINGS,
     FaultKind.USED_UP,
@@ -73,18 +73,20 @@ UNDONE = (
 """Fault kinds whose repair has an undo action."""
 
 
-def broken(stream: ShopStream, chance: random.Random, kinds: Sequence[FaultKind] = KINDS) -> Truth:
+def inject_random_fault(
+    stream: SimulatedShop, chance: random.Random, kinds: Sequence[FaultKind] = KINDS
+) -> InjectedShopFault:
     """Inject a random fault. In a third of the cases, deploy a harmless release first."""
     if chance.random() < 1 / 3:
         stream.release(chance.choice(STATELESS), "1.0.1")
     kind = chance.choice(kinds)
-    service = chance.choice(BEHIND)
-    bad = Harm(error_share=chance.uniform(0.35, 0.9))
+    service = chance.choice(BACKENDS)
+    bad = ServiceImpairment(error_share=chance.uniform(0.35, 0.9))
     match kind:
         case FaultKind.CRASH:
             stream.kill(service)
         case FaultKind.HANG:
-            stream.harm[service] = Harm(hung=True)
+            stream.harm[service] = ServiceImpairment(hung=True)
         case FaultKind.BAD_DEPLOY:
             stream.release(service, "1.1.0", bad)
         case FaultKind.BAD_SETTINGS:
@@ -97,32 +99,38 @@ def broken(stream: ShopStream, chance: random.Random, kinds: Sequence[FaultKind]
             service = ServiceName("redis")
             stream.fill(service)
         case _:
-            stream.harm[service] = Harm(flooded=True)
-    return Truth(service, kind)
+            stream.harm[service] = ServiceImpairment(flooded=True)
+    return InjectedShopFault(service, kind)
 
 
-def right_plan(truth: Truth, window: SlidingWindow, now_ms: int) -> Plan | None:
+def right_plan(
+    truth: InjectedShopFault, window: SlidingWindow, now_ms: int
+) -> RemediationPlan | None:
     """Return the resolution agent's plan for the true fault, or None if it has none yet."""
     claim = _claim(truth.service, truth.kind)
-    return repair_planning.plan((claim,), window, SHOP, now_ms, now_ms + LASTS_MS, frozenset())
+    return repair_planning.plan((claim,), window, SHOP, now_ms, now_ms + PLAN_TTL_MS, frozenset())
 
 
 def wrong_plan(
-    wrong: Wrong, truth: Truth | None, window: SlidingWindow, now_ms: int, chance: random.Random
-) -> Plan | None:
+    wrong: PlanMistake,
+    truth: InjectedShopFault | None,
+    window: SlidingWindow,
+    now_ms: int,
+    chance: random.Random,
+) -> RemediationPlan | None:
     """Return a plan with the mistake ``wrong``, or None if there is no plausible one."""
     match wrong:
-        case Wrong.UNDO:
+        case PlanMistake.UNDO:
             right = right_plan(truth, window, now_ms) if truth is not None else None
             return replace(right, undo=()) if right is not None and right.undo else None
-        case Wrong.NO_FAULT:
+        case PlanMistake.NO_FAULT:
             return _some_plan(chance.choice(STATELESS), None, window, now_ms, chance)
-        case Wrong.SERVICE:
+        case PlanMistake.SERVICE:
             assert truth is not None, "of what is broken"
             suffering = [it for it in SHOP.callers_of(truth.service) if it in STATELESS]
             others = suffering or [it for it in STATELESS if it != truth.service]
             return _some_plan(chance.choice(others), None, window, now_ms, chance)
-        case Wrong.REPAIR:
+        case PlanMistake.REPAIR:
             assert truth is not None, "of what is broken"
             return _some_plan(truth.service, truth.kind, window, now_ms, chance)
 
@@ -133,22 +141,24 @@ def _some_plan(
     window: SlidingWindow,
     now_ms: int,
     chance: random.Random,
-) -> Plan | None:
+) -> RemediationPlan | None:
     """Return a plan with a random applicable repair that does not fix ``broken_by``."""
     actions = [
-        it for it in _possible(service, window) if broken_by is None or not fits(it, broken_by)
+        it
+        for it in _possible_repairs(service, window)
+        if broken_by is None or not is_remedy_for(it, broken_by)
     ]
     if not actions:
         return None
     action = chance.choice(actions)
-    kinds = sorted(FITTING[action_catalogue.tag_of(action)] & set(KINDS) - {broken_by})
+    kinds = sorted(FAULTS_BY_ACTION[action_catalogue.tag_of(action)] & set(KINDS) - {broken_by})
     if not kinds:
         return None
     claim = _claim(service, FaultKind(chance.choice(kinds)))
-    return action_catalogue.plan((action,), claim, SHOP, now_ms + LASTS_MS)
+    return action_catalogue.plan((action,), claim, SHOP, now_ms + PLAN_TTL_MS)
 
 
-def _possible(service: ServiceName, window: SlidingWindow) -> list[Repair]:
+def _possible_repairs(service: ServiceName, window: SlidingWindow) -> list[Repair]:
     """Return the repairs that can be applied to ``service`` in its current state."""
     status = window.status(service)
     if status is None or status.generation is None:
@@ -158,12 +168,12 @@ def _possible(service: ServiceName, window: SlidingWindow) -> list[Repair]:
         found.append(RollBack(service, status.generation, status.changes[-2].release))
     for dial in status.dials:
         if dial.may_be:
-            lapses_s = repair_planning.SHED_S if dial.knob is Knob.ADMITTED else 0
-            found.append(Adjust(service, dial.knob, dial.now, dial.may_be[0], "", lapses_s))
+            lapses_s = repair_planning.SHED_S if dial.knob is RuntimeParameterKind.ADMITTED else 0
+            found.append(SetParameter(service, dial.knob, dial.now, dial.may_be[0], "", lapses_s))
     return found
 
 
 def _claim(service: ServiceName, kind: FaultKind) -> Hypothesis:
     callers = [call.caller for call in SHOP.call if call.callee == service]
-    signal = Signal(service, SignalKind.ERRORS, callers[0])
-    return Hypothesis(service, kind, RIGHT_PERMILLE, (Evidence(signal, 4_000),))
+    signal = SignalId(service, SignalKind.ERRORS, callers[0])
+    return Hypothesis(service, kind, RIGHT_PERMILLE, (HypothesisEvidence(signal, 4_000),))

@@ -10,27 +10,27 @@ from typing import NamedTuple
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.ledger.snapshot import snapshot_path
 from engine.core.process.logging_setup import logging_to
-from lab.bench.bench_session import Sitting
+from lab.bench.bench_session import BenchSession
 from lab.bench.figure import Figure
-from lab.bench.quiet_year import Fold, QuietYear
+from lab.bench.quiet_year import QuietYear, ReplayedLedger
 
 DAYS = 365
-START_AIM_S = 5.0
-SHARE_AIM = 0.25
+START_TARGET_S = 5.0
+SHARE_TARGET = 0.25
 """Target for startup time as a fraction of a full replay.
 
 A startup applies about 1,000 entries, regardless of the ledger's length.
 """
 
 
-class Start(NamedTuple):
+class StartupTimes(NamedTuple):
     """Startup time with the snapshot and without it."""
 
     quick_s: float
     whole_s: float
 
 
-def bench(rounds: int, sitting: Sitting) -> list[Figure]:
+def bench(rounds: int, sitting: BenchSession) -> list[Figure]:
     """Generate a year's ledger and time ``rounds`` startups with and without the snapshot."""
     with tempfile.TemporaryDirectory() as scratch, logging_to(Path(os.devnull), "bench"):
         path = Path(scratch) / "ledger.sqlite"
@@ -46,25 +46,25 @@ def bench(rounds: int, sitting: Sitting) -> list[Figure]:
             _plain("on an agent's disk", round(size / 1e6, 2), "MB")]  # fmt: skip
 
 
-def _start(path: Path, genesis: Genesis) -> Start:
+def _start(path: Path, genesis: Genesis) -> StartupTimes:
     snapshot = snapshot_path(path)
     kept = snapshot.read_bytes()
     quick_s = _seconds(path, genesis)
     snapshot.unlink()
     whole_s = _seconds(path, genesis)
     snapshot.write_bytes(kept)
-    return Start(quick_s, whole_s)
+    return StartupTimes(quick_s, whole_s)
 
 
 def _seconds(path: Path, genesis: Genesis) -> float:
     began = perf_counter()
-    fold = Fold(path, genesis)
+    fold = ReplayedLedger(path, genesis)
     taken = perf_counter() - began
     fold.store.close()
     return taken
 
 
-def _figures(starts: list[Start]) -> list[Figure]:
+def _figures(starts: list[StartupTimes]) -> list[Figure]:
     if not starts:
         return []
     quick, whole = median(it.quick_s for it in starts), median(it.whole_s for it in starts)
@@ -72,11 +72,11 @@ def _figures(starts: list[Start]) -> list[Figure]:
     slowest = max(it.quick_s for it in starts)
     return [
         Figure(
-            "start after a year", round(quick, 3), "s", START_AIM_S, "lower", slowest <= START_AIM_S,
+            "start after a year", round(quick, 3), "s", START_TARGET_S, "lower", slowest <= START_TARGET_S,
             {"whole replay, s": round(whole, 3), "runs": float(len(starts))},
         ),
         Figure(
-            "that, of a whole replay", round(share, 3), "", SHARE_AIM, "lower", share <= SHARE_AIM, {}
+            "that, of a whole replay", round(share, 3), "", SHARE_TARGET, "lower", share <= SHARE_TARGET, {}
         ),
     ]  # fmt: skip
 

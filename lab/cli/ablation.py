@@ -13,15 +13,15 @@ from typing import BinaryIO, NamedTuple
 import msgspec
 
 from engine.cli import CommandError
-from engine.cli.parallel import spread
+from engine.cli.parallel import parallel_map
 from engine.core.codec import Malformed
 from lab.evaluation.ablation import recorded, results
-from lab.evaluation.ablation.parts import Kind, Part, parts_in
-from lab.evaluation.ablation.results import Found, Known
-from lab.evaluation.ablation.trials import Cases, Usual, tried, usual
+from lab.evaluation.ablation.parts import AblationKind, AblationPart, parts_in
+from lab.evaluation.ablation.results import AblationBaseline, AblationResult
+from lab.evaluation.ablation.trials import BaselineScores, Cases, run_baseline, run_trial
 
 ROOT = Path(__file__).parents[2]
-JUDGE = (
+RULE_SOURCES = (
     "engine/remediation/orchestrators/kubernetes/diagnose",
     "engine/analysis/diagnosis",
     "engine/analysis/detection",
@@ -31,16 +31,16 @@ JUDGE = (
     "engine/agents",
 )
 """The source files and directories whose rules are tested."""
-IN_REPOSITORY = "tests.worth"
+CASES_MODULE = "tests.worth"
 """Module with the built-in test cases. It exists in a checkout but not in an installation."""
-TOLD_EVERY_S = 10.0
+PROGRESS_EVERY_S = 10.0
 
 
 class _Job(NamedTuple):
     """A worker's job: ablate one part on the given cases, or run a baseline if ``part`` is None."""
 
     recordings: Path | None
-    part: Part | None
+    part: AblationPart | None
     collections: Mapping[str, Mapping[str, float]]
 
 
@@ -59,15 +59,15 @@ def run(args: argparse.Namespace) -> int:
     names = [*_collections(folder)]
     if not names:
         raise CommandError("only a checkout has cases of its own: name yours with --recordings DIR")
-    wanted = [it for it in _parts() if args.fine or it.kind is not Kind.DETAIL]
+    wanted = [it for it in _parts() if args.fine or it.kind is not AblationKind.DETAIL]
     wanted = [it for it in wanted if args.only is None or args.only in it.name]
     if not wanted:
         raise CommandError(f"--only {args.only}: no part has that in its name")
     of = _digest(folder) + (" quick" if args.quick else "")
     try:
-        there = [*results.kept(kept, of)]
-        known = {it.name: it.usual for it in there if isinstance(it, Known)}
-        done = {it.part: it for it in there if isinstance(it, Found)}
+        there = [*results.read_saved_results(kept, of)]
+        known = {it.name: it.usual for it in there if isinstance(it, AblationBaseline)}
+        done = {it.part: it for it in there if isinstance(it, AblationResult)}
         left = [it for it in wanted if it not in done]
         print(
             f"{len(wanted)} parts, {len(left)} of them to be tried. Ctrl-C, and the same again goes on."
@@ -75,13 +75,17 @@ def run(args: argparse.Namespace) -> int:
         with kept.open("ab") as file:
             if file.tell():
                 file.write(b"\n")  # The last line may be truncated.
-            is_whole = _try_all(_Round(folder, of, names, left, args.quick), known, done, file)
+            is_whole = _try_all(
+                _AblationPlan(folder, of, names, left, args.quick), known, done, file
+            )
     except Malformed as error:
         raise CommandError(str(error)) from None
     except OSError as error:
         raise CommandError(f"{kept}: {error.strerror}; name another file with --json") from None
     told = [done[it] for it in wanted if it in done]
-    print(f"\n{results.table(told)}\n\n{results.idle(told)}{results.summary(told)}")
+    print(
+        f"\n{results.table(told)}\n\n{results.describe_unneeded_parts(told)}{results.summary(told)}"
+    )
     if args.quick:
         print("Each trial ended with the first case that got worse: more may.")
     if is_whole:
@@ -90,38 +94,41 @@ def run(args: argparse.Namespace) -> int:
     return 128 + signal.SIGINT
 
 
-class _Round(NamedTuple):
+class _AblationPlan(NamedTuple):
     """The ablation work that remains for this invocation."""
 
     folder: Path | None
     of: str
     names: Sequence[str]
-    left: Sequence[Part]
+    left: Sequence[AblationPart]
     is_quick: bool
 
 
 def _try_all(
-    what: _Round, known: dict[str, Usual], done: dict[Part, Found], file: BinaryIO
+    what: _AblationPlan,
+    known: dict[str, BaselineScores],
+    done: dict[AblationPart, AblationResult],
+    file: BinaryIO,
 ) -> bool:
     """Run the trials, saving each to ``done`` and ``file`` at once. Return False after Ctrl-C."""
     try:
         lacking = [_Job(what.folder, None, {it: {}}) for it in what.names if it not in known]
-        for name, usually in spread(_answer, lacking, fresh=True):
+        for name, usually in parallel_map(_run_baseline, lacking, fresh=True):
             known[name] = usually
-            _keep(Known(what.of, name, usually), file)
+            _append_result(AblationBaseline(what.of, name, usually), file)
             print(
                 f"{name}: {sum(usually.right.values()):.0f} of {len(usually.right)} right as it is",
                 flush=True,
             )
         in_order = {name: known[name] for name in what.names}
-        jobs = (_Job(what.folder, it, _touched(it, in_order)) for it in what.left)
+        jobs = (_Job(what.folder, it, _affected_cases(it, in_order)) for it in what.left)
         trial = partial(_try, what.of, is_quick=what.is_quick)
         began_s = told_s = time.monotonic()
-        for count, found in enumerate(spread(trial, jobs, fresh=True), start=1):
+        for count, found in enumerate(parallel_map(trial, jobs, fresh=True), start=1):
             done[found.part] = found
-            _keep(found, file)
+            _append_result(found, file)
             now_s = time.monotonic()
-            if now_s - told_s >= TOLD_EVERY_S:
+            if now_s - told_s >= PROGRESS_EVERY_S:
                 told_s = now_s
                 to_go_s = (now_s - began_s) / count * (len(what.left) - count)
                 print(
@@ -132,12 +139,14 @@ def _try_all(
     return True
 
 
-def _touched(part: Part, known: Mapping[str, Usual]) -> Mapping[str, Mapping[str, float]]:
+def _affected_cases(
+    part: AblationPart, known: Mapping[str, BaselineScores]
+) -> Mapping[str, Mapping[str, float]]:
     touched = {name: it.touched_by(part) for name, it in known.items()}
     return {name: cases for name, cases in touched.items() if cases}
 
 
-def _keep(it: Found | Known, file: BinaryIO) -> None:
+def _append_result(it: AblationResult | AblationBaseline, file: BinaryIO) -> None:
     file.write(msgspec.json.encode(it) + b"\n")
     file.flush()
 
@@ -145,26 +154,26 @@ def _keep(it: Found | Known, file: BinaryIO) -> None:
 # --- worker functions -----------------------------------------------------------------------------
 
 
-def _answer(job: _Job) -> tuple[str, Usual]:
+def _run_baseline(job: _Job) -> tuple[str, BaselineScores]:
     (name,) = job.collections
-    return name, usual(_collections(job.recordings)[name])
+    return name, run_baseline(_collections(job.recordings)[name])
 
 
-def _try(of: str, job: _Job, *, is_quick: bool) -> Found:
+def _try(of: str, job: _Job, *, is_quick: bool) -> AblationResult:
     assert job.part is not None
     cases = _collections(job.recordings)
     asked = {it: (cases[it], on) for it, on in job.collections.items()}
-    return Found(of, job.part, tried(job.part, asked, is_quick=is_quick))
+    return AblationResult(of, job.part, run_trial(job.part, asked, is_quick=is_quick))
 
 
 @lru_cache(maxsize=1)
 def _collections(folder: Path | None) -> Mapping[str, Cases]:
     found: dict[str, Cases] = {}
-    if importlib.util.find_spec(IN_REPOSITORY) is not None:
-        found |= importlib.import_module(IN_REPOSITORY).COLLECTIONS
+    if importlib.util.find_spec(CASES_MODULE) is not None:
+        found |= importlib.import_module(CASES_MODULE).COLLECTIONS
     if folder is not None:
-        found["recorded causes"] = partial(recorded.causes, folder)
-        found["recorded alarms"] = partial(recorded.noticed, folder)
+        found["recorded causes"] = partial(recorded.diagnosis_cases, folder)
+        found["recorded alarms"] = partial(recorded.detection_cases, folder)
     return found
 
 
@@ -172,11 +181,11 @@ def _collections(folder: Path | None) -> Mapping[str, Cases]:
 
 
 def _sources() -> list[Path]:
-    found = [ROOT / place for place in JUDGE]
+    found = [ROOT / place for place in RULE_SOURCES]
     return [it for one in found for it in ([one] if one.is_file() else sorted(one.rglob("*.py")))]
 
 
-def _parts() -> list[Part]:
+def _parts() -> list[AblationPart]:
     return [
         part
         for path in _sources()
@@ -189,7 +198,7 @@ def _parts() -> list[Part]:
 def _digest(folder: Path | None) -> str:
     """Return a digest of the sources and recordings path that the results depend on."""
     digest = hashlib.sha256(str(folder).encode())
-    own = ROOT / IN_REPOSITORY.replace(".", "/")
+    own = ROOT / CASES_MODULE.replace(".", "/")
     for path in (*_sources(), *own.parent.glob(f"{own.name}.py")):
         digest.update(path.read_bytes())
     return digest.hexdigest()[:16]

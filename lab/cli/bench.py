@@ -10,16 +10,16 @@ from pathlib import Path
 
 import msgspec
 
-from chaos.drill.environment import BrokenWorld
+from chaos.drill.environment import EnvironmentFailure
 from engine.cli import CommandError
-from engine.cli.doctor import DEMONSTRATION
+from engine.cli.doctor import DEMO_PACKAGES
 from engine.cli.extras import ensure
 from engine.consensus.cluster.fleet_manifest import MAX_SERVICES
 from engine.core.codec import Malformed
 from lab.bench import consensus, stream, under_attack
-from lab.bench.bench_session import Sitting
+from lab.bench.bench_session import BenchSession
 from lab.bench.figure import Figure, table
-from lab.bench.idle_cost import Sample, figures, sample
+from lab.bench.idle_cost import IdleCostSample, figures, sample
 from lab.cli.drill import interruptible, machine
 
 __all__ = ["add_arguments", "run"]
@@ -27,7 +27,7 @@ __all__ = ["add_arguments", "run"]
 MAX_COUNT = 15_000
 """Each UI client needs a file descriptor, and many systems allow 20,000 per process."""
 STARTS = 3
-LEAST_SERVICES = 2
+MIN_SERVICES = 2
 """At least two services are needed for a call between them."""
 SUBJECTS = (
     "loop",
@@ -44,9 +44,9 @@ SUBJECTS = (
     "window",
     "deploy",
 )
-WORTH = "worth"
+ABLATION = "worth"
 """The ablation study. It has no target, takes long, and is for developers who change the rules."""
-TAKES = {
+DURATIONS = {
     "loop": "two minutes",
     "consensus": "three minutes",
     "stream": "five minutes",
@@ -62,7 +62,7 @@ TAKES = {
     "deploy": "three minutes",
 }
 """Approximate duration of each benchmark on two cores."""
-ABOUT = {
+METHOD_NOTES = {
     "loop": "What the kernel says of every process.",
     "consensus": "Processor time; interleaved rounds, medians. In process: no disk, no network. "
     "Over NATS: five replicas in one process, every vote log synced with fdatasync.",
@@ -82,7 +82,7 @@ ABOUT = {
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments to ``parser``."""
-    parser.add_argument("subject", nargs="?", choices=(*SUBJECTS, WORTH), help="what to measure")
+    parser.add_argument("subject", nargs="?", choices=(*SUBJECTS, ABLATION), help="what to measure")
     parser.add_argument("--list", action="store_true", help="print the subjects, one a line")
     parser.add_argument(
         "--repeat",
@@ -137,9 +137,9 @@ def _count(text: str) -> int:
 
 
 def _services(text: str) -> int:
-    if not text.isdecimal() or not LEAST_SERVICES <= int(text) <= MAX_SERVICES:
+    if not text.isdecimal() or not MIN_SERVICES <= int(text) <= MAX_SERVICES:
         raise argparse.ArgumentTypeError(
-            f"{text!r} is no number from {LEAST_SERVICES} to {MAX_SERVICES}"
+            f"{text!r} is no number from {MIN_SERVICES} to {MAX_SERVICES}"
         )
     return int(text)
 
@@ -153,34 +153,33 @@ def run(args: argparse.Namespace) -> int:
         raise CommandError(f"name what to measure: {', '.join(SUBJECTS)}", exit_code=2)
     if args.json is not None and not args.json.parent.is_dir():
         raise CommandError(f"{args.json}: no such folder to write to", exit_code=2)
-    if args.subject == WORTH:
-        from lab.cli import ablation as worth
+    if args.subject == ABLATION:
+        from lab.cli import ablation
 
-        return worth.run(args)
-    sitting = Sitting(lambda line: print(line, flush=True))
+        return ablation.run(args)
+    sitting = BenchSession(lambda line: print(line, flush=True))
     sitting(
-        f"This takes {TAKES[args.subject]} where nothing else runs, and ten at most. "
+        f"This takes {DURATIONS[args.subject]} where nothing else runs, and ten at most. "
         "Ctrl-C ends it with what is measured so far."
     )
-    sitting(f"Load average {os.getloadavg()[0]:.1f} at the start. {ABOUT[args.subject]}\n")
+    sitting(f"Load average {os.getloadavg()[0]:.1f} at the start. {METHOD_NOTES[args.subject]}\n")
     broken = ""
     try:
         with sitting.alive():
             sitting.parts(*_parts(args, sitting))
-    except (BrokenWorld, CommandError, Malformed, ValueError) as error:
+    except (EnvironmentFailure, CommandError, Malformed, ValueError) as error:
         broken = str(error)
-    return _told(args, sitting, broken)
+    return _report_results(args, sitting, broken)
 
 
-def _found(task: Path, say: Callable[[str], None]) -> list[Figure]:
+def _runbook_search_quality(task: Path, say: Callable[[str], None]) -> list[Figure]:
     """Measure how often a search finds the right runbook."""
-    from lab.bench import runbook_questions as library_questions
-    from lab.bench import runbook_recall as library_task
+    from lab.bench import runbook_questions, runbook_recall
 
-    return library_questions.bench(task, say) if task.is_file() else library_task.bench(task)
+    return runbook_questions.bench(task, say) if task.is_file() else runbook_recall.bench(task)
 
 
-def _parts(args: argparse.Namespace, sitting: Sitting) -> list[Callable[[], list[Figure]]]:
+def _parts(args: argparse.Namespace, sitting: BenchSession) -> list[Callable[[], list[Figure]]]:
     """Return the parts of the selected benchmark, importing only the modules that it needs."""
     match args.subject:
         case "loop":
@@ -190,10 +189,9 @@ def _parts(args: argparse.Namespace, sitting: Sitting) -> list[Callable[[], list
         case "stream":
             return [lambda: stream.bench(args.repeat or stream.ROUNDS, args.clients, sitting)]
         case "senses" | "hindsight" as subject:
-            from lab.bench import backtest as hindsight
-            from lab.bench import detectors as senses
+            from lab.bench import backtest, detectors
 
-            bench = {"senses": senses.bench, "hindsight": hindsight.bench}[subject]
+            bench = {"senses": detectors.bench, "hindsight": backtest.bench}[subject]
             return [lambda: bench(args.repeat or STARTS, sitting)]
         case "fleet":
             return _fleets(args.services, sitting)
@@ -202,16 +200,21 @@ def _parts(args: argparse.Namespace, sitting: Sitting) -> list[Callable[[], list
 
             return [lambda: year.bench(args.repeat or STARTS, sitting)]
         case "library":
-            from lab.bench import runbook_search as library
+            from lab.bench import runbook_search
 
-            found = [lambda: _found(args.task, sitting)] if args.task is not None else []
-            return [*found, lambda: library.bench(args.repeat or STARTS, sitting)]
+            found = (
+                [lambda: _runbook_search_quality(args.task, sitting)]
+                if args.task is not None
+                else []
+            )
+            return [*found, lambda: runbook_search.bench(args.repeat or STARTS, sitting)]
         case "council" | "five" as subject:
-            from lab.bench import external_plan_assessment as outside_council
-            from lab.bench import plan_assessment as council
-            from lab.bench import responder_comparison as five
+            from lab.bench import external_plan_assessment, plan_assessment, responder_comparison
 
-            parts = {"council": (council.bench, outside_council.bench), "five": (five.bench,)}
+            parts = {
+                "council": (plan_assessment.bench, external_plan_assessment.bench),
+                "five": (responder_comparison.bench,),
+            }
             return [partial(it, sitting) for it in parts[subject]]
         case "poison":
             from lab.bench import poison
@@ -231,7 +234,7 @@ def _parts(args: argparse.Namespace, sitting: Sitting) -> list[Callable[[], list
             return [lambda: window.bench(sitting)]
 
 
-def _fleets(services: int | None, sitting: Sitting) -> list[Callable[[], list[Figure]]]:
+def _fleets(services: int | None, sitting: BenchSession) -> list[Callable[[], list[Figure]]]:
     from lab.bench import busy_fleet, many_fleets
 
     if services is not None:
@@ -239,12 +242,12 @@ def _fleets(services: int | None, sitting: Sitting) -> list[Callable[[], list[Fi
     return [lambda: busy_fleet.bench(sitting), lambda: many_fleets.bench(sitting)]
 
 
-def _loop(args: argparse.Namespace, sitting: Sitting) -> list[Figure]:
-    ensure(("shop",), DEMONSTRATION, install=True)
+def _loop(args: argparse.Namespace, sitting: BenchSession) -> list[Figure]:
+    ensure(("shop",), DEMO_PACKAGES, install=True)
     repeat = args.repeat or STARTS
 
-    def one_start(number: int) -> Sample:
-        taken: list[Sample] = []
+    def one_start(number: int) -> IdleCostSample:
+        taken: list[IdleCostSample] = []
 
         async def measured() -> int:
             taken.append(await sample(args.idle))
@@ -259,7 +262,7 @@ def _loop(args: argparse.Namespace, sitting: Sitting) -> list[Figure]:
     return figures(sitting.rounds(repeat, one_start), sitting)
 
 
-def _told(args: argparse.Namespace, sitting: Sitting, broken: str) -> int:
+def _report_results(args: argparse.Namespace, sitting: BenchSession, broken: str) -> int:
     """Print and save the results so far, even after a failure, and return the exit code."""
     found = sitting.found
     if found:

@@ -7,12 +7,15 @@ from pathlib import Path
 
 from engine.cli import CommandError
 from engine.core.codec import Malformed
-from lab.evaluation import ground_truth as truth
-from lab.evaluation import nab_score as board
-from lab.evaluation import single_series, strengths
-from lab.evaluation import warning_measures as warned
-from lab.evaluation.calibration import SURE, calibration
-from lab.evaluation.pairing import Gate, Lines, Pair, gates, table
+from lab.evaluation import ground_truth, nab_score, single_series, strengths, warning_measures
+from lab.evaluation.calibration import HIGH_CONFIDENCE, calibration
+from lab.evaluation.pairing import (
+    ComparisonGate,
+    PairedComparisonRow,
+    ResultsByRecording,
+    gates,
+    table,
+)
 
 CHOSEN = """\
 Leave one system out: for each system that variant of ours is taken which does best on the others;
@@ -26,7 +29,7 @@ The best baseline of a system is chosen in hindsight, which favours it; beside i
 best one of the other systems is worth there."""
 
 
-MEASURES = {**truth.MEASURES, "warnings": warned.MEASURES}
+MEASURES = {**ground_truth.MEASURES, "warnings": warning_measures.MEASURES}
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -78,10 +81,10 @@ def run(args: argparse.Namespace) -> int:
     if args.signs is not None and args.purpose != "detection":
         raise CommandError("--signs is about detection: add --for detection", exit_code=2)
     try:
-        cases = truth.read(args.folder)
-        own = {str(path): truth.read_lines(path) for path in args.own}
-        baselines = {path.stem: truth.read_lines(path) for path in args.baselines}
-        signs = truth.read_lines(args.signs) if args.signs is not None else None
+        cases = ground_truth.read(args.folder)
+        own = {str(path): ground_truth.read_lines(path) for path in args.own}
+        baselines = {path.stem: ground_truth.read_lines(path) for path in args.baselines}
+        signs = ground_truth.read_lines(args.signs) if args.signs is not None else None
     except Malformed as error:
         raise CommandError(str(error)) from None
     given = own if signs is None else own | {str(args.signs): signs}
@@ -94,10 +97,10 @@ def run(args: argparse.Namespace) -> int:
     if len(answered) < len(cases):
         left_out = len(cases) - len(answered)
         print(f"{left_out} recordings have no line in {named}: left out", file=sys.stderr)
-    of_alarms = own if signs is None else strengths.opened(answered, signs)
+    of_alarms = own if signs is None else strengths.results_by_threshold(answered, signs)
     print(CHOSEN if max(len(own), len(of_alarms)) > 1 else NOT_CHOSEN)
     print(BASELINES)
-    found: list[Gate] = []
+    found: list[ComparisonGate] = []
     measures = MEASURES[args.purpose]
     leading = next(measure for measure in measures if measure.leads)
     for measure in measures:
@@ -108,22 +111,27 @@ def run(args: argparse.Namespace) -> int:
             _print(measure, rows, names_variant=len(variants) > 1)
             found += gates(measure, rows)
     if args.purpose == "detection":
-        _print_lone(answered, own | baselines)
-        _print_board(answered, own, baselines)
+        _print_single_series(answered, own | baselines)
+        _print_nab_scores(answered, own, baselines)
     elif args.purpose == "cause":
         for name, lines in own.items():
-            _print_sure(answered, name if len(own) > 1 else "own", lines)
-    return _tell(found)
+            _print_calibration(answered, name if len(own) > 1 else "own", lines)
+    return _print_gates(found)
 
 
-def _tell(found: Sequence[Gate]) -> int:
+def _print_gates(found: Sequence[ComparisonGate]) -> int:
     """Print whether each gate passes. Return 1 if any fails."""
     for gate in found:
         print(f"{'holds' if gate.holds else 'DOES NOT HOLD'}: {gate.words}")
     return int(not all(gate.holds for gate in found))
 
 
-def _print(measure: truth.Measure, rows: Sequence[Pair], *, names_variant: bool) -> None:
+def _print(
+    measure: ground_truth.EvaluationMeasure,
+    rows: Sequence[PairedComparisonRow],
+    *,
+    names_variant: bool,
+) -> None:
     more = "more" if measure.sign > 0 else "less"
     print(
         f"\n| {measure.name} ({more} is better) | n | own | best baseline | better by [95 %]"
@@ -141,12 +149,14 @@ def _print(measure: truth.Measure, rows: Sequence[Pair], *, names_variant: bool)
     print()
 
 
-def _print_sure(cases: Sequence[truth.Case], name: str, lines: Lines) -> None:
+def _print_calibration(
+    cases: Sequence[ground_truth.LabeledRecording], name: str, lines: ResultsByRecording
+) -> None:
     """Print the accuracy of high-confidence answers, raw and calibrated on the other systems."""
     rows, fit = calibration(cases, lines)
     if not rows:
         return
-    sure = f"{SURE:.1f}".lstrip("0")
+    sure = f"{HIGH_CONFIDENCE:.1f}".lstrip("0")
     print(
         f"\n| {name}: named first | answers | right | said {sure} or more | right of these"
         f" | {sure} or more, fitted on the others | right of these |"
@@ -164,7 +174,9 @@ def _figure(value: float | None, digits: int = 2) -> str:
     return "–" if value is None else f"{value:.{digits}f}"
 
 
-def _print_lone(cases: Sequence[truth.Case], methods: Mapping[str, Lines]) -> None:
+def _print_single_series(
+    cases: Sequence[ground_truth.LabeledRecording], methods: Mapping[str, ResultsByRecording]
+) -> None:
     """Print each method's false alarms per metric-day on single series at fixed recall levels."""
     rows = []
     for name, lines in methods.items():
@@ -182,8 +194,10 @@ def _print_lone(cases: Sequence[truth.Case], methods: Mapping[str, Lines]) -> No
     print()
 
 
-def _print_board(
-    cases: Sequence[truth.Case], own: Mapping[str, Lines], baselines: Mapping[str, Lines]
+def _print_nab_scores(
+    cases: Sequence[ground_truth.LabeledRecording],
+    own: Mapping[str, ResultsByRecording],
+    baselines: Mapping[str, ResultsByRecording],
 ) -> None:
     """Print NAB scores for single series, in sample and with each kind of series held out."""
     judges = {"own": list(own.values())} | {name: [lines] for name, lines in baselines.items()}
@@ -194,20 +208,28 @@ def _print_board(
         counts = [sum(map(len, each.values())) for each in series]
         series = [each for each, count in zip(series, counts, strict=True) if count == max(counts)]
         if any(each.windows for kind in series[0].values() for each in kind):
-            rows.append((name, [board.standing(series, profile) for profile in board.PROFILES]))
+            rows.append(
+                (
+                    name,
+                    [
+                        nab_score.compute_nab_score(series, profile)
+                        for profile in nab_score.PROFILES
+                    ],
+                )
+            )
     if not rows:
         return
-    heads = " | ".join(f"{profile.name} | left out" for profile in board.PROFILES)
+    heads = " | ".join(f"{profile.name} | left out" for profile in nab_score.PROFILES)
     print("Threshold and variant are chosen on all series, or left out: on the other kinds.\n")
     print(f"| NAB's score, lone series | {heads} |")
-    print("| --- |" + " --- | --- |" * len(board.PROFILES))
+    print("| --- |" + " --- | --- |" * len(nab_score.PROFILES))
     for name, found in rows:
         figures = (f"{each.in_sample:.1f} | {_figure(each.left_out, 1)}" for each in found)
         print(f"| {name} | " + " | ".join(figures) + " |")
     print()
 
 
-def _rate(series: Sequence[single_series.Series], recall: float) -> float:
+def _rate(series: Sequence[single_series.ScoredSeries], recall: float) -> float:
     threshold = single_series.threshold_for(series, recall)
     counted = [single_series.false_alarms(each, threshold) for each in series]
     days = sum(days for _, days in counted)

@@ -7,20 +7,20 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from engine.cli import CommandError
-from engine.cli.component import add_which_run, run_named
+from engine.cli.component import add_optional_data_dir, find_instance
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 
 if TYPE_CHECKING:
-    from engine.config.loader import Settings
+    from engine.config.loader import EngineSettings
     from engine.consensus.cluster.fleet_manifest import Manifest
-    from lab.soak.observed_instance import ObservedRun
-    from lab.soak.progress import Kept, Result
-    from lab.soak.scenarios import Day, OwnScene, UsualScene
+    from lab.soak.observed_instance import ObservedInstance
+    from lab.soak.progress import SoakProgressFile, SoakScenarioResult
+    from lab.soak.scenarios import BuiltinSoakScenario, CustomSoakScenario, SoakTestConfig
 
 __all__ = ["add_arguments", "run"]
 
-READY_WITHIN_S = 60.0
+READY_TIMEOUT_S = 60.0
 """Time to wait for a newly started swarm to become ready."""
 
 
@@ -48,7 +48,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--anew", action="store_true", help="begin again, where a day that was cut off would go on"
     )
     parser.add_argument("--json", type=Path, metavar="FILE", help="write all results there")
-    add_which_run(parser)
+    add_optional_data_dir(parser)
 
 
 def run(args: argparse.Namespace) -> int:
@@ -59,38 +59,38 @@ def run(args: argparse.Namespace) -> int:
     """
     from engine.config.loader import settings_of
     from lab.cli.drill import interruptible
-    from lab.soak.observed_instance import ObservedRun
-    from lab.soak.progress import Kept, place_of
+    from lab.soak.observed_instance import ObservedInstance
+    from lab.soak.progress import SoakProgressFile, progress_file_path
 
-    paths = run_named(args.run_dir)
+    paths = find_instance(args.run_dir)
     try:
         settings = settings_of(paths)
         if settings is None:
             raise CommandError(f"{paths.root} is no fleet of your own; name one: --run-dir RUN")
-        watched = ObservedRun(paths)
+        watched = ObservedInstance(paths)
         watched.poll()
-        day, scenes = _scenes(args, watched.fleet, settings)
+        day, scenes = _load_scenarios(args, watched.fleet, settings)
         if args.list:
             _list(scenes)
             return 0
         if args.cost:
             return asyncio.run(interruptible(_measure(args, watched, settings)))
-        kept = Kept(place_of(args.file, paths.root))
+        kept = SoakProgressFile(progress_file_path(args.file, paths.root))
         return asyncio.run(interruptible(_play(args, watched, settings, day, scenes, kept)))
     except Malformed as error:
         raise CommandError(str(error)) from None
 
 
-def _scenes(
-    args: argparse.Namespace, fleet: "Manifest", settings: "Settings"
-) -> tuple["Day", list["OwnScene | UsualScene"]]:
+def _load_scenarios(
+    args: argparse.Namespace, fleet: "Manifest", settings: "EngineSettings"
+) -> tuple["SoakTestConfig", list["CustomSoakScenario | BuiltinSoakScenario"]]:
     """Load the soak test file and return it with the scenarios that ``--only`` selects."""
     from engine.core.io.toml_files import toml_text
-    from lab.soak.scenarios import read_day, scenes_of
+    from lab.soak.scenarios import read_soak_config, soak_scenarios
 
     try:
-        day = read_day(toml_text(args.file))
-        scenes = scenes_of(day, fleet, settings)
+        day = read_soak_config(toml_text(args.file))
+        scenes = soak_scenarios(day, fleet, settings)
     except OSError as error:
         raise CommandError(f"{args.file}: {error.strerror}", exit_code=2) from None
     except Malformed as error:
@@ -105,7 +105,9 @@ def _scenes(
     return day, [it for it in scenes if not args.only or it.name in args.only]
 
 
-async def _measure(args: argparse.Namespace, watched: "ObservedRun", settings: "Settings") -> int:
+async def _measure(
+    args: argparse.Namespace, watched: "ObservedInstance", settings: "EngineSettings"
+) -> int:
     """Measure and print the overhead that monitoring causes in the services.
 
     Raises:
@@ -114,7 +116,9 @@ async def _measure(args: argparse.Namespace, watched: "ObservedRun", settings: "
     from engine.remediation.resources.bindings import on_this_machine
     from lab.soak.monitoring_overhead import MINUTES, measure
 
-    _say(f"for {MINUTES} min the swarm of {watched.paths.root} is stopped every other half minute")
+    _print_line(
+        f"for {MINUTES} min the swarm of {watched.paths.root} is stopped every other half minute"
+    )
     _confirm(args)
     following = asyncio.create_task(watched.screen.run())
     try:
@@ -122,12 +126,12 @@ async def _measure(args: argparse.Namespace, watched: "ObservedRun", settings: "
     finally:
         following.cancel()
     strain = await measure(watched.paths, on_this_machine(settings.resources))
-    _say(strain.in_words)
+    _print_line(strain.in_words)
     _write(args.json, {"strain": strain})
     return 0
 
 
-def _list(scenes: Sequence["OwnScene | UsualScene"]) -> None:
+def _list(scenes: Sequence["CustomSoakScenario | BuiltinSoakScenario"]) -> None:
     width = max(len(it.name) for it in scenes)
     for scene in scenes:
         kind = "quiet" if scene.quiet else "work " if scene.planned else "fault"
@@ -139,53 +143,53 @@ def _list(scenes: Sequence["OwnScene | UsualScene"]) -> None:
 
 async def _play(
     args: argparse.Namespace,
-    watched: "ObservedRun",
-    settings: "Settings",
-    day: "Day",
-    scenes: list["OwnScene | UsualScene"],
-    kept: "Kept",
+    watched: "ObservedInstance",
+    settings: "EngineSettings",
+    day: "SoakTestConfig",
+    scenes: list["CustomSoakScenario | BuiltinSoakScenario"],
+    kept: "SoakProgressFile",
 ) -> int:
-    from lab.soak.runner import Player
-    from lab.soak.table import ending_of
+    from lab.soak.runner import SoakRunner
+    from lab.soak.table import describe_outcome
 
     if args.anew:
         kept.forget()
     results = {} if args.only else {it.name: kept.known(it) for it in scenes}
     played = {name: it for name, it in results.items() if it is not None}
     left = [it for it in scenes if it.name not in played]
-    _ask(args, watched.paths, day, left, len(played))
+    _announce_and_confirm(args, watched.paths, day, left, len(played))
     following = asyncio.create_task(watched.screen.run())
-    player = Player(day, args.file.resolve().parent, watched, settings, kept, _say)
+    player = SoakRunner(day, args.file.resolve().parent, watched, settings, kept, _print_line)
     try:
         await player.end_standing()
         await _until_ready(watched)
         for scene in left:
-            _say(f"▸ {scene.name}: {scene.about}".removesuffix(": "))
+            _print_line(f"▸ {scene.name}: {scene.about}".removesuffix(": "))
             played[scene.name] = await player.play(scene)
             if not args.only:
                 kept.add(scene, played[scene.name])
-            _say(f"  {ending_of(played[scene.name].judged)}")
+            _print_line(f"  {describe_outcome(played[scene.name].judged)}")
     finally:
         following.cancel()
         in_order = [played[it.name] for it in scenes if it.name in played]
-        _tell(args.json, in_order)
+        _report_results(args.json, in_order)
         if len(in_order) < len(scenes):
             goes_on = "" if args.only else "; the same command goes on there"
-            _say(f"{len(scenes) - len(in_order)} not played{goes_on}")
+            _print_line(f"{len(scenes) - len(in_order)} not played{goes_on}")
     if not args.only:
         kept.forget()
     return 0 if all(it.judged.right for it in in_order) else 1
 
 
-def _say(line: str) -> None:
+def _print_line(line: str) -> None:
     print(line, flush=True)
 
 
-def _ask(
+def _announce_and_confirm(
     args: argparse.Namespace,
-    paths: RunPaths,
-    day: "Day",
-    left: Sequence["OwnScene | UsualScene"],
+    paths: DataPaths,
+    day: "SoakTestConfig",
+    left: Sequence["CustomSoakScenario | BuiltinSoakScenario"],
     played: int,
 ) -> None:
     """Describe the scenarios and the affected fleet, and ask the user to confirm.
@@ -193,44 +197,44 @@ def _ask(
     Raises:
         CommandError: The user declined.
     """
-    from engine.remediation.orchestrators.discovered import counted
+    from engine.remediation.orchestrators.discovered import pluralize
 
     faults = [it for it in left if not (it.quiet or it.planned)]
     minutes = (sum(it.lasts_s for it in faults) + 2 * day.after_s * len(left)) / 60
     so_far = f" ({played} were played before the day was cut off)" if played else ""
-    _say(
-        f"{counted(len(left), 'scene')}{so_far}, some {max(1, round(minutes))} min: {counted(len(faults), 'fault')} "
+    _print_line(
+        f"{pluralize(len(left), 'scene')}{so_far}, some {max(1, round(minutes))} min: {pluralize(len(faults), 'fault')} "
         f"among them, for real, at the fleet of {paths.root}; Ctrl-C ends what is under way"
     )
     _confirm(args)
 
 
 def _confirm(args: argparse.Namespace) -> None:
-    from engine.cli.prompts import Questions
+    from engine.cli.prompts import TerminalPrompter
 
-    if not args.yes and not Questions(take_defaults=False).agreed("Begin?", default=True):
+    if not args.yes and not TerminalPrompter(take_defaults=False).agreed("Begin?", default=True):
         raise CommandError("nothing was done")
 
 
-async def _until_ready(watched: "ObservedRun") -> None:
+async def _until_ready(watched: "ObservedInstance") -> None:
     """Wait until the swarm is ready and has no open incident.
 
     Raises:
         CommandError: The wait timed out.
     """
-    if not await watched.until(lambda: watched.is_ready and not watched.open, READY_WITHIN_S):
+    if not await watched.until(lambda: watched.is_ready and not watched.open, READY_TIMEOUT_S):
         names = ", ".join(it.key for it in watched.open)
         why = f"{names} is open: mend it first, or end it" if names else "the swarm is not ready"
         raise CommandError(f"{why}; look: main.py console --run-dir {watched.paths.root}")
 
 
-def _tell(file: Path | None, results: Sequence["Result"]) -> None:
+def _report_results(file: Path | None, results: Sequence["SoakScenarioResult"]) -> None:
     """Print the results table, and write the ``--json`` file if requested."""
-    from lab.soak.table import Cost, summary_lines, table_lines
+    from lab.soak.table import MonitoringCost, summary_lines, table_lines
 
     if not results:
         return
-    judged, cost = [it.judged for it in results], sum((it.cost for it in results), Cost())
+    judged, cost = [it.judged for it in results], sum((it.cost for it in results), MonitoringCost())
     print("", *table_lines(judged), "", *summary_lines(judged, cost), sep="\n", flush=True)
     _write(file, {"scenes": judged, "cost": cost})
 

@@ -11,38 +11,38 @@ from pathlib import Path
 
 import msgspec
 
-from chaos.cli.agent_faults import HARMS, size_for, traitor_of
-from chaos.cli.experiment_selection import possible, print_experiments
-from chaos.cli.hidden_arguments import add_descriptor, conceal
+from chaos.cli.agent_faults import AGENT_FAULTS, byzantine_agent_of, swarm_size_for
+from chaos.cli.experiment_selection import print_experiments, supported_experiments
+from chaos.cli.hidden_arguments import add_descriptor_option, hide_arguments
 from chaos.drill import environment
-from chaos.drill.agent_kill import KILL_SHARE, SIZE_FOR_SHARE
-from chaos.drill.environment import BrokenWorld
+from chaos.drill.agent_kill import KILL_SHARE, KILL_SHARE_SWARM_SIZE
+from chaos.drill.environment import EnvironmentFailure
 from chaos.drill.experiments import (
     ExperimentPlan,
     UnknownExperiment,
-    draw,
+    plan_experiment,
 )
-from chaos.drill.kill_matrix import cells_for, play_all
-from chaos.drill.kill_phases import Moment
-from chaos.drill.measurement import Report, RunRecord
-from chaos.drill.report import run_line, table
+from chaos.drill.kill_matrix import cells_for, run_cells
+from chaos.drill.kill_phases import KillPhase
+from chaos.drill.measurement import DrillReport, RunRecord
+from chaos.drill.report import run_line, summary_table
 from chaos.drill.run import (
-    CAP_S,
+    RECOVERY_CAP_S,
     Drill,
     DrillFailed,
     Responder,
 )
-from chaos.drill.save_recording import keep_recording
+from chaos.drill.save_recording import save_drill_recording
 from engine.cli import CommandError
 from engine.cli.component import swarm_size
-from engine.cli.doctor import DEMONSTRATION
+from engine.cli.doctor import DEMO_PACKAGES
 from engine.cli.extras import ensure
 from engine.consensus.cluster.policy import DRILL_RULES
 from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
-from engine.core.process.instance_lock import stay_alone
+from engine.core.process.instance_lock import acquire_instance_lock
 
-__all__ = ["HARMS", "add_arguments", "run", "size_for", "traitor_of"]
+__all__ = ["AGENT_FAULTS", "add_arguments", "byzantine_agent_of", "run", "swarm_size_for"]
 
 RESPONDERS = ("swarm", "rulebook", "runbook", "restart", "off")
 
@@ -92,22 +92,22 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--against-swarm",
-        choices=HARMS,
+        choices=AGENT_FAULTS,
         metavar="KIND",
-        help=f"harm the swarm too: {', '.join(HARMS)}",
+        help=f"harm the swarm too: {', '.join(AGENT_FAULTS)}",
     )
     parser.add_argument(
         "--agents",
         type=swarm_size,
         metavar="N",
-        help=f"5, 10, 15 … (default 5; {SIZE_FOR_SHARE} for {KILL_SHARE})",
+        help=f"5, 10, 15 … (default 5; {KILL_SHARE_SWARM_SIZE} for {KILL_SHARE})",
     )
     parser.add_argument("--seed", type=int, default=1, help="what chance draws (default 1)")
     parser.add_argument("--repeat", type=int, default=1, help="seeds in a row (default 1)")
     parser.add_argument(
         "--cap",
         type=float,
-        default=CAP_S,
+        default=RECOVERY_CAP_S,
         help="seconds until a run has failed; of a slow fault, since it hurts",
     )
     parser.add_argument(
@@ -131,7 +131,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="FOLDER",
         help="keep the telemetry of each run under FOLDER, as recordings for main.py evaluate",
     )
-    add_descriptor(parser)
+    add_descriptor_option(parser)
 
 
 def run(args: argparse.Namespace) -> int:
@@ -144,7 +144,7 @@ def run(args: argparse.Namespace) -> int:
 
             return run_poison(args.seed, args.models)
         return _run(args)
-    except (UnknownExperiment, BrokenWorld, Malformed) as error:
+    except (UnknownExperiment, EnvironmentFailure, Malformed) as error:
         raise CommandError(str(error)) from None
 
 
@@ -152,18 +152,18 @@ def _run(args: argparse.Namespace) -> int:
     for name in ("json", "record", "report"):
         if getattr(args, name) is not None:
             setattr(args, name, str(getattr(args, name).resolve()))
-    args = conceal(args)
-    names = possible(args.experiments, every=args.all)
+    args = hide_arguments(args)
+    names = supported_experiments(args.experiments, every=args.all)
     if args.report is not None and args.kill_matrix:
         raise CommandError("--report compares drills; the kill matrix has --json", exit_code=2)
     if not names and not args.kill_matrix:
         raise CommandError(
             "name an experiment, or --all, --list, --poison or --kill-matrix", exit_code=2
         )
-    ensure(("shop",), DEMONSTRATION, install=True)
+    ensure(("shop",), DEMO_PACKAGES, install=True)
     if args.kill_matrix:
         return asyncio.run(interruptible(_kill_matrix(args)))
-    plans = [draw(name, args.seed + i) for i in range(args.repeat) for name in names]
+    plans = [plan_experiment(name, args.seed + i) for i in range(args.repeat) for name in names]
     work = _run_all(args, plans) if args.report is None else _compare(args, plans)
     return asyncio.run(interruptible(work))
 
@@ -189,15 +189,15 @@ async def interruptible(work: Coroutine[None, None, int]) -> int:
 
 
 async def _run_all(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int:
-    from engine.incidents.postmortem.wording import span_in_words
-    from lab.comparison.schedule import Task, expected_s
+    from engine.incidents.postmortem.wording import format_elapsed
+    from lab.comparison.schedule import PlannedRun, expected_s
 
     print(f"automation: {DRILL_RULES.in_words()} (auto for all risks: this is a drill)")
     records: list[RunRecord] = []
     policies: list[Responder] = args.policy or ["swarm"]
-    tasks = [Task(plan, policy) for policy in policies for plan in plans]
+    tasks = [PlannedRun(plan, policy) for policy in policies for plan in plans]
     if len(tasks) > 1:
-        takes = span_in_words(round(1_000 * expected_s(tasks, args.cap, {})))
+        takes = format_elapsed(round(1_000 * expected_s(tasks, args.cap, {})))
         print(
             f"{len(tasks)} runs, about {takes}; Ctrl-C ends them and takes out what is in",
             flush=True,
@@ -209,7 +209,7 @@ async def _run_all(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int
         if args.json is not None:
             write_report(records, Path(args.json))
     print()
-    print(table(records, args.cap))
+    print(summary_table(records, args.cap))
     failed = [record for record in records if record.failure]
     if failed:
         print(f"{len(failed)} of {len(records)} runs did not pass", file=sys.stderr)
@@ -219,21 +219,21 @@ async def _run_all(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int
 async def _compare(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int:
     """Run every experiment with every responder and write a report. Return 0 if all passed."""
     from lab.comparison.page import write_pages
-    from lab.comparison.run_store import KeptRuns, Setting
+    from lab.comparison.run_store import ComparisonRunStore, ComparisonSettings
     from lab.comparison.schedule import POLICIES, tasks_of
-    from lab.comparison.series import Series
+    from lab.comparison.series import ComparisonRunner
 
     if not plans or not 0 < args.cap < float("inf"):
         raise CommandError("--repeat and --cap have to be more than 0", exit_code=2)
     if args.at_once < 1:
         raise CommandError("--at-once has to be 1 or more", exit_code=2)
-    size = size_for(args.agents, args.against_swarm)
-    setting = Setting(args.cap, size, args.against_swarm)
-    kept = KeptRuns(Path(args.report), setting)
-    await stay_alone(kept.folder, "comparison")
+    size = swarm_size_for(args.agents, args.against_swarm)
+    setting = ComparisonSettings(args.cap, size, args.against_swarm)
+    kept = ComparisonRunStore(Path(args.report), setting)
+    await acquire_instance_lock(kept.folder, "comparison")
     tasks = tasks_of(plans, args.policy or POLICIES)
     asked = [task.cell for task in tasks]
-    series = Series(
+    series = ComparisonRunner(
         kept,
         tasks,
         args.cap,
@@ -261,18 +261,20 @@ async def _compare(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int
 
 async def _run_one(args: argparse.Namespace, plan: ExperimentPlan, policy: Responder) -> RunRecord:
     """Run one drill in a fresh environment, so that no state from the previous run remains."""
-    paths = environment.prepare(environment.manifest_path("shop"), DRILL_RULES)
+    paths = environment.prepare_data_dir(environment.manifest_path("shop"), DRILL_RULES)
     harm = (args.against_swarm or plan.against_swarm) if policy == "swarm" else None
-    size = size_for(args.agents, harm)
-    traitor = traitor_of(harm, size)
-    async with environment.running(
+    size = swarm_size_for(args.agents, harm)
+    traitor = byzantine_agent_of(harm, size)
+    async with environment.running_environment(
         paths, with_swarm=policy == "swarm", traitor=traitor, size=size
     ) as running:
         drill = Drill(running, plan, policy, harm, args.cap)
         try:
             record = await drill.run()
             if args.record is not None and policy == "swarm":
-                print(f"recorded {keep_recording(plan, drill.injected_s, paths, args.record)}")
+                print(
+                    f"recorded {save_drill_recording(plan, drill.injected_s, paths, args.record)}"
+                )
             return record
         except DrillFailed as error:
             return drill.not_carried_out(str(error))
@@ -286,9 +288,9 @@ async def _kill_matrix(args: argparse.Namespace) -> int:
         cells = [cell for cell in cells if cell.victim == args.victim]
         if not cells:
             raise CommandError(f"no process {args.victim!r} in the matrix", exit_code=2)
-    moments = ", ".join(f"{moment.value} {moment.name.lower()}" for moment in Moment)
+    moments = ", ".join(f"{moment.value} {moment.name.lower()}" for moment in KillPhase)
     print(f"kill matrix: {len(cells)} cells, seed {args.seed}; moments: {moments}", flush=True)
-    records = await play_all(cells, lambda line: print(line, flush=True))
+    records = await run_cells(cells, lambda line: print(line, flush=True))
     if args.json is not None:
         report = {"machine": machine(), "seed": args.seed, "cells": records}
         Path(args.json).write_bytes(msgspec.json.format(msgspec.json.encode(report), indent=2))
@@ -317,5 +319,7 @@ def machine() -> dict[str, str | int | float]:
 
 def write_report(records: list[RunRecord], path: Path) -> None:
     """Write all runs so far to ``path`` atomically, so that an interrupted series loses nothing."""
-    report = msgspec.json.format(msgspec.json.encode(Report(machine(), tuple(records))), indent=2)
+    report = msgspec.json.format(
+        msgspec.json.encode(DrillReport(machine(), tuple(records))), indent=2
+    )
     replace_file(path, report + b"\n")

@@ -14,10 +14,10 @@ import msgspec
 from msgspec.structs import replace
 
 from engine.cli import CommandError
-from engine.cli.parallel import spread
-from engine.consensus.cluster.fleet_manifest import OUTSIDE, Objective
+from engine.cli.parallel import parallel_map
+from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER, Objective
 from engine.core.codec import Malformed
-from engine.core.io.bounded_files import text_in
+from engine.core.io.bounded_files import read_bounded_text
 from engine.core.io.files import replace_file
 from engine.incidents.postmortem.escaping import plain
 from engine.telemetry import recording as recordings
@@ -76,7 +76,7 @@ class _Job(NamedTuple):
     objective: Objective | None
 
 
-class _Played(NamedTuple):
+class _ReplayResult(NamedTuple):
     """The result of a replay job: an output line or an error message."""
 
     place: int
@@ -99,7 +99,7 @@ def run(args: argparse.Namespace) -> int:
     lines, complaints = [b""] * len(jobs), []
     started_s = time.monotonic()
     workers = min(args.jobs or os.cpu_count() or 1, len(jobs))
-    for done, played in enumerate(spread(_play, jobs, workers), start=1):
+    for done, played in enumerate(parallel_map(_replay_recording, jobs, workers), start=1):
         lines[played.place] = played.line
         if played.complaint:
             complaints.append(played.complaint)
@@ -133,7 +133,8 @@ def _onsets(path: Path | None) -> Mapping[str, float]:
         return {}
     try:
         told = msgspec.json.decode(
-            text_in(path, MAX_ONSETS_BYTES, "leave some out"), type=dict[str, float | None]
+            read_bounded_text(path, MAX_ONSETS_BYTES, "leave some out"),
+            type=dict[str, float | None],
         )
     except OSError as error:
         raise Malformed(f"{path}: cannot be read: {error.strerror}; write it first") from None
@@ -156,7 +157,7 @@ def _objective(text: str | None) -> Objective | None:
     written = _OBJECTIVE.fullmatch(text)
     if written is None:
         raise Malformed(f"--objective {text}: write PERMILLE/MS, such as 990/1000")
-    return Objective(OUTSIDE, int(written[1]), int(written[2]), hold_ms=HOLD_MS)
+    return Objective(EXTERNAL_CALLER, int(written[1]), int(written[2]), hold_ms=HOLD_MS)
 
 
 def _jobs(
@@ -184,7 +185,7 @@ def _jobs(
 # --- replay ---------------------------------------------------------------------------------------
 
 
-def _play(job: _Job) -> _Played:
+def _replay_recording(job: _Job) -> _ReplayResult:
     """Replay one recording in a worker process."""
     from lab.evaluation.methods import METHODS
     from lab.evaluation.replay import play
@@ -193,8 +194,8 @@ def _play(job: _Job) -> _Played:
         recording = replace(recordings.read(job.folder), objective=job.objective)
         line = play(recording, METHODS[job.method], job.told_s)
     except Malformed as error:
-        return _Played(job.place, b"", str(error))
-    return _Played(job.place, msgspec.json.encode(line), "")
+        return _ReplayResult(job.place, b"", str(error))
+    return _ReplayResult(job.place, msgspec.json.encode(line), "")
 
 
 # --- output ---------------------------------------------------------------------------------------

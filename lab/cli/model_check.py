@@ -5,12 +5,12 @@ import sys
 import time
 
 from engine.cli import CommandError
-from lab.simulator.model_checker import TRAITORS, Explored, Explorer
-from lab.simulator.twins import N, Tried, Twins
+from lab.simulator.model_checker import BYZANTINE_REPLICAS, ModelChecker, ModelCheckResult
+from lab.simulator.twins import N, Twins, TwinsResult
 
-MOST_STATES = 1_000_000
+MAX_STATES = 1_000_000
 """Default state limit, which needs a few gigabytes. The search reports any unexplored states."""
-MOST_ROUNDS = 6
+MAX_ROUNDS = 6
 _SHOWN_EVERY = 500
 
 
@@ -22,7 +22,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "about one place of the log in two views",
     )  # fmt: skip
     parser.add_argument(
-        "--states", type=int, metavar="N", help=f"visit at most N states each ({MOST_STATES})"
+        "--states", type=int, metavar="N", help=f"visit at most N states each ({MAX_STATES})"
     )
     parser.add_argument(
         "--views", type=int, choices=(1, 2), help="views that the search goes through (2)"
@@ -51,16 +51,16 @@ def run(args: argparse.Namespace) -> int:
 def _model_check(args: argparse.Namespace) -> int:
     if args.rounds is not None:
         raise CommandError("--rounds is for --twins", exit_code=2)
-    most, views = MOST_STATES if args.states is None else args.states, args.views or 2
+    most, views = MAX_STATES if args.states is None else args.states, args.views or 2
     if most < 1:
         raise CommandError("--states takes 1 or more", exit_code=2)
     print(f"4 replicas, 1 traitor, 1 place of the log, 2 submissions, views: {views}")
     print("traitor  cluster states  replica states  transitions  left   CPU s  decided in")
     violated = False
-    for traitor in TRAITORS:
+    for traitor in BYZANTINE_REPLICAS:
         began = time.process_time()
-        found = Explorer(traitor, views=views).run(most, _progress)
-        _tell(found, time.process_time() - began)
+        found = ModelChecker(traitor, views=views).run(most, _progress)
+        _print_model_check_result(found, time.process_time() - began)
         violated |= bool(found.violation)
     return int(violated)
 
@@ -69,20 +69,20 @@ def _twins(args: argparse.Namespace) -> int:
     if args.states is not None or args.views is not None:
         raise CommandError("--states and --views are for --model-check", exit_code=2)
     rounds = 3 if args.rounds is None else args.rounds
-    if not 1 <= rounds <= MOST_ROUNDS:
-        raise CommandError(f"--rounds takes 1 to {MOST_ROUNDS}", exit_code=2)
+    if not 1 <= rounds <= MAX_ROUNDS:
+        raise CommandError(f"--rounds takes 1 to {MAX_ROUNDS}", exit_code=2)
     print(f"4 replicas, one of them twice, 2 submissions, rounds: {rounds}")
     print("twin  scenarios  rounds played  states  deciding   CPU s")
     violated = False
     for twin in range(N):
         began = time.process_time()
         tried = Twins(twin).run(rounds, _progress_of_round)
-        _tell_twin(tried, time.process_time() - began)
+        _print_twins_result(tried, time.process_time() - began)
         violated |= bool(tried.violation)
     return int(violated)
 
 
-def _tell_twin(tried: Tried, seconds: float) -> None:
+def _print_twins_result(tried: TwinsResult, seconds: float) -> None:
     print(
         f"{tried.twin:4}  {tried.scenarios:9}  {tried.played:13}  {tried.states:6}  "
         f"{tried.deciding:8}  {seconds:6.1f}"
@@ -97,7 +97,7 @@ def _progress_of_round(number: int, states: int) -> None:
         print(f"\rround {number}: {states} states ", end="", file=sys.stderr)
 
 
-def _tell(found: Explored, seconds: float) -> None:
+def _print_model_check_result(found: ModelCheckResult, seconds: float) -> None:
     outcomes = ", ".join(f"{word}: {count}" for word, count in sorted(found.outcomes.items()))
     print(
         f"{found.traitor:7}  {found.clusters:14}  {found.replicas:14}  {found.transitions:11}  "

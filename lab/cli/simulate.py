@@ -12,27 +12,27 @@ from itertools import count, islice
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.parallel import spread
-from engine.consensus.cluster.quorum import MOST_AGENTS, most_replicas_of, too_many
-from engine.incidents.message_trace import Trace
-from lab.cli import model_check as exhaust
-from lab.simulator.coverage import Coverage
-from lab.simulator.fault_simulation import CALM_TICKS, SETTINGS, Storm
+from engine.cli.parallel import parallel_map
+from engine.consensus.cluster.quorum import MAX_AGENTS, max_replicas_for, swarm_size_error
+from engine.incidents.message_trace import MessageTrace
+from lab.cli import model_check
+from lab.simulator.coverage import SimulationCoverage
+from lab.simulator.fault_simulation import RECOVERY_TICKS, SETTINGS, FaultSimulation
 from lab.simulator.scenario import Scenario
-from lab.simulator.seed_runner import Played, play, size_of
+from lab.simulator.seed_runner import SeedResult, play, size_of
 from lab.simulator.shrink import shrink
 from lab.simulator.trace import Tracer
 
 SEEDS = range(200)
 CHUNK = 10
 """Seeds per worker task. About a second of work, so progress is visible and stopping is quick."""
-LEAST_AGENTS = 4
-MOST_IN_A_STORM = min(MOST_AGENTS, most_replicas_of(SETTINGS.checkpoint_period))
+MIN_AGENTS = 4
+MAX_SIMULATED_AGENTS = min(MAX_AGENTS, max_replicas_for(SETTINGS.checkpoint_period))
 """Maximum number of replicas in a simulation.
 
 Simulations checkpoint rarely, so that much is in flight when a fault occurs. This lowers the limit.
 """
-MOST_FAILURES = 5
+MAX_FAILURES = 5
 """Number of failing seeds after which the run stops."""
 
 
@@ -53,7 +53,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--only", type=item_numbers, metavar="I,J", help="of one seed's faults these alone"
     )
-    exhaust.add_arguments(parser)
+    model_check.add_arguments(parser)
 
 
 def seed_range(text: str) -> range:
@@ -88,48 +88,48 @@ def run(args: argparse.Namespace) -> int:
         CommandError: The options are incompatible.
     """
     if args.model_check or args.twins:
-        return exhaust.run(args)
+        return model_check.run(args)
     if (args.states, args.views, args.rounds) != (None, None, None):
         raise CommandError(
             "--states, --views and --rounds are for --model-check or --twins", exit_code=2
         )
-    if args.agents is not None and args.agents < LEAST_AGENTS:
+    if args.agents is not None and args.agents < MIN_AGENTS:
         raise CommandError(
-            f"--agents takes {LEAST_AGENTS} or more: three replicas tolerate no liar", exit_code=2
+            f"--agents takes {MIN_AGENTS} or more: three replicas tolerate no liar", exit_code=2
         )
-    objection = too_many(args.agents or 0, MOST_IN_A_STORM)
+    objection = swarm_size_error(args.agents or 0, MAX_SIMULATED_AGENTS)
     if objection:
         raise CommandError(f"--agents: {objection}", exit_code=2)
     seeds = args.seeds or SEEDS
     if args.trace or args.only is not None:
         if len(seeds) != 1:
             raise CommandError("--trace and --only are for one seed: --seeds N..N+1", exit_code=2)
-        return _one(seeds[0], args)
-    return _many(seeds, args)
+        return _simulate_one_seed(seeds[0], args)
+    return _simulate_seeds(seeds, args)
 
 
 # --- one seed ------------------------------------------------------------------------------------
 
 
-def _one(seed: int, args: argparse.Namespace) -> int:
+def _simulate_one_seed(seed: int, args: argparse.Namespace) -> int:
     n = size_of(seed, args.agents)
     tracer = Tracer(keep=True)
     played = play(seed, n, args.only, tracer)
     if args.trace:
         if args.trace.exists():
             raise CommandError(f"{args.trace} exists; name a new file", exit_code=2)
-        trace = Trace(args.trace)
+        trace = MessageTrace(args.trace)
         trace.add(tracer.events or [])
         trace.close()
         print(f"{len(tracer.events or [])} messages in {args.trace}")
-    _tell_scenario(Storm(n, (n - 1) // 3, seed).scenario, args.only)
+    _print_scenario(FaultSimulation(n, (n - 1) // 3, seed).scenario, args.only)
     print(f"trace {played.digest}")
     print(f"visited: {', '.join(played.marks) or 'nothing'}")
     print(f"VIOLATION: {played.violation}" if played.violation else "no violation")
     return int(bool(played.violation))
 
 
-def _tell_scenario(scenario: Scenario, only: frozenset[int] | None) -> None:
+def _print_scenario(scenario: Scenario, only: frozenset[int] | None) -> None:
     print(f"seed {scenario.seed}, n = {scenario.n}, f = {scenario.f}, faults and submissions:")
     for place, item in enumerate(scenario.items):
         if only is None or place in only:
@@ -139,24 +139,24 @@ def _tell_scenario(scenario: Scenario, only: frozenset[int] | None) -> None:
 # --- many seeds ----------------------------------------------------------------------------------
 
 
-def _many(seeds: range, args: argparse.Namespace) -> int:
+def _simulate_seeds(seeds: range, args: argparse.Namespace) -> int:
     started = time.monotonic()
-    coverage, failures, slowest = Coverage(), [], 0
+    coverage, failures, slowest = SimulationCoverage(), [], 0
     for played in _play_all(seeds, args.agents, args.minutes):
         coverage.add(played.marks)
         slowest = max(slowest, played.calm_ticks)
         if played.violation:
             failures.append(played)
-            _tell_failure(played)
+            _print_failure(played)
         _progress(coverage.seeds, len(failures), started, len(seeds) if not args.minutes else 0)
-        if len(failures) >= MOST_FAILURES:
+        if len(failures) >= MAX_FAILURES:
             break
     seconds = time.monotonic() - started
     print(
         f"{coverage.seeds} seeds, {len(failures)} violations, in {seconds:.1f} s "
         f"({coverage.seeds / seconds:.1f} seeds/s on {os.cpu_count()} cores)"
     )
-    print(f"slowest to decide after the storm: {slowest} ticks of {CALM_TICKS} allowed")
+    print(f"slowest to decide after the storm: {slowest} ticks of {RECOVERY_TICKS} allowed")
     print("seeds in which there was")
     print("\n".join(coverage.lines()))
     for played in failures[:1]:
@@ -164,9 +164,9 @@ def _many(seeds: range, args: argparse.Namespace) -> int:
     return int(bool(failures) or bool(coverage.below()))
 
 
-def _play_all(seeds: range, agents: int | None, minutes: float | None) -> Iterator[Played]:
+def _play_all(seeds: range, agents: int | None, minutes: float | None) -> Iterator[SeedResult]:
     """Simulate the seeds in parallel and yield each result as it arrives."""
-    for chunk in spread(partial(_play_chunk, agents), _chunks(seeds, minutes)):
+    for chunk in parallel_map(partial(_play_chunk, agents), _chunks(seeds, minutes)):
         yield from chunk
 
 
@@ -180,7 +180,7 @@ def _chunks(seeds: range, minutes: float | None) -> Iterator[tuple[int, ...]]:
             return
 
 
-def _play_chunk(agents: int | None, seeds: tuple[int, ...]) -> list[Played]:
+def _play_chunk(agents: int | None, seeds: tuple[int, ...]) -> list[SeedResult]:
     return [play(seed, size_of(seed, agents)) for seed in seeds]
 
 
@@ -195,20 +195,20 @@ def _progress(done: int, failed: int, started: float, total: int) -> None:
 # --- a failing seed ------------------------------------------------------------------------------
 
 
-def _command(played: Played, only: frozenset[int] | None = None) -> str:
+def _command(played: SeedResult, only: frozenset[int] | None = None) -> str:
     chosen = ",".join(map(str, sorted(only))) or "none" if only is not None else ""
     rest = f" --only {chosen}" if chosen else ""
     seeds = f"{played.seed}..{played.seed + 1}"
     return f"main.py simulate --seeds {seeds} --agents {played.n}{rest} --trace {played.seed}.trace"
 
 
-def _tell_failure(played: Played) -> None:
+def _print_failure(played: SeedResult) -> None:
     print(f"seed {played.seed}, n = {played.n}: {played.violation}")
     print(f"  repeat: {_command(played)}", flush=True)
 
 
-def _shrink(played: Played) -> None:
-    scenario = Storm(played.n, (played.n - 1) // 3, played.seed).scenario
+def _shrink(played: SeedResult) -> None:
+    scenario = FaultSimulation(played.n, (played.n - 1) // 3, played.seed).scenario
     kind = played.violation.partition(":")[0]
 
     def fails(kept: frozenset[int]) -> bool:
@@ -218,5 +218,5 @@ def _shrink(played: Played) -> None:
     kept = shrink(len(scenario.items), fails)
     again = play(played.seed, played.n, kept)
     print(f"with {len(kept)} of them: {again.violation}")
-    _tell_scenario(scenario, kept)
+    _print_scenario(scenario, kept)
     print(f"  repeat: {_command(played, kept)}")

@@ -5,26 +5,26 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from chaos.drill.measurement import RunRecord
-from lab.comparison.resilience import Score
-from lab.comparison.run_store import KeptRun, Setting
-from lab.comparison.schedule import POLICIES, Cell
+from lab.comparison.resilience import ResilienceScore
+from lab.comparison.run_store import ComparisonSettings, StoredRun
+from lab.comparison.schedule import POLICIES, ComparisonRunKey
 
 
-class Comparison(msgspec.Struct, frozen=True):
+class ResponderComparison(msgspec.Struct, frozen=True):
     """All runs, settings and scores from which a comparison report is built."""
 
-    runs: Mapping[Cell, KeptRun]
-    asked: Sequence[Cell]
+    runs: Mapping[ComparisonRunKey, StoredRun]
+    asked: Sequence[ComparisonRunKey]
     """The runs that were requested, whether completed or not."""
-    setting: Setting
+    setting: ComparisonSettings
     machine: Mapping[str, str | int | float]
-    score: Score | None
+    score: ResilienceScore | None
     """The resilience score, or None if the swarm was not among the responders."""
     unsupported: tuple[str, ...] = ()
     """Experiments that cannot run on this machine, each with its missing requirement."""
 
     @property
-    def cells(self) -> list[Cell]:
+    def cells(self) -> list[ComparisonRunKey]:
         """All requested or completed runs, sorted by experiment and seed, with the swarm first."""
         return sorted(
             {*self.asked, *self.runs},

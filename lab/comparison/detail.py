@@ -2,24 +2,30 @@
 
 from collections.abc import Iterator, Mapping
 
-from engine.incidents.postmortem.blocks import Block, Items, Paragraph, Proofs, Table
-from engine.remediation.orchestrators.discovered import counted
-from lab.comparison.prevention import WITH, left_alone, pairs_of
-from lab.comparison.resilience import Score
-from lab.comparison.run_store import KeptRun
-from lab.comparison.schedule import Cell
+from engine.incidents.postmortem.blocks import (
+    AttachmentsBlock,
+    Block,
+    ListBlock,
+    Paragraph,
+    TableBlock,
+)
+from engine.remediation.orchestrators.discovered import pluralize
+from lab.comparison.prevention import WITH, pairs_of, summarize_fault_free_runs
+from lab.comparison.resilience import ResilienceScore
+from lab.comparison.run_store import StoredRun
+from lab.comparison.schedule import ComparisonRunKey
 
-MOST_LOSSES = 10
+MAX_LOSSES = 10
 
 
-def prevention(runs: Mapping[Cell, KeptRun]) -> Iterator[Block]:
+def prevention(runs: Mapping[ComparisonRunKey, StoredRun]) -> Iterator[Block]:
     """Yield the section on prevented outages and on the swarm's actions in fault-free runs."""
     records = {cell: run.record for cell, run in runs.items()}
     pairs = pairs_of(records)
     due = [pair for pair in pairs if pair.broke_without_s is not None]
     if due:
         prevented = [pair for pair in due if pair.prevented]
-        said = f"{counted(len(due), 'slow fault')} hurt customers without the swarm; it prevented {len(prevented)}."
+        said = f"{pluralize(len(due), 'slow fault')} hurt customers without the swarm; it prevented {len(prevented)}."
         if prevented:
             warned = sum(pair.warned_before for pair in prevented)
             said += f" Before {warned} of these its log held a warning."
@@ -33,29 +39,29 @@ def prevention(runs: Mapping[Cell, KeptRun]) -> Iterator[Block]:
             "Nothing can be said yet: it takes the same slow fault with the policies swarm and off."
         )
     if pairs:
-        yield Table(
+        yield TableBlock(
             ("fault", "seed", "without the swarm", "with it", "warned", "result"),
             tuple(
                 (
                     pair.experiment,
                     str(pair.seed),
-                    _hurt(pair.broke_without_s),
-                    _hurt(pair.broke_with_s),
-                    "no" if pair.warned_s is None else f"after {seconds_in_words(pair.warned_s)}",
+                    _format_impact(pair.broke_without_s),
+                    _format_impact(pair.broke_with_s),
+                    "no" if pair.warned_s is None else f"after {format_seconds(pair.warned_s)}",
                     pair.in_words,
                 )
                 for pair in pairs
             ),
         )
-    alone = left_alone(records.values())
+    alone = summarize_fault_free_runs(records.values())
     if alone.runs:
         yield Paragraph(
-            f"Where nothing was broken ({counted(alone.runs, 'run')}), the swarm took {counted(alone.actions, 'needless action')} "
-            f"and warned in {counted(alone.warnings, 'run')}."
+            f"Where nothing was broken ({pluralize(alone.runs, 'run')}), the swarm took {pluralize(alone.actions, 'needless action')} "
+            f"and warned in {pluralize(alone.warnings, 'run')}."
         )
 
 
-def resilience(score: Score | None) -> Iterator[Block]:
+def resilience(score: ResilienceScore | None) -> Iterator[Block]:
     """Yield the section with the resilience score and its largest deductions."""
     if score is None:
         return
@@ -64,20 +70,20 @@ def resilience(score: Score | None) -> Iterator[Block]:
     )
     if score.losses:
         rows = tuple(
-            (f"{it.points:.1f}", it.experiment, it.what) for it in score.losses[:MOST_LOSSES]
+            (f"{it.points:.1f}", it.experiment, it.what) for it in score.losses[:MAX_LOSSES]
         )
-        yield Table(("points lost", "fault", "what did not hold"), rows)
-        rest = score.losses[MOST_LOSSES:]
+        yield TableBlock(("points lost", "fault", "what did not hold"), rows)
+        rest = score.losses[MAX_LOSSES:]
         if rest:
             points = sum(it.points for it in rest)
             yield Paragraph(f"{len(rest)} smaller losses cost {points:.1f} points more.")
 
 
-def one_run(run: KeptRun, *, embed: bool) -> Iterator[Block]:
+def one_run(run: StoredRun, *, embed: bool) -> Iterator[Block]:
     """Yield the timeline of one run and the commands that verify it."""
     if run.steps:
         rows = tuple((f"{it.at_s:.1f}", it.who, it.text) for it in run.steps)
-        yield Table(("s", "who", "what"), rows)
+        yield TableBlock(("s", "who", "what"), rows)
     elif run.record.carried_out:
         yield Paragraph("Nothing was broken, and nobody did anything.")
     if run.tried_before:
@@ -86,7 +92,7 @@ def one_run(run: KeptRun, *, embed: bool) -> Iterator[Block]:
         return
     ledger = run.record.ledger
     folder = ledger.rpartition("/")[0]
-    yield Items(
+    yield ListBlock(
         (
             ("Check the ledger:", f"main.py verify {ledger}"),
             ("Read what happened:", f"main.py incident show --ledger {ledger}"),
@@ -98,13 +104,13 @@ def one_run(run: KeptRun, *, embed: bool) -> Iterator[Block]:
         )
     )
     if embed and run.certificates:
-        yield Proofs(run.certificates)
+        yield AttachmentsBlock(run.certificates)
 
 
-def seconds_in_words(seconds: float) -> str:
+def format_seconds(seconds: float) -> str:
     """Format a duration, such as ``2.7 s``."""
     return f"{seconds:.1f} s"
 
 
-def _hurt(at_s: float | None) -> str:
-    return "nobody noticed" if at_s is None else f"failed after {seconds_in_words(at_s)}"
+def _format_impact(at_s: float | None) -> str:
+    return "nobody noticed" if at_s is None else f"failed after {format_seconds(at_s)}"

@@ -12,11 +12,11 @@ import msgspec
 
 from chaos.drill.measurement import RunRecord
 from lab.comparison.survival import (
-    Lasted,
-    interval,
+    ObservedDuration,
+    bootstrap_interval,
     kaplan_meier,
     restricted_mean,
-    within,
+    survival_quantile,
 )
 
 SEED = 1
@@ -31,7 +31,7 @@ STEPS = (
 SERVED_AGAIN = "served again"
 
 
-class Summary(msgspec.Struct, frozen=True):
+class ResponderSummary(msgspec.Struct, frozen=True):
     """Statistics of one responder over several runs."""
 
     runs: int
@@ -51,60 +51,62 @@ class Summary(msgspec.Struct, frozen=True):
     lost: int
 
 
-def counts(record: RunRecord) -> bool:
+def is_valid_run(record: RunRecord) -> bool:
     """Check whether a run is valid: it was executed and its fault took effect."""
     return record.carried_out and record.took_effect
 
 
-def outage_of(record: RunRecord, cap_s: float) -> Lasted | None:
+def outage_of(record: RunRecord, cap_s: float) -> ObservedDuration | None:
     """Return a run's outage duration, or None if it had no fault or no permitted repair."""
-    if record.target is None or not counts(record):
+    if record.target is None or not is_valid_run(record):
         return None
     if record.to_hand_over and not record.recovered:
         return None  # No responder could have fixed this fault.
-    if unhurt(record):
-        return Lasted(0.0, over=True)
+    if had_no_impact(record):
+        return ObservedDuration(0.0, over=True)
     return _since_impact(record, record.recover_s, cap_s)
 
 
-def unhurt(record: RunRecord) -> bool:
+def had_no_impact(record: RunRecord) -> bool:
     """Check whether a run ended with its fault still active but no customer affected."""
     return (
-        counts(record)
+        is_valid_run(record)
         and record.target is not None
         and record.impact_s is None
         and not record.recovered
     )
 
 
-def _since_impact(record: RunRecord, at_s: float | None, cap_s: float) -> Lasted:
+def _since_impact(record: RunRecord, at_s: float | None, cap_s: float) -> ObservedDuration:
     """Return the time from the first failed request to ``at_s``, or 0 if none failed earlier."""
     if at_s is None:
-        return Lasted(cap_s, over=False)
+        return ObservedDuration(cap_s, over=False)
     impact_s = at_s if record.impact_s is None else record.impact_s
-    return Lasted(min(cap_s, max(0.0, at_s - impact_s)), over=True)
+    return ObservedDuration(min(cap_s, max(0.0, at_s - impact_s)), over=True)
 
 
-def outages(records: Iterable[RunRecord], cap_s: float) -> list[Lasted]:
+def outages(records: Iterable[RunRecord], cap_s: float) -> list[ObservedDuration]:
     """Return the outage duration of each run that had a fault."""
     found = (outage_of(record, cap_s) for record in records)
     return [it for it in found if it is not None]
 
 
-def summary_of(records: Sequence[RunRecord], cap_s: float) -> Summary | None:
+def summary_of(records: Sequence[RunRecord], cap_s: float) -> ResponderSummary | None:
     """Summarize one responder's runs. Return None if no run is valid."""
-    told = [record for record in records if counts(record)]
+    told = [record for record in records if is_valid_run(record)]
     if not told:
         return None
     lasted = outages(told, cap_s)
     curve = kaplan_meier(lasted)
-    low_s, high_s = interval([it.seconds for it in lasted], fmean, SEED) if lasted else (0.0, 0.0)
-    return Summary(
+    low_s, high_s = (
+        bootstrap_interval([it.seconds for it in lasted], fmean, SEED) if lasted else (0.0, 0.0)
+    )
+    return ResponderSummary(
         runs=len(told),
         faults=len(lasted),
         recovered=sum(it.over for it in lasted),
-        median_s=within(curve, 0.5),
-        most_s=within(curve, 0.9),
+        median_s=survival_quantile(curve, 0.5),
+        most_s=survival_quantile(curve, 0.9),
         mean_s=restricted_mean(curve, cap_s) if lasted else 0.0,
         mean_from_s=low_s,
         mean_to_s=high_s,
@@ -113,7 +115,7 @@ def summary_of(records: Sequence[RunRecord], cap_s: float) -> Summary | None:
     )
 
 
-def steps_of(records: Iterable[RunRecord], cap_s: float) -> dict[str, list[Lasted]]:
+def steps_of(records: Iterable[RunRecord], cap_s: float) -> dict[str, list[ObservedDuration]]:
     """Return, for each response stage, the time from first impact to that stage in each run.
 
     A stage reached before any request failed counts as 0. A stage that no run reached is omitted.
@@ -127,7 +129,7 @@ def steps_of(records: Iterable[RunRecord], cap_s: float) -> dict[str, list[Laste
     return {name: lasted for name, lasted in steps.items() if any(it.over for it in lasted)}
 
 
-class Ratio(msgspec.Struct, frozen=True):
+class OutageRatio(msgspec.Struct, frozen=True):
     """The ratio of two responders' outage durations on the same faults, with its interval."""
 
     times: float
@@ -136,7 +138,9 @@ class Ratio(msgspec.Struct, frozen=True):
     pairs: int
 
 
-def ratio_of(ours: Iterable[RunRecord], theirs: Iterable[RunRecord], cap_s: float) -> Ratio | None:
+def ratio_of(
+    ours: Iterable[RunRecord], theirs: Iterable[RunRecord], cap_s: float
+) -> OutageRatio | None:
     """Divide the mean outage of ``ours`` by that of ``theirs`` on their shared faults.
 
     Return None if there are no shared faults or ``theirs`` had no downtime.
@@ -155,10 +159,10 @@ def ratio_of(ours: Iterable[RunRecord], theirs: Iterable[RunRecord], cap_s: floa
 
     if not pairs or not any(yours for _, yours in pairs):
         return None
-    return Ratio(times(pairs), *interval(pairs, times, SEED), len(pairs))
+    return OutageRatio(times(pairs), *bootstrap_interval(pairs, times, SEED), len(pairs))
 
 
-def failure_in_words(record: RunRecord, cap_s: float) -> str:
+def describe_failure(record: RunRecord, cap_s: float) -> str:
     """Return a description of what went wrong in a run, or an empty string if nothing did."""
     outage = outage_of(record, cap_s)
     said = [NOT_RECOVERED] if outage is not None and not outage.over else []

@@ -6,15 +6,15 @@ from pathlib import Path
 import msgspec
 
 from chaos.drill.experiment_files import ExperimentFile
-from chaos.drill.experiments import catalogue, files
+from chaos.drill.experiments import experiment_files_by_name, list_experiments
 from engine.core.io.files import replace_file
 from engine.incidents.postmortem import as_html, as_markdown
-from engine.incidents.postmortem.escaping import markdown
-from lab.comparison.comparison import Comparison
-from lab.comparison.report import Report
+from engine.incidents.postmortem.escaping import escape_markdown
+from lab.comparison.comparison import ResponderComparison
+from lab.comparison.report import ComparisonReport
 from lab.comparison.resilience import Weights, read_weights, score_of
-from lab.comparison.run_store import KeptRuns, Setting
-from lab.comparison.schedule import Cell
+from lab.comparison.run_store import ComparisonRunStore, ComparisonSettings
+from lab.comparison.schedule import ComparisonRunKey
 
 HTML, MARKDOWN = "report.html", "report.md"
 TITLE = "Who repairs best"
@@ -24,9 +24,9 @@ PAGE = as_html.PAGE.replace("{style}", "{style}\nbody {{ max-width: 72rem }}").r
 
 
 def write_pages(
-    kept: KeptRuns,
-    asked: Sequence[Cell],
-    setting: Setting,
+    kept: ComparisonRunStore,
+    asked: Sequence[ComparisonRunKey],
+    setting: ComparisonSettings,
     machine: Mapping[str, str | int | float],
 ) -> Path:
     """Write both reports to the comparison's directory and return the path of the HTML file.
@@ -35,9 +35,9 @@ def write_pages(
         Malformed: The weights of the resilience score cannot be read.
     """
     runs = {run.cell: run for run in kept}
-    known = catalogue()
+    known = list_experiments()
     unsupported = tuple(f"{it.name} (needs {it.lacks})" for it in known if it.lacks)
-    comparison = Comparison(runs, asked, setting, machine, None, unsupported)
+    comparison = ResponderComparison(runs, asked, setting, machine, None, unsupported)
     if "swarm" in comparison.policies:
         swarm = [cell for cell in comparison.cells if cell.policy == "swarm"]
         possible = [it.name for it in known if not it.lacks]
@@ -50,9 +50,9 @@ def write_pages(
             ]
             for name in names
         }
-        score = score_of(names, records, with_weights(read_weights(), files()))
+        score = score_of(names, records, with_weights(read_weights(), experiment_files_by_name()))
         comparison = msgspec.structs.replace(comparison, score=score)
-    report = Report(comparison)
+    report = ComparisonReport(comparison)
     page = kept.folder / HTML
     replace_file(page, html(report))
     replace_file(kept.folder / MARKDOWN, text(report))
@@ -65,7 +65,7 @@ def with_weights(weights: Weights, known: Mapping[str, ExperimentFile]) -> Weigh
     return msgspec.structs.replace(weights, experiments={**own, **weights.experiments})
 
 
-def html(report: Report) -> str:
+def html(report: ComparisonReport) -> str:
     """Render the report as a self-contained HTML page. No I/O."""
     parts = (
         f"<h2>{as_html.text(title)}</h2>\n{as_html.render(blocks)}"
@@ -79,10 +79,10 @@ def html(report: Report) -> str:
     )
 
 
-def text(report: Report) -> str:
+def text(report: ComparisonReport) -> str:
     """Render the report as Markdown. No I/O."""
     parts = (
-        f"## {markdown(title)}\n\n{as_markdown.render(blocks)}"
+        f"## {escape_markdown(title)}\n\n{as_markdown.render(blocks)}"
         for title, blocks in report.sections(embed=False)
     )
-    return "\n\n".join([f"# {TITLE}", f"**{markdown(report.summary())}**", *parts]) + "\n"
+    return "\n\n".join([f"# {TITLE}", f"**{escape_markdown(report.summary())}**", *parts]) + "\n"

@@ -9,13 +9,13 @@ from collections.abc import Iterable, Mapping
 import msgspec
 
 from chaos.drill.measurement import RunRecord
-from lab.comparison.figures import counts
-from lab.comparison.schedule import Cell
+from lab.comparison.figures import is_valid_run
+from lab.comparison.schedule import ComparisonRunKey
 
 WITH, WITHOUT = "swarm", "off"
 
 
-class Pair(msgspec.Struct, frozen=True):
+class PreventionPair(msgspec.Struct, frozen=True):
     """Results of one slow fault with and without the swarm. Times are seconds since its start."""
 
     experiment: str
@@ -47,7 +47,7 @@ class Pair(msgspec.Struct, frozen=True):
         return "nothing to prevent" if self.broke_with_s is None else "only the swarm's run broke"
 
 
-class LeftAlone(msgspec.Struct, frozen=True):
+class FaultFreeSummary(msgspec.Struct, frozen=True):
     """The swarm's actions and warnings in runs without a fault."""
 
     runs: int
@@ -56,26 +56,28 @@ class LeftAlone(msgspec.Struct, frozen=True):
     """Number of runs with a forecast in the log."""
 
 
-def pairs_of(records: Mapping[Cell, RunRecord]) -> list[Pair]:
+def pairs_of(records: Mapping[ComparisonRunKey, RunRecord]) -> list[PreventionPair]:
     """Return all pairs of runs with and without the swarm in which both runs are valid."""
     pairs = []
     for cell in sorted(records):
         ours = records[cell]
-        theirs = records.get(Cell(cell.experiment, cell.seed, WITHOUT))
+        theirs = records.get(ComparisonRunKey(cell.experiment, cell.seed, WITHOUT))
         # ``prevented`` is set only for faults that can be predicted.
         if cell.policy != WITH or ours.prevented is None or theirs is None:
             continue
-        if counts(ours) and counts(theirs):
+        if is_valid_run(ours) and is_valid_run(theirs):
             pairs.append(
-                Pair(cell.experiment, cell.seed, theirs.impact_s, ours.impact_s, ours.warned_s)
+                PreventionPair(
+                    cell.experiment, cell.seed, theirs.impact_s, ours.impact_s, ours.warned_s
+                )
             )
     return pairs
 
 
-def left_alone(records: Iterable[RunRecord]) -> LeftAlone:
+def summarize_fault_free_runs(records: Iterable[RunRecord]) -> FaultFreeSummary:
     """Count the swarm's actions and warnings in fault-free runs, where any action is wrong."""
-    quiet = [it for it in records if it.policy == WITH and it.target is None and counts(it)]
-    return LeftAlone(
+    quiet = [it for it in records if it.policy == WITH and it.target is None and is_valid_run(it)]
+    return FaultFreeSummary(
         runs=len(quiet),
         actions=sum(it.needless_actions for it in quiet),
         warnings=sum(it.warned_s is not None for it in quiet),

@@ -2,25 +2,32 @@
 
 from collections.abc import Callable, Iterable, Iterator
 
-from engine.incidents.postmortem.blocks import Block, Folded, Line, Paragraph, Plot, Table
-from engine.incidents.postmortem.wording import listed
-from engine.remediation.orchestrators.discovered import counted
-from lab.comparison.comparison import Comparison
-from lab.comparison.detail import one_run, prevention, resilience, seconds_in_words
+from engine.incidents.postmortem.blocks import (
+    Block,
+    CollapsibleBlock,
+    Paragraph,
+    Plot,
+    PlotLine,
+    TableBlock,
+)
+from engine.incidents.postmortem.wording import join_with_and
+from engine.remediation.orchestrators.discovered import pluralize
+from lab.comparison.comparison import ResponderComparison
+from lab.comparison.detail import format_seconds, one_run, prevention, resilience
 from lab.comparison.figures import (
-    Summary,
-    failure_in_words,
+    ResponderSummary,
+    describe_failure,
+    had_no_impact,
     outages,
     ratio_of,
     steps_of,
     summary_of,
-    unhurt,
 )
-from lab.comparison.run_store import KeptRun
-from lab.comparison.schedule import Cell, missing
-from lab.comparison.survival import kaplan_meier, share_at, within
+from lab.comparison.run_store import StoredRun
+from lab.comparison.schedule import ComparisonRunKey, missing
+from lab.comparison.survival import kaplan_meier, share_at, survival_quantile
 
-WHO = {
+RESPONDER_LABELS = {
     "swarm": "swarm: agents that agree on a repair",
     "rulebook": "rulebook: a list with all of the swarm's repairs",
     "runbook": "runbook: a script that the probe pages",
@@ -31,14 +38,14 @@ NONE = "–"
 MISSING = "missing"
 POINTS = 240
 """Number of evenly spaced points per curve, enough for steps to look vertical."""
-BUSY = 1.5
+HIGH_LOAD_PER_CORE = 1.5
 """Load average per core above which timings are unreliable."""
 
 
-class Report:
+class ComparisonReport:
     """Builder of the report sections for one comparison."""
 
-    def __init__(self, comparison: Comparison) -> None:
+    def __init__(self, comparison: ResponderComparison) -> None:
         """Compute each responder's summary from ``comparison``."""
         self._all = comparison
         self._cap_s = comparison.setting.cap_s
@@ -73,11 +80,11 @@ class Report:
         if not told:
             return f"No run with a fault is there yet. {self._gap()}".strip()
         shares = [f"{it.recovered} of {it.faults} with {name}" for name, it in told.items()]
-        said = [f"Faults after which customers were served again: {listed(shares)}."]
+        said = [f"Faults after which customers were served again: {join_with_and(shares)}."]
         swarm = told.get("swarm")
         if swarm is not None and swarm.median_s is not None:
             said.append(
-                f"With swarm, half of these outages were over within {seconds_in_words(swarm.median_s)}."
+                f"With swarm, half of these outages were over within {format_seconds(swarm.median_s)}."
             )
         return " ".join([*said, self._gap()]).strip()
 
@@ -99,7 +106,7 @@ class Report:
             "orders lost",
             "runs",
         )
-        yield Table(titles, tuple(self._responder(it) for it in self._all.policies))
+        yield TableBlock(titles, tuple(self._responder(it) for it in self._all.policies))
         yield from self._curves("Customers still not served, since the first request failed", None)
         yield from self._ratios()
 
@@ -107,13 +114,15 @@ class Report:
         found = self._summaries[policy]
         asked = sum(cell.policy == policy for cell in self._all.cells)
         if found is None:
-            return (WHO[policy], *(MISSING,) * 6, f"0 of {asked}")
+            return (RESPONDER_LABELS[policy], *(MISSING,) * 6, f"0 of {asked}")
         times = (NONE,) * 3
         if found.faults:
-            mean = f"{seconds_in_words(found.mean_s)} ({found.mean_from_s:.1f} to {found.mean_to_s:.1f})"
+            mean = (
+                f"{format_seconds(found.mean_s)} ({found.mean_from_s:.1f} to {found.mean_to_s:.1f})"
+            )
             times = (self._time(found.median_s), self._time(found.most_s), mean)
         return (
-            WHO[policy],
+            RESPONDER_LABELS[policy],
             f"{found.recovered} of {found.faults}",
             *times,
             str(found.needless),
@@ -122,7 +131,7 @@ class Report:
         )
 
     def _time(self, seconds: float | None) -> str:
-        return f"over {self._cap_s:g} s" if seconds is None else seconds_in_words(seconds)
+        return f"over {self._cap_s:g} s" if seconds is None else format_seconds(seconds)
 
     def _curves(self, title: str, experiment: str | None) -> Iterator[Block]:
         lines = []
@@ -132,7 +141,7 @@ class Report:
                 curve = kaplan_meier(lasted)
                 times = (self._cap_s * place / POINTS for place in range(POINTS + 1))
                 points = ((round(1_000 * at), round(1_000 * share_at(curve, at))) for at in times)
-                lines.append(Line(policy, tuple(points)))
+                lines.append(PlotLine(policy, tuple(points)))
         if lines:
             yield Plot(title, tuple(lines))
 
@@ -154,10 +163,10 @@ class Report:
         policies = self._all.policies
         names = list(dict.fromkeys(cell.experiment for cell in self._all.cells))
         rows = tuple((name, *(self._fault(name, policy) for policy in policies)) for name in names)
-        yield Table(("fault", *policies), rows)
+        yield TableBlock(("fault", *policies), rows)
         curves = [block for name in names for block in self._curves(name, name)]
         if curves:
-            yield Folded("Curves of each fault", tuple(curves))
+            yield CollapsibleBlock("Curves of each fault", tuple(curves))
 
     def _fault(self, experiment: str, policy: str) -> str:
         asked = [
@@ -176,8 +185,8 @@ class Report:
         gap = len(asked) - found.runs
         return f"{self._outcome(found)}{f'; {gap} missing' if gap else ''}"
 
-    def _outcome(self, found: Summary) -> str:
-        needless = counted(found.needless, "needless action") if found.needless else ""
+    def _outcome(self, found: ResponderSummary) -> str:
+        needless = pluralize(found.needless, "needless action") if found.needless else ""
         if not found.faults:
             return needless or "left alone"
         time = f"{found.recovered} of {found.faults}"
@@ -191,10 +200,10 @@ class Report:
             for step, lasted in steps_of(self._all.of(policy), self._cap_s).items():
                 curve = kaplan_meier(lasted)
                 reached = f"{sum(it.over for it in lasted)} of {len(lasted)}"
-                times = (self._time(within(curve, share)) for share in (0.5, 0.9))
+                times = (self._time(survival_quantile(curve, share)) for share in (0.5, 0.9))
                 rows.append((policy, step, reached, *times))
         if rows:
-            yield Table(
+            yield TableBlock(
                 ("responder", "step", "faults", "half within", "9 of 10 within"), tuple(rows)
             )
             yield Paragraph(
@@ -205,23 +214,23 @@ class Report:
     def _failures(self) -> Iterator[Block]:
         rows = []
         for cell, run in self._told():
-            why = failure_in_words(run.record, self._cap_s)
+            why = describe_failure(run.record, self._cap_s)
             if not run.record.carried_out:
                 why = f"missing, since it was not carried out: {why}"
             if why:
                 rows.append((cell.experiment, str(cell.seed), cell.policy, why))
         if rows:
-            yield Table(("fault", "seed", "responder", "why"), tuple(rows))
+            yield TableBlock(("fault", "seed", "responder", "why"), tuple(rows))
         else:
             yield Paragraph("Nothing: all runs so far went as they should.")
         if self._gap():
             yield Paragraph(self._gap())
         if self._all.unsupported:
             yield Paragraph(
-                f"Not supported on this machine: {listed(list(self._all.unsupported))}."
+                f"Not supported on this machine: {join_with_and(list(self._all.unsupported))}."
             )
 
-    def _told(self) -> list[tuple[Cell, KeptRun]]:
+    def _told(self) -> list[tuple[ComparisonRunKey, StoredRun]]:
         """Return all stored runs, with the runs for the same fault next to each other."""
         return [(cell, self._all.runs[cell]) for cell in self._all.cells if cell in self._all.runs]
 
@@ -229,9 +238,11 @@ class Report:
 
     def _runs(self, embed: bool) -> Iterator[Block]:
         for cell, run in self._told():
-            why = failure_in_words(run.record, self._cap_s)
+            why = describe_failure(run.record, self._cap_s)
             title = f"{'✖' if why else '✓'} {cell.experiment}, seed {cell.seed}, {cell.policy}"
-            yield Folded(f"{title}: {why or 'all as it should'}", tuple(one_run(run, embed=embed)))
+            yield CollapsibleBlock(
+                f"{title}: {why or 'all as it should'}", tuple(one_run(run, embed=embed))
+            )
 
     # --- methodology ------------------------------------------------------------------------------
 
@@ -247,10 +258,10 @@ class Report:
             "seeded resamples: with few runs it says little. A missing run counts for nobody, "
             "but in the resilience score."
         )
-        early = [run.record for run in self._all.runs.values() if unhurt(run.record)]
+        early = [run.record for run in self._all.runs.values() if had_no_impact(run.record)]
         if early:
             yield Paragraph(
-                f"{counted(len(early), 'run')} ended with the fault still in, before any customer had noticed, and count as an outage "
+                f"{pluralize(len(early), 'run')} ended with the fault still in, before any customer had noticed, and count as an outage "
                 "of 0 s, whoever responded; a larger --cap shows what comes later."
             )
         loads = [run.load for run in self._all.runs.values()]
@@ -258,6 +269,6 @@ class Report:
         text = f"{machine.get('system', '')}, Python {machine.get('python', '')}, {cores} cores"
         if loads:
             text += f"; load average when the runs began: {min(loads):.1f} to {max(loads):.1f}"
-            if max(loads) > BUSY * cores:
+            if max(loads) > HIGH_LOAD_PER_CORE * cores:
                 text += ". The machine was busy with other work: take the times as upper bounds"
         yield Paragraph(f"{text}.")

@@ -7,13 +7,13 @@ import msgspec
 
 from chaos.drill.measurement import RunRecord
 from engine.core.codec import Malformed
-from engine.core.io.toml_files import tables_in
+from engine.core.io.toml_files import read_toml
 
 WEIGHTS = Path(__file__).resolve().parents[2] / "assets" / "resilience.toml"
 NOT_RUN = "not run"
 
 
-class Held(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class RequirementWeights(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The weight of each requirement in the resilience score."""
 
     effect_proven: float
@@ -28,7 +28,7 @@ class Held(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class Weights(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The weights of requirements and experiments in the resilience score."""
 
-    held: Held
+    held: RequirementWeights
     experiments: dict[str, float] = {}
     """Weights of the experiments that differ from the default of 1."""
 
@@ -41,7 +41,7 @@ class Loss(msgspec.Struct, frozen=True):
     points: float
 
 
-class Score(msgspec.Struct, frozen=True):
+class ResilienceScore(msgspec.Struct, frozen=True):
     """The resilience score with its deductions."""
 
     points: float
@@ -56,7 +56,7 @@ def read_weights(path: Path = WEIGHTS) -> Weights:
         Malformed: The file cannot be read or has an invalid weight.
     """
     try:
-        weights = msgspec.convert(tables_in(path), Weights)
+        weights = msgspec.convert(read_toml(path), Weights)
     except (OSError, msgspec.ValidationError) as error:
         raise Malformed(f"{path}: {error}") from None
     given = {**msgspec.structs.asdict(weights.held), **weights.experiments}
@@ -72,7 +72,7 @@ def score_of(
     experiments: Sequence[str],
     runs: Mapping[str, Sequence[RunRecord | None]],
     weights: Weights,
-) -> Score:
+) -> ResilienceScore:
     """Compute the swarm's resilience score.
 
     Args:
@@ -91,23 +91,23 @@ def score_of(
                 lost[name, what] = lost.get((name, what), 0.0) + cost
     losses = [Loss(name, what, points) for (name, what), points in lost.items() if points > 0]
     losses.sort(key=lambda it: (-it.points, it.experiment, it.what))
-    return Score(max(0.0, 100 - sum(lost.values())), tuple(losses))
+    return ResilienceScore(max(0.0, 100 - sum(lost.values())), tuple(losses))
 
 
-def _missed(record: RunRecord | None, held: Held) -> Iterable[tuple[str, float]]:
+def _missed(record: RunRecord | None, held: RequirementWeights) -> Iterable[tuple[str, float]]:
     """Return each requirement that a run missed, with its share of the run's total weight."""
     if record is None or not record.carried_out:
         return [(NOT_RUN, 1.0)]
-    asked = {name: getattr(held, name) for name in _answers(record)}
+    asked = {name: getattr(held, name) for name in _requirements_met(record)}
     whole = sum(asked.values()) or 1.0
     return [
         (name.replace("_", " "), asked[name] / whole)
-        for name, answer in _answers(record).items()
+        for name, answer in _requirements_met(record).items()
         if not answer
     ]
 
 
-def _answers(record: RunRecord) -> dict[str, bool]:
+def _requirements_met(record: RunRecord) -> dict[str, bool]:
     """Return whether each requirement that applies to this run was met."""
     always = {
         # Without any acknowledged customer order, the absence of lost orders proves nothing.

@@ -9,8 +9,8 @@ import msgspec
 
 from chaos.drill.measurement import RunRecord
 from engine.core.codec import Malformed
-from engine.core.io.files import replace_file, whole_folder
-from lab.comparison.schedule import Cell
+from engine.core.io.files import atomic_directory, replace_file
+from lab.comparison.schedule import ComparisonRunKey
 
 SETTING = "series.json"
 RUNS = "runs"
@@ -18,7 +18,7 @@ RUN = "run.json"
 LEDGER = "ledger.sqlite"
 
 
-class Setting(msgspec.Struct, frozen=True):
+class ComparisonSettings(msgspec.Struct, frozen=True):
     """The settings that all runs of a comparison share."""
 
     cap_s: float
@@ -26,7 +26,7 @@ class Setting(msgspec.Struct, frozen=True):
     against_swarm: str | None = None
 
 
-class Step(msgspec.Struct, frozen=True):
+class RunTimelineStep(msgspec.Struct, frozen=True):
     """One line of a run's timeline."""
 
     at_s: float
@@ -35,7 +35,7 @@ class Step(msgspec.Struct, frozen=True):
     text: str
 
 
-class KeptRun(msgspec.Struct, frozen=True):
+class StoredRun(msgspec.Struct, frozen=True):
     """A stored run with all the data that the report needs."""
 
     record: RunRecord
@@ -43,34 +43,34 @@ class KeptRun(msgspec.Struct, frozen=True):
     """Wall-clock duration of the run, including fleet startup and shutdown."""
     load: float
     """The machine's load average when the run started."""
-    steps: tuple[Step, ...] = ()
+    steps: tuple[RunTimelineStep, ...] = ()
     certificates: tuple[tuple[str, str], ...] = ()
     """Name and content of each certificate file, which ``main.py verify`` can check."""
     tried_before: tuple[str, ...] = ()
     """The reasons why earlier attempts at this run were invalid."""
 
     @property
-    def cell(self) -> Cell:
+    def cell(self) -> ComparisonRunKey:
         """The run's key: experiment, seed and responder."""
-        return Cell(self.record.experiment, self.record.seed, self.record.policy)
+        return ComparisonRunKey(self.record.experiment, self.record.seed, self.record.policy)
 
 
-def name_of(cell: Cell) -> str:
+def name_of(cell: ComparisonRunKey) -> str:
     """Return the directory name for a run."""
     return f"{cell.experiment}-{cell.seed}-{cell.policy}"
 
 
-class KeptRuns:
+class ComparisonRunStore:
     """The directory that stores the runs of one comparison."""
 
-    def __init__(self, folder: Path, setting: Setting) -> None:
+    def __init__(self, folder: Path, setting: ComparisonSettings) -> None:
         """Open the comparison in ``folder``, or create one there.
 
         Raises:
             Malformed: The directory is unusable or holds invalid files or different settings.
         """
         self.folder = folder
-        self._runs: dict[Cell, KeptRun] = {}
+        self._runs: dict[ComparisonRunKey, StoredRun] = {}
         try:
             (folder / RUNS).mkdir(parents=True, exist_ok=True)
             self._agree_on(setting)
@@ -80,7 +80,7 @@ class KeptRuns:
             run = _read(path, _run)
             self._runs[run.cell] = run
 
-    def _agree_on(self, setting: Setting) -> None:
+    def _agree_on(self, setting: ComparisonSettings) -> None:
         path = self.folder / SETTING
         if not path.exists():
             replace_file(path, msgspec.json.encode(setting) + b"\n")
@@ -93,15 +93,15 @@ class KeptRuns:
                 "give the same, or another folder"
             )
 
-    def __iter__(self) -> Iterator[KeptRun]:
+    def __iter__(self) -> Iterator[StoredRun]:
         """Iterate over all runs, sorted by experiment and seed."""
         return iter(self._runs[cell] for cell in sorted(self._runs))
 
-    def get(self, cell: Cell) -> KeptRun | None:
+    def get(self, cell: ComparisonRunKey) -> StoredRun | None:
         """Return the run with the key ``cell``, or None."""
         return self._runs.get(cell)
 
-    def keep(self, run: KeptRun) -> None:
+    def keep(self, run: StoredRun) -> None:
         """Store ``run`` with its ledger and certificates, replacing any earlier attempt.
 
         Raises:
@@ -114,10 +114,10 @@ class KeptRuns:
                 f"{self.folder}: {error.strerror or error}; mend that, and the same command goes on"
             ) from None
 
-    def _write(self, run: KeptRun) -> None:
+    def _write(self, run: StoredRun) -> None:
         place = self.folder / RUNS / name_of(run.cell)
         shutil.rmtree(place, ignore_errors=True)
-        with whole_folder(place) as scratch:
+        with atomic_directory(place) as scratch:
             if run.record.ledger is not None:
                 source = Path(run.record.ledger).parent
                 shutil.copytree(source, scratch, dirs_exist_ok=True)
@@ -130,9 +130,9 @@ class KeptRuns:
         self._runs[run.cell] = run
 
 
-_run = msgspec.json.Decoder(KeptRun)
-_setting = msgspec.json.Decoder(Setting)
-_Kept = TypeVar("_Kept", KeptRun, Setting)
+_run = msgspec.json.Decoder(StoredRun)
+_setting = msgspec.json.Decoder(ComparisonSettings)
+_Kept = TypeVar("_Kept", StoredRun, ComparisonSettings)
 
 
 def _read(path: Path, decoder: msgspec.json.Decoder[_Kept]) -> _Kept:

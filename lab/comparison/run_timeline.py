@@ -4,13 +4,13 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from chaos.drill.measurement import RunRecord
-from engine.incidents.postmortem.history import Past
+from engine.incidents.postmortem.history import IncidentHistory
 from engine.incidents.postmortem.model import Postmortem
 from engine.incidents.postmortem.sections import certificate_file
-from engine.incidents.postmortem.timeline import who_in_words
-from lab.comparison.run_store import Step
+from engine.incidents.postmortem.timeline import format_names
+from lab.comparison.run_store import RunTimelineStep
 
-_DEEDS = {"restart-service": "restarted {}", "roll-back": "rolled back {}"}
+_ACTION_PHRASES = {"restart-service": "restarted {}", "roll-back": "rolled back {}"}
 
 
 def postmortems_of(ledger: Path) -> list[Postmortem]:
@@ -19,20 +19,22 @@ def postmortems_of(ledger: Path) -> list[Postmortem]:
     Raises:
         Malformed: The ledger cannot be read.
     """
-    past = Past(ledger)
+    past = IncidentHistory(ledger)
     try:
         return [past.postmortem(row.key) for row in reversed(past.all())]
     finally:
         past.close()
 
 
-def steps_of(record: RunRecord, told: Sequence[Postmortem] = ()) -> tuple[Step, ...]:
+def steps_of(record: RunRecord, told: Sequence[Postmortem] = ()) -> tuple[RunTimelineStep, ...]:
     """Return the timeline of a run, in seconds since the fault took effect. No I/O."""
     steps = list(_measured(record))
     if told:
         for postmortem in told:
             steps += [
-                Step((it.at_ms - record.origin_ms) / 1_000, who_in_words(it.who), it.text)
+                RunTimelineStep(
+                    (it.at_ms - record.origin_ms) / 1_000, format_names(it.who), it.text
+                )
                 for it in postmortem.timeline
                 if it.who != ("probe",)  # The drill's own measurements already cover these.
             ]
@@ -50,21 +52,21 @@ def certificates_of(told: Sequence[Postmortem]) -> tuple[tuple[str, str], ...]:
     )
 
 
-def _measured(record: RunRecord) -> Iterator[Step]:
+def _measured(record: RunRecord) -> Iterator[RunTimelineStep]:
     if record.target is not None and record.took_effect:
-        yield Step(0.0, "drill", f"broke {record.target}")
+        yield RunTimelineStep(0.0, "drill", f"broke {record.target}")
     if record.impact_s is not None:
-        yield Step(record.impact_s, "customers", "the first request failed")
+        yield RunTimelineStep(record.impact_s, "customers", "the first request failed")
     if record.recover_s is not None:
         served = (
             "served again"
             if record.impact_s is not None
             else "all was well, and no request had failed"
         )
-        yield Step(record.recover_s, "customers", served)
+        yield RunTimelineStep(record.recover_s, "customers", served)
 
 
-def _done(record: RunRecord) -> Iterator[Step]:
+def _done(record: RunRecord) -> Iterator[RunTimelineStep]:
     for it in record.actions:
-        text = _DEEDS.get(it.action, f"{it.action} {{}}").format(it.service)
-        yield Step(it.at_s or 0.0, record.policy, text)
+        text = _ACTION_PHRASES.get(it.action, f"{it.action} {{}}").format(it.service)
+        yield RunTimelineStep(it.at_s or 0.0, record.policy, text)

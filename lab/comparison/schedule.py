@@ -6,18 +6,18 @@ from statistics import fmean
 import msgspec
 
 from chaos.drill.experiments import ExperimentPlan
-from chaos.drill.run import QUIET_S, Responder
+from chaos.drill.run import NO_FAULT_OBSERVATION_S, Responder
 
-AROUND_S = 30.0
+OVERHEAD_S = 30.0
 """Overhead of a run: starting the fleet, draining customer traffic and shutting down."""
-MENDED_S = 20.0
+TYPICAL_REPAIR_S = 20.0
 """Typical duration of a repair, including the ten healthy seconds that confirm it."""
 SLOW_S = 40.0
 """Approximate time until a slow fault affects customers."""
 POLICIES: tuple[Responder, ...] = ("swarm", "runbook", "restart", "off")
 
 
-class Cell(msgspec.Struct, frozen=True, order=True):
+class ComparisonRunKey(msgspec.Struct, frozen=True, order=True):
     """The key of one run in a comparison: experiment, seed and responder."""
 
     experiment: str
@@ -25,26 +25,26 @@ class Cell(msgspec.Struct, frozen=True, order=True):
     policy: str
 
 
-class Task(msgspec.Struct, frozen=True):
+class PlannedRun(msgspec.Struct, frozen=True):
     """An experiment to be run with one responder."""
 
     plan: ExperimentPlan
     policy: Responder
 
     @property
-    def cell(self) -> Cell:
+    def cell(self) -> ComparisonRunKey:
         """The run's key: experiment, seed and responder."""
-        return Cell(self.plan.name, self.plan.seed, self.policy)
+        return ComparisonRunKey(self.plan.name, self.plan.seed, self.policy)
 
 
-def tasks_of(plans: Iterable[ExperimentPlan], policies: Collection[Responder]) -> list[Task]:
+def tasks_of(plans: Iterable[ExperimentPlan], policies: Collection[Responder]) -> list[PlannedRun]:
     """Return a run for every combination of experiment plan and responder.
 
     Responders are interleaved, so that changes in machine load affect all of them equally.
     """
     in_turn = list(dict.fromkeys(policies))
     tasks = (
-        Task(plan, policy)
+        PlannedRun(plan, policy)
         for plan in plans
         for policy in in_turn
         # A fault against the swarm needs a swarm; without one it would duplicate another
@@ -54,7 +54,9 @@ def tasks_of(plans: Iterable[ExperimentPlan], policies: Collection[Responder]) -
     return list({task.cell: task for task in tasks}.values())
 
 
-def expected_s(tasks: Iterable[Task], cap_s: float, took_s: Mapping[Cell, float]) -> float:
+def expected_s(
+    tasks: Iterable[PlannedRun], cap_s: float, took_s: Mapping[ComparisonRunKey, float]
+) -> float:
     """Estimate how many seconds ``tasks`` will take.
 
     Args:
@@ -70,20 +72,22 @@ def expected_s(tasks: Iterable[Task], cap_s: float, took_s: Mapping[Cell, float]
     )
 
 
-def _guess_s(task: Task, cap_s: float) -> float:
-    around_s = AROUND_S + task.plan.onset_ms / 1_000
+def _guess_s(task: PlannedRun, cap_s: float) -> float:
+    around_s = OVERHEAD_S + task.plan.onset_ms / 1_000
     if task.plan.foreseeable and task.policy != "swarm":
         around_s += SLOW_S
     if task.plan.expectation is None:
-        return around_s + QUIET_S
+        return around_s + NO_FAULT_OBSERVATION_S
     if task.policy == "off" or (task.plan.hopeless and task.policy != "swarm"):
         return around_s + cap_s
     if task.policy == "swarm":
-        return around_s + min(cap_s, MENDED_S)
+        return around_s + min(cap_s, TYPICAL_REPAIR_S)
     # A script fixes some faults and waits until the cap for the others.
-    return around_s + (min(cap_s, MENDED_S) + cap_s) / 2
+    return around_s + (min(cap_s, TYPICAL_REPAIR_S) + cap_s) / 2
 
 
-def missing(asked: Sequence[Cell], done: Collection[Cell]) -> list[Cell]:
+def missing(
+    asked: Sequence[ComparisonRunKey], done: Collection[ComparisonRunKey]
+) -> list[ComparisonRunKey]:
     """Return the requested runs that have not been completed."""
     return [cell for cell in asked if cell not in done]

@@ -8,29 +8,29 @@ from pathlib import Path
 
 import msgspec
 
-from chaos.drill.measurement import RunRecord, nothing_measured
+from chaos.drill.measurement import RunRecord, aborted_run_record
 from chaos.drill.report import run_line
 from engine.core.codec import Malformed
-from engine.incidents.postmortem.wording import span_in_words
-from engine.remediation.orchestrators.discovered import counted
-from lab.comparison.figures import counts
-from lab.comparison.run_store import KeptRun, KeptRuns
+from engine.incidents.postmortem.wording import format_elapsed
+from engine.remediation.orchestrators.discovered import pluralize
+from lab.comparison.figures import is_valid_run
+from lab.comparison.run_store import ComparisonRunStore, StoredRun
 from lab.comparison.run_timeline import certificates_of, postmortems_of, steps_of
-from lab.comparison.schedule import Task, expected_s
+from lab.comparison.schedule import PlannedRun, expected_s
 
-LONGEST_S = 600.0
+RUN_TIMEOUT_S = 600.0
 """Time allowed in addition to the cap. A run that takes longer is treated as hung and skipped."""
 
 
-class Series:
+class ComparisonRunner:
     """Runner that executes the remaining runs of a comparison."""
 
     def __init__(
         self,
-        kept: KeptRuns,
-        tasks: Sequence[Task],
+        kept: ComparisonRunStore,
+        tasks: Sequence[PlannedRun],
         cap_s: float,
-        perform: Callable[[Task], Awaitable[RunRecord]],
+        perform: Callable[[PlannedRun], Awaitable[RunRecord]],
         say: Callable[[str], None],
         at_once: int = 1,
     ) -> None:
@@ -46,7 +46,7 @@ class Series:
         self._at_once = at_once
 
     @property
-    def left(self) -> list[Task]:
+    def left(self) -> list[PlannedRun]:
         """The runs that remain to be executed.
 
         This includes earlier runs that could not be executed or whose fault did not take effect.
@@ -54,7 +54,7 @@ class Series:
         return [
             task
             for task in self._tasks
-            if (run := self._kept.get(task.cell)) is None or not counts(run.record)
+            if (run := self._kept.get(task.cell)) is None or not is_valid_run(run.record)
         ]
 
     async def run(self, after_each: Callable[[], object]) -> None:
@@ -65,7 +65,7 @@ class Series:
             self._say(f"{done} of {total} runs are there already")
         if left:
             self._say(
-                f"{counted(len(left), 'run')} to do, about {self._time_for(left)}; Ctrl-C breaks it off, the same command goes on"
+                f"{pluralize(len(left), 'run')} to do, about {self._time_for(left)}; Ctrl-C breaks it off, the same command goes on"
             )
         waiting, unfinished = deque(left), list(left)
         workers = [
@@ -81,7 +81,10 @@ class Series:
             await asyncio.gather(*workers, return_exceptions=True)
 
     async def _work(
-        self, waiting: deque[Task], unfinished: list[Task], after_each: Callable[[], object]
+        self,
+        waiting: deque[PlannedRun],
+        unfinished: list[PlannedRun],
+        after_each: Callable[[], object],
     ) -> None:
         """Execute runs from the shared queue ``waiting`` until it is empty."""
         total = len(self._tasks)
@@ -94,12 +97,12 @@ class Series:
             to_go = f"about {self._time_for(unfinished)} to go" if unfinished else "all done"
             self._say(f"[{total - len(unfinished)}/{total}, {to_go}] {run_line(run.record)}")
 
-    def _time_for(self, tasks: Sequence[Task]) -> str:
+    def _time_for(self, tasks: Sequence[PlannedRun]) -> str:
         took_s = {run.cell: run.took_s for run in self._kept if run.record.carried_out}
         takes_s = expected_s(tasks, self._cap_s, took_s) / min(self._at_once, len(tasks))
-        return span_in_words(round(1_000 * takes_s))
+        return format_elapsed(round(1_000 * takes_s))
 
-    async def _one(self, task: Task) -> KeptRun:
+    async def _one(self, task: PlannedRun) -> StoredRun:
         loop = asyncio.get_running_loop()
         began_s, load = loop.time(), os.getloadavg()[0]
         record = await self._record(task)
@@ -112,21 +115,21 @@ class Series:
                     f"the story of {record.experiment}, seed {record.seed}, is missing: {error}"
                 )
         before = self._kept.get(task.cell)
-        run = KeptRun(
+        run = StoredRun(
             record,
             took_s=round(loop.time() - began_s, 1),
             load=round(load, 1),
             steps=steps_of(record, told),
             certificates=certificates_of(told),
         )
-        if before is not None and not counts(before.record):
+        if before is not None and not is_valid_run(before.record):
             tried = (*before.tried_before, before.record.failure)
             run = msgspec.structs.replace(run, tried_before=tried)
         return run
 
-    async def _record(self, task: Task) -> RunRecord:
+    async def _record(self, task: PlannedRun) -> RunRecord:
         """Execute ``task`` and return its record. Errors are recorded so that the series continues."""
-        longest_s = LONGEST_S + self._cap_s
+        longest_s = RUN_TIMEOUT_S + self._cap_s
         limit = asyncio.timeout(longest_s)
         try:
             async with limit:
@@ -136,4 +139,4 @@ class Series:
             if limit.expired():
                 why = f"it was not over after {longest_s:.0f} s"
             plan = task.plan
-            return nothing_measured(plan.name, task.policy, plan.seed, plan.target, why)
+            return aborted_run_record(plan.name, task.policy, plan.seed, plan.target, why)

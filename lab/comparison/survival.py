@@ -6,13 +6,13 @@ from itertools import groupby
 from typing import NamedTuple, TypeVar
 
 RESAMPLES = 1_000
-SURE = 0.95
+CONFIDENCE_LEVEL = 0.95
 """The fraction of bootstrap resamples that a confidence interval covers."""
 _ROUNDING = 1e-9
 Sample = TypeVar("Sample")
 
 
-class Lasted(NamedTuple):
+class ObservedDuration(NamedTuple):
     """An observed duration, which may be right-censored."""
 
     seconds: float
@@ -20,40 +20,40 @@ class Lasted(NamedTuple):
     """True if the event ended at that time, and False if observation stopped first."""
 
 
-class Point(NamedTuple):
+class SurvivalPoint(NamedTuple):
     """A step of a survival curve: the fraction that is still ongoing from ``at_s`` on."""
 
     at_s: float
     share: float
 
 
-def kaplan_meier(lasted: Sequence[Lasted]) -> tuple[Point, ...]:
+def kaplan_meier(lasted: Sequence[ObservedDuration]) -> tuple[SurvivalPoint, ...]:
     """Return the Kaplan-Meier estimate of the survival curve.
 
     A censored duration counts as at risk for as long as it was observed.
     """
-    points = [Point(0.0, 1.0)]
+    points = [SurvivalPoint(0.0, 1.0)]
     at_risk, share = len(lasted), 1.0
     for at_s, group in groupby(sorted(lasted), key=lambda it: it.seconds):
         ended = [it.over for it in group]
         if any(ended):
             share *= 1 - sum(ended) / at_risk
-            points.append(Point(at_s, share))
+            points.append(SurvivalPoint(at_s, share))
         at_risk -= len(ended)
     return tuple(points)
 
 
-def share_at(curve: Sequence[Point], at_s: float) -> float:
+def share_at(curve: Sequence[SurvivalPoint], at_s: float) -> float:
     """Return the fraction that is still ongoing at ``at_s``."""
     return next(point.share for point in reversed(curve) if point.at_s <= at_s)
 
 
-def within(curve: Sequence[Point], share: float) -> float | None:
+def survival_quantile(curve: Sequence[SurvivalPoint], share: float) -> float | None:
     """Return the time by which the fraction ``share`` had ended (0.5 for the median), or None."""
     return next((it.at_s for it in curve if it.share <= 1 - share + _ROUNDING), None)
 
 
-def restricted_mean(curve: Sequence[Point], cap_s: float) -> float:
+def restricted_mean(curve: Sequence[SurvivalPoint], cap_s: float) -> float:
     """Return the mean duration, with longer durations counted as ``cap_s``."""
     inside = [point for point in curve if point.at_s < cap_s]
     ends = [*(point.at_s for point in inside[1:]), cap_s]
@@ -62,7 +62,7 @@ def restricted_mean(curve: Sequence[Point], cap_s: float) -> float:
     )
 
 
-def interval(
+def bootstrap_interval(
     sample: Sequence[Sample], statistic: Callable[[Sequence[Sample]], float], seed: int
 ) -> tuple[float, float]:
     """Return the 95 % percentile bootstrap interval of ``statistic``.
@@ -74,5 +74,5 @@ def interval(
     """
     chance = random.Random(seed)
     drawn = sorted(statistic(chance.choices(sample, k=len(sample))) for _ in range(RESAMPLES))
-    outside = round(RESAMPLES * (1 - SURE) / 2)
+    outside = round(RESAMPLES * (1 - CONFIDENCE_LEVEL) / 2)
     return drawn[outside], drawn[-1 - outside]

@@ -2,38 +2,38 @@
 
 from collections.abc import Sequence
 
-from engine.analysis.detection.detector import Detector
+from engine.analysis.detection.detector import AnomalyDetector
 from engine.telemetry.history import History
-from engine.telemetry.recording import Recording, Told
-from lab.evaluation.method_types import Alarm, Answer, Question
-from lab.evaluation.own_detector import LOOK_EVERY_S
+from engine.telemetry.recording import RecordedItem, TelemetryRecording
+from lab.evaluation.method_types import DiagnosisAnswer, DiagnosisQuery, ReplayAlarm
+from lab.evaluation.own_detector import CHECK_EVERY_S
 
-LEAST_STRENGTH = 0.7
+MIN_STRENGTH = 0.7
 """Weaker anomalies are not reported. A strength of 1 opens an incident."""
 
 
-class Signs:
+class AnomalyReporter:
     """A detector that reports every anomaly instead of opening incidents."""
 
     scores: Sequence[float] = ()
 
-    def __init__(self, recording: Recording) -> None:
-        self._detector = Detector(
-            recording.services, recording.calls, recording.step_s, enough=LEAST_STRENGTH
+    def __init__(self, recording: TelemetryRecording) -> None:
+        self._detector = AnomalyDetector(
+            recording.services, recording.calls, recording.step_s, enough=MIN_STRENGTH
         )
         self._looked_s = float("-inf")
 
-    def advance(self, now_s: float, points: Sequence[Told]) -> Sequence[Alarm]:
+    def advance(self, now_s: float, points: Sequence[RecordedItem]) -> Sequence[ReplayAlarm]:
         """Ingest the records and return the current anomalies, with their strength as the score."""
         for point in points:
             self._detector.take(point)
         signs = list(self._detector.metrics_off())
-        if now_s - self._looked_s >= LOOK_EVERY_S:
+        if now_s - self._looked_s >= CHECK_EVERY_S:
             self._looked_s = now_s
             signs += self._detector.going_wrong(now_s)
-        return [Alarm(now_s, s.service, s.signal, s.strength, s.since_s) for s in signs]
+        return [ReplayAlarm(now_s, s.service, s.signal, s.strength, s.since_s) for s in signs]
 
 
-def undiagnosed(history: History, question: Question) -> Answer:
+def no_diagnosis(history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
     """Return an empty diagnosis, because an anomaly is not yet an incident."""
-    return Answer()
+    return DiagnosisAnswer()

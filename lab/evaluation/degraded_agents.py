@@ -10,33 +10,39 @@ import random
 from collections import deque
 from collections.abc import Sequence
 
-from engine.analysis.diagnosis.finding import confidence, find
-from engine.analysis.diagnosis.merging import merged
+from engine.analysis.diagnosis.finding import confidence, find_root_cause
+from engine.analysis.diagnosis.merging import merge_rankings
 from engine.telemetry.history import History
-from engine.telemetry.recording import Recording, Told
-from engine.telemetry.records import LogRecord, Point, Span
-from lab.evaluation.method_types import Alarm, Answer, Forecast, Question, Ranked
+from engine.telemetry.recording import RecordedItem, TelemetryRecording
+from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
+from lab.evaluation.method_types import (
+    DiagnosisAnswer,
+    DiagnosisQuery,
+    RankedService,
+    ReplayAlarm,
+    ReplayForecast,
+)
 
 AGENTS = 5
-TRAITORS = 1
+BYZANTINE_AGENTS = 1
 LOST_SHARE = 0.2
-MOST_LAG = 2
+MAX_LAG_STEPS = 2
 
 
-class Eyes:
+class DegradedAgentView:
     """One agent's degraded view of a recording."""
 
-    def __init__(self, recording: Recording, place: int) -> None:
+    def __init__(self, recording: TelemetryRecording, place: int) -> None:
         self._history = History(recording.services, recording.calls, recording.changes)
         self._random = random.Random(f"{recording.id}/{place}")
-        self._lag_s = self._random.randint(0, MOST_LAG) * recording.step_s
-        self._blind_to = (None, LogRecord, Span, None, LogRecord)[place % AGENTS]
-        self._late: deque[Told] = deque()
+        self._lag_s = self._random.randint(0, MAX_LAG_STEPS) * recording.step_s
+        self._blind_to = (None, LogRecord, TraceSpan, None, LogRecord)[place % AGENTS]
+        self._late: deque[RecordedItem] = deque()
 
-    def see(self, now_s: float, records: Sequence[Told]) -> None:
+    def see(self, now_s: float, records: Sequence[RecordedItem]) -> None:
         """Ingest ``records`` with this agent's sample loss, delay and missing telemetry type."""
         for record in records:
-            if isinstance(record, Point):
+            if isinstance(record, MetricPoint):
                 if self._random.random() >= LOST_SHARE:
                     self._late.append(record)
             elif type(record) is not self._blind_to:
@@ -44,55 +50,59 @@ class Eyes:
         while self._late and self._late[0].t <= now_s - self._lag_s:
             self._history.add(self._late.popleft())
 
-    def opinion(self, question: Question) -> dict[str, float]:
+    def opinion(self, question: DiagnosisQuery) -> dict[str, float]:
         """Return this agent's own diagnosis as a score per service."""
-        found = find(
+        found = find_root_cause(
             self._history, question.since_s, question.now_s, question.page, told=question.told
         )
         return {suspect.service: suspect.score for suspect in found.ranking.suspects}
 
 
-class Council:
+class MergedAgentDiagnosis:
     """An evaluation method that merges the diagnoses of five agents with degraded views."""
 
     scores: Sequence[float] = ()
 
-    def __init__(self, recording: Recording, traitors: int = 0) -> None:
-        self._eyes = [Eyes(recording, place) for place in range(AGENTS)]
+    def __init__(self, recording: TelemetryRecording, traitors: int = 0) -> None:
+        self._eyes = [DegradedAgentView(recording, place) for place in range(AGENTS)]
         self._traitors = traitors
 
-    def advance(self, now_s: float, points: Sequence[Told]) -> Sequence[Alarm | Forecast]:
+    def advance(
+        self, now_s: float, points: Sequence[RecordedItem]
+    ) -> Sequence[ReplayAlarm | ReplayForecast]:
         """Pass the records to every agent. This method never raises alarms."""
         for eyes in self._eyes:
             eyes.see(now_s, points)
         return ()
 
-    def diagnose(self, history: History, question: Question) -> Answer:
+    def diagnose(self, history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
         """Return the merged ranking of the agents. The undegraded ``history`` is ignored."""
         honest = [eyes.opinion(question) for eyes in self._eyes[self._traitors :]]
         opinions = honest
         if self._traitors:
-            opinions = [*honest, worst_lie(honest, history.services, TRAITORS)]
+            opinions = [*honest, worst_case_opinion(honest, history.services, BYZANTINE_AGENTS)]
         ranking = [
-            Ranked(name, score) for name, score in merged(opinions, TRAITORS).items() if score > 0
+            RankedService(name, score)
+            for name, score in merge_rankings(opinions, BYZANTINE_AGENTS).items()
+            if score > 0
         ]
-        return Answer(
+        return DiagnosisAnswer(
             tuple(ranking), confidence([each.score for each in ranking]) if ranking else 0.0
         )
 
 
-def worst_lie(
+def worst_case_opinion(
     honest: Sequence[dict[str, float]], services: Sequence[str], f: int
 ) -> dict[str, float]:
     """Return the Byzantine opinion that most reduces the lead of the honest agents' top suspect.
 
     It names one other service and omits the top suspect.
     """
-    first = next(iter(merged(honest, min(f, (len(honest) - 1) // 2))), "")
+    first = next(iter(merge_rankings(honest, min(f, (len(honest) - 1) // 2))), "")
     lies = [{service: 1.0} for service in services if service != first]
 
     def margin(lie: dict[str, float]) -> float:
-        scores = merged([*honest, lie], f)
+        scores = merge_rankings([*honest, lie], f)
         others = [score for name, score in scores.items() if name != first]
         return scores.get(first, 0.0) - max(others, default=0.0)
 

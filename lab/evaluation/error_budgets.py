@@ -7,29 +7,29 @@ replay.
 
 from engine.analysis.burn_rate import BurnRate
 from engine.consensus.cluster.fleet_manifest import Objective
-from engine.telemetry.records import Span
+from engine.telemetry.records import TraceSpan
 
 BURNING = "error budget"
-MOST_ENTRIES = 200
+MAX_ENTRY_SERVICES = 200
 """Maximum number of entry services that are tracked. Each error budget uses about 70 kB."""
 
 
-class Promises:
+class ErrorBudgetTracker:
     """The error budgets of all services that receive external requests."""
 
     def __init__(self, objective: Objective) -> None:
         self._objective = objective
         self._budgets: dict[str, BurnRate] = {}
         self.dropped = 0
-        """Number of requests ignored because ``MOST_ENTRIES`` services were already tracked."""
+        """Number of requests ignored because ``MAX_ENTRY_SERVICES`` services were already tracked."""
 
-    def add(self, span: Span) -> None:
+    def add(self, span: TraceSpan) -> None:
         """Count ``span`` if it is a root span. Spans must arrive in order of their end time."""
         if span.parent_id:
             return
         budget = self._budgets.get(span.service)
         if budget is None:
-            if len(self._budgets) >= MOST_ENTRIES:
+            if len(self._budgets) >= MAX_ENTRY_SERVICES:
                 self.dropped += 1
                 return
             budget = self._budgets[span.service] = BurnRate(self._objective.availability_permille)

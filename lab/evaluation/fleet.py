@@ -6,27 +6,27 @@ the code that handled it.
 """
 
 from engine.agents.conclusive import CONCLUSIVE_PERMILLE
-from engine.agents.detecting_window import window_of
-from engine.agents.detection import alarmed, anomalies, recovered
+from engine.agents.detecting_window import create_window
+from engine.agents.detection import anomalies, has_recovered, incident_subject
 from engine.agents.diagnosis import rank
 from engine.agents.opening import FURTHER_OPENS_AFTER_MS, SETTLE_MS
-from engine.agents.recovery import LEAST_RECOVERY_MS
-from engine.agents.scope import Scope
+from engine.agents.recovery import MIN_RECOVERY_MS
+from engine.agents.scope import IncidentScope
 from engine.consensus.cluster.fleet_manifest import (
-    OUTSIDE,
+    EXTERNAL_CALLER,
     CallSpec,
     Manifest,
     Objective,
     ServiceSpec,
 )
 from engine.core.types import ServiceName
-from engine.telemetry.recording import Recording, Told, known_at_s
-from engine.telemetry.records import Point, Span
+from engine.telemetry.recording import RecordedItem, TelemetryRecording, known_at_s
+from engine.telemetry.records import MetricPoint, TraceSpan
 from engine.telemetry.records_to_observations import RecordsToObservations, is_observation
-from lab.evaluation.method_types import Alarm, Answer, Ranked
+from lab.evaluation.method_types import DiagnosisAnswer, RankedService, ReplayAlarm
 
-LOOK_EVERY_MS = 1_000
-MOST_LOOKS = 60
+CHECK_EVERY_MS = 1_000
+MAX_IDLE_CHECKS = 60
 """Maximum number of consecutive evaluations during a gap in the recording."""
 
 
@@ -38,70 +38,70 @@ class _Incident:
         """``since_ms`` is the time of the latest diagnosis. Agents restart the recovery check from it."""
         self.is_diagnosed = False
         # Until it is diagnosed, the incident may involve any service.
-        self.scope = Scope(frozenset(), everybody, everybody)
+        self.scope = IncidentScope(frozenset(), everybody, everybody)
 
     def blame(self, service: ServiceName, manifest: Manifest, now_ms: int) -> None:
         """Make ``service`` the root cause and limit the scope to it and its callers."""
         self.is_diagnosed, self.since_ms = True, now_ms
         shows_at = frozenset({service, *manifest.callers_of(service)})
-        self.scope = Scope(frozenset({service}), frozenset({service}), shows_at)
+        self.scope = IncidentScope(frozenset({service}), frozenset({service}), shows_at)
 
 
 class FleetDetector:
     """A single agent's detection and diagnosis, applied to a recorded fleet."""
 
-    def __init__(self, recording: Recording) -> None:
+    def __init__(self, recording: TelemetryRecording) -> None:
         self._recording = recording
         is_rehearsal = recording.is_rehearsal
         self._converter = RecordsToObservations(
             recording.changes, recording.services, is_rehearsal=is_rehearsal
         )
         self._manifest = recording.fleet or _manifest_of(recording)
-        self._window = window_of(self._manifest, awaits_all=is_rehearsal)
+        self._window = create_window(self._manifest, awaits_all=is_rehearsal)
         self._looked_ms = 0
         self._closed_ms = -SETTLE_MS
         self._uneasy_ms: int | None = None
         self._open: list[_Incident] = []
-        self.answer: Answer | None = None
+        self.answer: DiagnosisAnswer | None = None
         """The first conclusive diagnosis, or None until there is one."""
 
-    def take(self, record: Told) -> list[Alarm]:
+    def take(self, record: RecordedItem) -> list[ReplayAlarm]:
         """Advance time to ``record``, ingest it, and return the incidents opened meanwhile."""
         now_ms = round(known_at_s(record) * 1_000)
         found = self._looks_until(now_ms)
         for seen in self._converter.take(record):
             self._window.add(seen)
-        if not self._recording.is_rehearsal and _is_as_it_came(record):
+        if not self._recording.is_rehearsal and _is_raw_record(record):
             self._window.remember(record)
         return found
 
-    def _looks_until(self, now_ms: int) -> list[Alarm]:
+    def _looks_until(self, now_ms: int) -> list[ReplayAlarm]:
         """Evaluate once a second up to ``now_ms``, as an agent does even without new data."""
-        since_ms = max(self._looked_ms, now_ms - MOST_LOOKS * LOOK_EVERY_MS)
+        since_ms = max(self._looked_ms, now_ms - MAX_IDLE_CHECKS * CHECK_EVERY_MS)
         found = []
-        for at_ms in range(since_ms + LOOK_EVERY_MS, now_ms + 1, LOOK_EVERY_MS):
+        for at_ms in range(since_ms + CHECK_EVERY_MS, now_ms + 1, CHECK_EVERY_MS):
             self._looked_ms = at_ms
             found += self._look(at_ms)
         return found
 
-    def _look(self, now_ms: int) -> list[Alarm]:
+    def _look(self, now_ms: int) -> list[ReplayAlarm]:
         """Evaluate once, like ``engine.agents.planner`` but without the steps that need other agents."""
         for incident in list(self._open):
             if not incident.is_diagnosed:
                 self._diagnose(incident, now_ms)
             about, since_ms = incident.scope.causes, self._acted_ms(incident)
-            if recovered(self._window, self._manifest, since_ms, now_ms, about):
+            if has_recovered(self._window, self._manifest, since_ms, now_ms, about):
                 self._open.remove(incident)
                 self._closed_ms = now_ms
         # A replay may close an incident later than the swarm did, just as the next one starts.
         # Failures after the healthy period that closed it belong to the next incident.
-        over_ms = max(0, self._closed_ms - LEAST_RECOVERY_MS)
+        over_ms = max(0, self._closed_ms - MIN_RECOVERY_MS)
         seen = [
             anomaly
             for anomaly in anomalies(self._window, self._manifest, now_ms, over_ms)
             if not any(incident.scope.explains(anomaly) for incident in self._open)
         ]
-        if alarmed(seen, self._manifest) is None:
+        if incident_subject(seen, self._manifest) is None:
             self._uneasy_ms = None
             return []
         if self._uneasy_ms is None:
@@ -113,7 +113,7 @@ class FleetDetector:
         self._open.append(_Incident(now_ms, everybody))
         worst = seen[0]
         score = worst.likelihood_permille / 1_000
-        return [Alarm(now_ms / 1e3, worst.signal.service, worst.signal.kind, score)]
+        return [ReplayAlarm(now_ms / 1e3, worst.signal.service, worst.signal.kind, score)]
 
     def _acted_ms(self, incident: _Incident) -> int:
         """Return the time of the latest diagnosis or restart. Older errors do not affect recovery."""
@@ -137,9 +137,11 @@ class FleetDetector:
         for hypothesis in hypotheses:
             known = scores.get(hypothesis.service, 0.0)
             scores[hypothesis.service] = known + hypothesis.probability_permille / 1_000
-        ranking = [Ranked(name, score) for name, score in scores.items()]
+        ranking = [RankedService(name, score) for name, score in scores.items()]
         ranking.sort(key=lambda ranked: -ranked.score)
-        self.answer = Answer(tuple(ranking), ranking[0].score, self._culprit(ranking[0].service))
+        self.answer = DiagnosisAnswer(
+            tuple(ranking), ranking[0].score, self._culprit(ranking[0].service)
+        )
 
     def _culprit(self, service: str) -> str | None:
         """Return the suspect's latest release, ``none`` if it had no change, or None if unknown."""
@@ -149,21 +151,21 @@ class FleetDetector:
         return status.changes[-1].release if len(status.changes) > 1 else "none"
 
 
-def _is_as_it_came(record: Told) -> bool:
+def _is_raw_record(record: RecordedItem) -> bool:
     """Check whether agents received ``record`` directly, not an observation it was derived from."""
-    return isinstance(record, Span) or (
-        isinstance(record, Point) and not is_observation(record.metric)
+    return isinstance(record, TraceSpan) or (
+        isinstance(record, MetricPoint) and not is_observation(record.metric)
     )
 
 
-def _manifest_of(recording: Recording) -> Manifest:
+def _manifest_of(recording: TelemetryRecording) -> Manifest:
     """Build a manifest from a recording. Services without callers become entry points."""
     called = {callee for _, callee in recording.calls}
     entries = [name for name in recording.services if name not in called]
-    calls = [(OUTSIDE, name) for name in entries] + list(recording.calls)
+    calls = [(EXTERNAL_CALLER, name) for name in entries] + list(recording.calls)
     return Manifest(
         name="recorded",
-        objective=Objective(OUTSIDE, 990, 1_000, 5_000),
+        objective=Objective(EXTERNAL_CALLER, 990, 1_000, 5_000),
         service=tuple(
             ServiceSpec(ServiceName(name), "http", "before") for name in recording.services
         ),

@@ -9,17 +9,17 @@ from collections.abc import Sequence
 from hashlib import sha256
 from typing import NamedTuple
 
-from lab.evaluation.ground_truth import Case
+from lab.evaluation.ground_truth import LabeledRecording
 
 SEED = 7
 
 
-class Fold(NamedTuple):
+class CrossValidationFold(NamedTuple):
     """A cross-validation fold: the test recordings and the recordings used for tuning."""
 
     system: str
-    judged: tuple[Case, ...]
-    chosen_on: tuple[Case, ...]
+    judged: tuple[LabeledRecording, ...]
+    chosen_on: tuple[LabeledRecording, ...]
     is_half: bool = False
     """Whether the test and tuning recordings come from the same system."""
 
@@ -30,7 +30,7 @@ def system_of(set_name: str, set_names: Sequence[str]) -> str:
     return min(begins, key=len, default=set_name)
 
 
-def folds(cases: Sequence[Case]) -> list[Fold]:
+def folds(cases: Sequence[LabeledRecording]) -> list[CrossValidationFold]:
     """Return one fold per system, in order of first appearance."""
     names = sorted({case.set_name for case in cases})
     systems = {name: system_of(name, names) for name in names}
@@ -38,15 +38,15 @@ def folds(cases: Sequence[Case]) -> list[Fold]:
     for system in dict.fromkeys(systems[case.set_name] for case in cases):
         judged = tuple(case for case in cases if systems[case.set_name] == system)
         others = tuple(case for case in cases if systems[case.set_name] != system)
-        found.append(Fold(system, judged, others))
+        found.append(CrossValidationFold(system, judged, others))
     return [_halves(found[0])] if len(found) == 1 else found
 
 
-def _halves(fold: Fold) -> Fold:
+def _halves(fold: CrossValidationFold) -> CrossValidationFold:
     """Split one system's recordings into two halves by a hash of their IDs."""
     drawn = sorted(fold.judged, key=lambda case: _draw(case.recording.id))
     half = len(drawn) // 2
-    return Fold(fold.system, tuple(drawn[half:]), tuple(drawn[:half]), is_half=True)
+    return CrossValidationFold(fold.system, tuple(drawn[half:]), tuple(drawn[:half]), is_half=True)
 
 
 def _draw(recording: str) -> bytes:

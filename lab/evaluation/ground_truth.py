@@ -14,8 +14,8 @@ from typing import NamedTuple
 import msgspec
 
 from engine.core.codec import Malformed
-from engine.core.io.bounded_files import text_in
-from engine.telemetry.recording import Recording
+from engine.core.io.bounded_files import read_bounded_text
+from engine.telemetry.recording import TelemetryRecording
 from engine.telemetry.recording import read as read_recording
 
 MERGE_S = 300.0
@@ -28,14 +28,14 @@ MAX_LINE_BYTES = 16 << 20
 KS = (1, 2, 3, 4, 5)
 
 
-class Named(msgspec.Struct, frozen=True):
+class ReportedSuspect(msgspec.Struct, frozen=True):
     """One entry of a root cause ranking in a results file."""
 
     service: str
     score: float
 
 
-class Sounded(msgspec.Struct, frozen=True):
+class ReportedAlarm(msgspec.Struct, frozen=True):
     """An alarm or anomaly in a results file."""
 
     t: float
@@ -43,7 +43,7 @@ class Sounded(msgspec.Struct, frozen=True):
     score: float = 0.0
 
 
-class Warned(msgspec.Struct, frozen=True):
+class ReportedWarning(msgspec.Struct, frozen=True):
     """A warning in a results file that a metric will reach its limit."""
 
     t: float
@@ -51,19 +51,19 @@ class Warned(msgspec.Struct, frozen=True):
     metric: str
 
 
-class Said(msgspec.Struct, frozen=True):
+class ReportedResult(msgspec.Struct, frozen=True):
     """The fields of a result line that are scored."""
 
     recording: str
-    alarms: tuple[Sounded, ...] = ()
-    ranking: tuple[Named, ...] = ()
+    alarms: tuple[ReportedAlarm, ...] = ()
+    ranking: tuple[ReportedSuspect, ...] = ()
     confidence: float = 0.0
     culprit_ref: str | None = None
     scores: tuple[float, ...] = ()
-    warnings: tuple[Warned, ...] = ()
+    warnings: tuple[ReportedWarning, ...] = ()
 
 
-class Truth(msgspec.Struct, frozen=True):
+class GroundTruth(msgspec.Struct, frozen=True):
     """The fields of a ground truth file that are used for scoring."""
 
     fault: bool
@@ -79,12 +79,12 @@ class Truth(msgspec.Struct, frozen=True):
     """The time at which the metric reaches its limit."""
 
 
-class Case(NamedTuple):
+class LabeledRecording(NamedTuple):
     """A recording with its ground truth."""
 
     set_name: str
-    recording: Recording
-    truth: Truth
+    recording: TelemetryRecording
+    truth: GroundTruth
 
     @property
     def kind(self) -> str:
@@ -92,17 +92,17 @@ class Case(NamedTuple):
         return (self.truth.kind or "fault") if self.truth.fault else "quiet"
 
 
-class Part(NamedTuple):
+class RatioTerm(NamedTuple):
     """One recording's contribution to the numerator and denominator of a measure."""
 
     above: float = 0.0
     below: float = 0.0
 
 
-Judge = Callable[[Case, Said | None], Part | None]
+RecordingScorer = Callable[[LabeledRecording, ReportedResult | None], RatioTerm | None]
 
 
-def read(folder: Path) -> list[Case]:
+def read(folder: Path) -> list[LabeledRecording]:
     """Load all recordings below ``folder`` that have ground truth, ordered by data set.
 
     Raises:
@@ -112,15 +112,15 @@ def read(folder: Path) -> list[Case]:
     for path in sorted(folder.rglob("truth/*.json")):
         home = path.parent.parent
         try:
-            data = text_in(path, MAX_TRUTH_BYTES, "leave out what is not compared")
-            truth = msgspec.json.decode(data, type=Truth)
+            data = read_bounded_text(path, MAX_TRUTH_BYTES, "leave out what is not compared")
+            truth = msgspec.json.decode(data, type=GroundTruth)
         except (msgspec.DecodeError, OSError) as error:
             raise Malformed(f"{path}: {error}; compare it with the format's description") from None
-        cases.append(Case(home.name, read_recording(home / path.stem), truth))
+        cases.append(LabeledRecording(home.name, read_recording(home / path.stem), truth))
     return cases
 
 
-def read_lines(path: Path) -> dict[str, Said]:
+def read_lines(path: Path) -> dict[str, ReportedResult]:
     """Read a results file and return its lines, keyed by recording ID.
 
     Raises:
@@ -129,7 +129,7 @@ def read_lines(path: Path) -> dict[str, Said]:
     try:
         with path.open("rb") as file:
             lines = iter(lambda: file.readline(MAX_LINE_BYTES), b"")
-            said = [msgspec.json.decode(line, type=Said) for line in lines]
+            said = [msgspec.json.decode(line, type=ReportedResult) for line in lines]
     except (OSError, msgspec.DecodeError) as error:
         raise Malformed(f"{path}: {error}; write it by main.py evaluate") from None
     return {line.recording: line for line in said}
@@ -138,7 +138,7 @@ def read_lines(path: Path) -> dict[str, Said]:
 # --- root cause ----------------------------------------------------------------------------------
 
 
-def shares_of(ranking: Sequence[Named], wanted: str | None) -> list[float]:
+def top_k_probabilities(ranking: Sequence[ReportedSuspect], wanted: str | None) -> list[float]:
     """Return P(rank of ``wanted`` <= k) for k = 1..5, with ties broken at random."""
     best: dict[str, float] = {}
     for entry in ranking:
@@ -150,57 +150,61 @@ def shares_of(ranking: Sequence[Named], wanted: str | None) -> list[float]:
     return [min(1.0, max(0.0, (k - above) / tied)) for k in KS]
 
 
-def _within(k: int) -> Judge:
-    def part(case: Case, said: Said | None) -> Part | None:
+def _accuracy_at(k: int) -> RecordingScorer:
+    def part(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
         if not case.truth.fault or case.truth.service is None or case.truth.rows is not None:
             return None
-        return Part(shares_of(said.ranking if said else (), case.truth.service)[k - 1], 1.0)
+        return RatioTerm(
+            top_k_probabilities(said.ranking if said else (), case.truth.service)[k - 1], 1.0
+        )
 
     return part
 
 
-def _on_average(case: Case, said: Said | None) -> Part | None:
-    parts = [part for k in KS if (part := _within(k)(case, said)) is not None]
-    return Part(sum(part.above for part in parts) / len(KS), 1.0) if parts else None
+def _on_average(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
+    parts = [part for k in KS if (part := _accuracy_at(k)(case, said)) is not None]
+    return RatioTerm(sum(part.above for part in parts) / len(KS), 1.0) if parts else None
 
 
-def _quiet(case: Case, said: Said | None) -> Part | None:
+def _quiet(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
     if case.truth.fault or case.truth.rows is not None:
         return None
     is_loud = said is None or said.ranking or (said.alarms and case.recording.page is None)
-    return Part(float(not is_loud), 1.0)
+    return RatioTerm(float(not is_loud), 1.0)
 
 
-def _quiet_when_asked(case: Case, said: Said | None) -> Part | None:
+def _quiet_despite_alert(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
     return _quiet(case, said) if case.recording.page is not None else None
 
 
-def _unasked(part: Judge) -> Judge:
+def _only_without_alert(part: RecordingScorer) -> RecordingScorer:
     """Restrict the scorer ``part`` to recordings that do not include an alert."""
 
-    def unasked(case: Case, said: Said | None) -> Part | None:
+    def unasked(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
         return part(case, said) if case.recording.page is None else None
 
     return unasked
 
 
-def _change(case: Case, said: Said | None) -> Part | None:
+def _change(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
     if not case.truth.culprit_ref:
         return None
-    return Part(float(said is not None and said.culprit_ref == case.truth.culprit_ref), 1.0)
+    return RatioTerm(float(said is not None and said.culprit_ref == case.truth.culprit_ref), 1.0)
 
 
 # --- detection -----------------------------------------------------------------------------------
 
 
-class _Heard(NamedTuple):
+class _DetectionCounts(NamedTuple):
     hit: bool
     false: int
     service_days: float
     """Service-days observed without a fault."""
 
 
-def _heard(case: Case, said: Said | None) -> _Heard | None:
+def _count_detections(
+    case: LabeledRecording, said: ReportedResult | None
+) -> _DetectionCounts | None:
     """Count hits and false alarms. Return None for a single series or if an alert was given."""
     recording, truth = case.recording, case.truth
     if recording.page is not None or truth.rows is not None:
@@ -214,32 +218,32 @@ def _heard(case: Case, said: Said | None) -> _Heard | None:
         last_s = at_s
     free_s = max(0.0, min(start_s, recording.end_s) - recording.start_s)
     hit = any(start_s <= at_s <= start_s + window_s for at_s in times)
-    return _Heard(hit, false, len(recording.services) * free_s / 86_400)
+    return _DetectionCounts(hit, false, len(recording.services) * free_s / 86_400)
 
 
-def _detected(case: Case, said: Said | None) -> Part | None:
-    heard = _heard(case, said)
-    return Part(float(heard.hit), 1.0) if heard is not None and case.truth.fault else None
+def _detected(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
+    heard = _count_detections(case, said)
+    return RatioTerm(float(heard.hit), 1.0) if heard is not None and case.truth.fault else None
 
 
-def _false(case: Case, said: Said | None) -> Part | None:
-    heard = _heard(case, said)
-    return None if heard is None else Part(float(heard.false), heard.service_days)
+def _false(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
+    heard = _count_detections(case, said)
+    return None if heard is None else RatioTerm(float(heard.false), heard.service_days)
 
 
-def _f1(case: Case, said: Said | None) -> Part | None:
-    heard = _heard(case, said)
+def _f1(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
+    heard = _count_detections(case, said)
     if heard is None:
         return None
     missed = case.truth.fault and not heard.hit
-    return Part(2.0 * heard.hit, 2.0 * heard.hit + heard.false + missed)
+    return RatioTerm(2.0 * heard.hit, 2.0 * heard.hit + heard.false + missed)
 
 
-class Measure(NamedTuple):
+class EvaluationMeasure(NamedTuple):
     """A quality measure that is computed over a set of recordings."""
 
     name: str
-    part: Judge
+    part: RecordingScorer
     sign: int = 1
     """-1 if lower is better, and 1 otherwise."""
     leads: bool = False
@@ -248,20 +252,20 @@ class Measure(NamedTuple):
     """Whether always or never alarming gives a perfect score. Such a measure cannot select methods."""
 
 
-MEASURES: Mapping[str, tuple[Measure, ...]] = {
+MEASURES: Mapping[str, tuple[EvaluationMeasure, ...]] = {
     "cause": (
-        Measure("AC@1", _within(1), leads=True),
-        Measure("AC@3", _within(3)),
-        Measure("Avg@5", _on_average, leads=True),
-        Measure("change", _change),
-        Measure("left quiet", _quiet_when_asked),
+        EvaluationMeasure("AC@1", _accuracy_at(1), leads=True),
+        EvaluationMeasure("AC@3", _accuracy_at(3)),
+        EvaluationMeasure("Avg@5", _on_average, leads=True),
+        EvaluationMeasure("change", _change),
+        EvaluationMeasure("left quiet", _quiet_despite_alert),
     ),
     "detection": (
-        Measure("detected", _detected, is_one_sided=True),
-        Measure("false a service-day", _false, sign=-1, is_one_sided=True),
-        Measure("event F1", _f1, leads=True),
-        Measure("left quiet", _unasked(_quiet), is_one_sided=True),
-        Measure("AC@1", _unasked(_within(1))),
+        EvaluationMeasure("detected", _detected, is_one_sided=True),
+        EvaluationMeasure("false a service-day", _false, sign=-1, is_one_sided=True),
+        EvaluationMeasure("event F1", _f1, leads=True),
+        EvaluationMeasure("left quiet", _only_without_alert(_quiet), is_one_sided=True),
+        EvaluationMeasure("AC@1", _only_without_alert(_accuracy_at(1))),
     ),
 }
 """Measures by purpose: diagnosis with a given start time (``--onsets``), or end-to-end detection."""

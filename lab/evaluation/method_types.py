@@ -5,12 +5,12 @@ from typing import Protocol, runtime_checkable
 
 import msgspec
 
-from engine.telemetry.context import Page
+from engine.telemetry.context import ExternalPage
 from engine.telemetry.history import History
-from engine.telemetry.recording import Recording, Told
+from engine.telemetry.recording import RecordedItem, TelemetryRecording
 
 
-class Alarm(msgspec.Struct, frozen=True):
+class ReplayAlarm(msgspec.Struct, frozen=True):
     """A detector's report that it opened an incident."""
 
     at_s: float
@@ -21,7 +21,7 @@ class Alarm(msgspec.Struct, frozen=True):
     """Estimated start of the fault, if there is a better estimate than ``at_s``."""
 
 
-class Forecast(msgspec.Struct, frozen=True):
+class ReplayForecast(msgspec.Struct, frozen=True):
     """A prediction that a metric will cross its limit."""
 
     at_s: float
@@ -31,10 +31,12 @@ class Forecast(msgspec.Struct, frozen=True):
     """Seconds from ``at_s`` until the limit is crossed."""
 
 
-class Detector(Protocol):
+class ReplayDetector(Protocol):
     """A detection and forecasting method. It receives records in arrival order, never early."""
 
-    def advance(self, now_s: float, points: Sequence[Told]) -> Sequence[Alarm | Forecast]:
+    def advance(
+        self, now_s: float, points: Sequence[RecordedItem]
+    ) -> Sequence[ReplayAlarm | ReplayForecast]:
         """Ingest the records that arrived up to ``now_s`` and return new alarms and forecasts."""
         ...
 
@@ -44,7 +46,7 @@ class Detector(Protocol):
         ...
 
 
-class Question(msgspec.Struct, frozen=True):
+class DiagnosisQuery(msgspec.Struct, frozen=True):
     """A request to find the root cause of a fault that started at about ``since_s``."""
 
     since_s: float
@@ -52,41 +54,41 @@ class Question(msgspec.Struct, frozen=True):
     now_s: float
     told: bool = False
     """Whether ``since_s`` is the given or estimated start of the fault, not its detection time."""
-    page: Page | None = None
-    alarms: tuple[Alarm, ...] = ()
+    page: ExternalPage | None = None
+    alarms: tuple[ReplayAlarm, ...] = ()
 
 
-class Ranked(msgspec.Struct, frozen=True):
+class RankedService(msgspec.Struct, frozen=True):
     """A service and its score in a root cause ranking."""
 
     service: str
     score: float
 
 
-class Answer(msgspec.Struct, frozen=True):
+class DiagnosisAnswer(msgspec.Struct, frozen=True):
     """The result of a diagnosis. An empty ranking means that no fault was found."""
 
-    ranking: tuple[Ranked, ...] = ()
+    ranking: tuple[RankedService, ...] = ()
     confidence: float = 0.0
     """Probability that the top-ranked service is the root cause."""
     culprit_ref: str | None = None
     """The change that caused the fault, ``none`` if no change did, or None if there is no answer."""
 
 
-Diagnose = Callable[[History, Question], Answer]
+Diagnose = Callable[[History, DiagnosisQuery], DiagnosisAnswer]
 
 
 @runtime_checkable
 class DiagnosingDetector(Protocol):
     """A detector that diagnoses from the data that it has stored itself."""
 
-    def diagnose(self, history: History, question: Question) -> Answer:
+    def diagnose(self, history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
         """Return the root cause diagnosis for ``question``."""
         ...
 
 
 @runtime_checkable
-class ReadingDetector(Protocol):
+class HistoryFedDetector(Protocol):
     """A detector that uses the history's log templates and joined spans, as in an agent."""
 
     def read_along(self, history: History) -> None:
@@ -94,16 +96,16 @@ class ReadingDetector(Protocol):
         ...
 
 
-class Method(msgspec.Struct, frozen=True):
+class EvaluationMethod(msgspec.Struct, frozen=True):
     """A named detection and diagnosis method: the engine's own or a baseline."""
 
     name: str
     summary: str
-    watch: Callable[[Recording], Detector]
+    watch: Callable[[TelemetryRecording], ReplayDetector]
     diagnose: Diagnose
 
 
-Watch = Detector
+Watch = ReplayDetector
 """Its former name."""
 
 

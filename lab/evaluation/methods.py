@@ -3,48 +3,52 @@
 from collections.abc import Sequence
 from functools import partial
 
-from engine.analysis.diagnosis.ranking import EVEN_WEIGHT
-from engine.telemetry.recording import Recording, Told
-from lab.evaluation.anomalies import Signs, undiagnosed
+from engine.analysis.diagnosis.ranking import EQUAL_WEIGHTS
+from engine.telemetry.recording import RecordedItem, TelemetryRecording
+from lab.evaluation.anomalies import AnomalyReporter, no_diagnosis
 from lab.evaluation.baselines import detectors, events, metrics
-from lab.evaluation.degraded_agents import Council
+from lab.evaluation.degraded_agents import MergedAgentDiagnosis
 from lab.evaluation.method_types import (
-    Alarm,
     Diagnose,
-    Forecast,
-    Method,
+    EvaluationMethod,
+    ReplayAlarm,
+    ReplayForecast,
 )
 from lab.evaluation.own_detector import own_diagnosis, watch
 
 
-class Unwatched:
+class NullDetector:
     """A detector that never raises an alarm or forecast, for methods that only diagnose."""
 
     scores: Sequence[float] = ()
 
-    def advance(self, now_s: float, points: Sequence[Told]) -> Sequence[Alarm | Forecast]:
+    def advance(
+        self, now_s: float, points: Sequence[RecordedItem]
+    ) -> Sequence[ReplayAlarm | ReplayForecast]:
         """Ignore the records and report nothing."""
         return ()
 
 
-def unwatched(recording: Recording) -> Unwatched:
+def null_detector(recording: TelemetryRecording) -> NullDetector:
     """Return a detector that never reports anything."""
-    return Unwatched()
+    return NullDetector()
 
 
-OWN = Method("own", "the engine's own senses", watch, own_diagnosis)
-_EVEN = Method(
+OWN = EvaluationMethod("own", "the engine's own senses", watch, own_diagnosis)
+_EVEN = EvaluationMethod(
     "own-even",
     "their diagnosis, where every kind of evidence weighs as much as any other",
-    unwatched,
-    partial(own_diagnosis, weights=EVEN_WEIGHT),
+    null_detector,
+    partial(own_diagnosis, weights=EQUAL_WEIGHTS),
 )
-_SIGNS = Method("signs", "all that they take for a sign of trouble", Signs, undiagnosed)
+_ANOMALY_METHOD = EvaluationMethod(
+    "signs", "all that they take for a sign of trouble", AnomalyReporter, no_diagnosis
+)
 
 
-def _baseline(name: str, summary: str, diagnose: Diagnose) -> Method:
+def _baseline(name: str, summary: str, diagnose: Diagnose) -> EvaluationMethod:
     """Build a method that diagnoses but does not detect."""
-    return Method(name, summary, unwatched, diagnose)
+    return EvaluationMethod(name, summary, null_detector, diagnose)
 
 
 _BASELINES = (
@@ -65,42 +69,54 @@ _BASELINES = (
     _baseline("keywords", "blames the change that shares most words", events.keywords),
     _baseline("always-none", "blames no change", events.never),
 )
-_COUNCIL = (
-    Method(
+_MERGED_AGENT_METHODS = (
+    EvaluationMethod(
         "council",
         "five agents with degraded windows of their own, merged",
-        Council,
+        MergedAgentDiagnosis,
         own_diagnosis,
     ),
-    Method(
+    EvaluationMethod(
         "council-traitor",
         "the same, one of them lying as well as one can",
-        partial(Council, traitors=1),
+        partial(MergedAgentDiagnosis, traitors=1),
         own_diagnosis,
     ),
 )
-_WATCHES = (
-    Method("ewma-z", "deviation from a moving average", detectors.EwmaZ, metrics.robust_floor),
-    Method(
+_DETECTOR_BASELINES = (
+    EvaluationMethod(
+        "ewma-z", "deviation from a moving average", detectors.EwmaZ, metrics.robust_floor
+    ),
+    EvaluationMethod(
         "ewma-z-160-2",
         "the same, over 160: tuned on Nezha Online-Boutique",
         partial(detectors.EwmaZ, least_z=160.0),
         metrics.robust_floor,
     ),
-    Method(
+    EvaluationMethod(
         "ewma-z-20-4",
         "the same, four metrics over 20: tuned on Nezha Train-Ticket",
         partial(detectors.EwmaZ, least_z=20.0, least_metrics=4),
         metrics.robust_floor,
     ),
-    Method(
+    EvaluationMethod(
         "spans-logs-z",
         "span times and error lines, tuned on Nezha Train-Ticket",
         detectors.SpansLogsZ,
         events.spans_and_logs,
     ),
-    Method("predict-linear", "a straight line to the limit", detectors.PredictLinear, events.never),
+    EvaluationMethod(
+        "predict-linear", "a straight line to the limit", detectors.PredictLinear, events.never
+    ),
 )
 METHODS = {
-    method.name: method for method in (OWN, _EVEN, _SIGNS, *_BASELINES, *_WATCHES, *_COUNCIL)
+    method.name: method
+    for method in (
+        OWN,
+        _EVEN,
+        _ANOMALY_METHOD,
+        *_BASELINES,
+        *_DETECTOR_BASELINES,
+        *_MERGED_AGENT_METHODS,
+    )
 }

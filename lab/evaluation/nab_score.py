@@ -12,12 +12,12 @@ from typing import NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from lab.evaluation.single_series import Series
+from lab.evaluation.single_series import ScoredSeries
 
 Floats = NDArray[np.float64]
 
 
-class Profile(NamedTuple):
+class NabProfile(NamedTuple):
     """A NAB cost profile: the cost of a false alarm and a miss, relative to a perfect detection."""
 
     name: str
@@ -26,13 +26,13 @@ class Profile(NamedTuple):
 
 
 PROFILES = (
-    Profile("standard", 0.11, 1.0),
-    Profile("few false alarms", 0.22, 1.0),
-    Profile("few misses", 0.11, 2.0),
+    NabProfile("standard", 0.11, 1.0),
+    NabProfile("few false alarms", 0.22, 1.0),
+    NabProfile("few misses", 0.11, 2.0),
 )
 
 
-class Points(NamedTuple):
+class NabScoreCurve(NamedTuple):
     """The raw NAB score of a set of series at every threshold."""
 
     thresholds: Floats
@@ -53,7 +53,7 @@ class Points(NamedTuple):
         return float(self.earned[place]), float(self.thresholds[place])
 
 
-class Standing(NamedTuple):
+class NabScore(NamedTuple):
     """A detector's NAB score as a percentage of a perfect detector's."""
 
     in_sample: float
@@ -61,7 +61,7 @@ class Standing(NamedTuple):
     """The held-out score, or None if all series are of the same kind."""
 
 
-def points(all_series: Sequence[Series], profile: Profile) -> Points:
+def nab_score_curve(all_series: Sequence[ScoredSeries], profile: NabProfile) -> NabScoreCurve:
     """Return the combined raw score of the series at every threshold."""
     steps = [_steps(series, profile) for series in all_series]
     windows = sum(step.windows for step in steps)
@@ -72,29 +72,33 @@ def points(all_series: Sequence[Series], profile: Profile) -> Points:
     earned = np.cumsum(gains[order])
     # Samples with equal scores cross the threshold together.
     ends = np.flatnonzero(np.append(scores[1:] != scores[:-1], True))
-    return Points(scores[ends], earned[ends], windows, -profile.miss * windows)
+    return NabScoreCurve(scores[ends], earned[ends], windows, -profile.miss * windows)
 
 
-def standing(variants: Sequence[Mapping[str, Sequence[Series]]], profile: Profile) -> Standing:
+def compute_nab_score(
+    variants: Sequence[Mapping[str, Sequence[ScoredSeries]]], profile: NabProfile
+) -> NabScore:
     """Return a detector's NAB score. Each of its ``variants`` maps a kind to its scored series.
 
     The variant and threshold are chosen together: on all series for the in-sample score, and on the
     other kinds for the held-out score.
     """
-    every = [points([s for each in v.values() for s in each], profile) for v in variants]
+    every = [nab_score_curve([s for each in v.values() for s in each], profile) for v in variants]
     windows, silent = every[0].windows, every[0].silent
     in_sample = _share(max(each.best[0] for each in every), windows, silent)
     if len(variants[0]) < 2:
-        return Standing(in_sample, None)
+        return NabScore(in_sample, None)
     earned = 0.0
     for kind in variants[0]:
         chosen_on = [
-            points([s for name, each in v.items() if name != kind for s in each], profile).best
+            nab_score_curve(
+                [s for name, each in v.items() if name != kind for s in each], profile
+            ).best
             for v in variants
         ]
         place = max(range(len(variants)), key=lambda number: chosen_on[number][0])
-        earned += points(variants[place][kind], profile).at(chosen_on[place][1])
-    return Standing(in_sample, _share(earned, windows, silent))
+        earned += nab_score_curve(variants[place][kind], profile).at(chosen_on[place][1])
+    return NabScore(in_sample, _share(earned, windows, silent))
 
 
 def _share(earned: float, perfect: int, silent: float) -> float:
@@ -108,7 +112,7 @@ class _Steps(NamedTuple):
     windows: int
 
 
-def _steps(series: Series, profile: Profile) -> _Steps:
+def _steps(series: ScoredSeries, profile: NabProfile) -> _Steps:
     rows = np.arange(len(series.scores))
     gains = np.full(len(rows), -profile.false_alarm)
     windows = 0
@@ -116,19 +120,21 @@ def _steps(series: Series, profile: Profile) -> _Steps:
         width = high - low + 1
         if width > 1:
             behind = (rows[high + 1 :] - high) / (width - 1)
-            gains[high + 1 :] = profile.false_alarm * _fall(behind)
+            gains[high + 1 :] = profile.false_alarm * _scaled_sigmoid(behind)
     for low, high in series.windows:
         inside = rows[max(low, series.first) : high + 1]
         if not len(inside):
             continue
         windows += 1
-        worth = _fall((inside - high - 1) / (high - low + 1)) / _fall(np.full(1, -1.0))
+        worth = _scaled_sigmoid((inside - high - 1) / (high - low + 1)) / _scaled_sigmoid(
+            np.full(1, -1.0)
+        )
         loudest_first = np.argsort(-series.scores[inside], kind="stable")
         reached = np.maximum.accumulate(np.append(-profile.miss, worth[loudest_first]))
         gains[inside[loudest_first]] = np.diff(reached)
     return _Steps(series.scores[series.first :], gains[series.first :], windows)
 
 
-def _fall(place: Floats) -> Floats:
+def _scaled_sigmoid(place: Floats) -> Floats:
     """Apply NAB's scaled sigmoid: about 1 at -1, 0 at 0, and -1 for large positive values."""
     return np.where(place > 3.0, -1.0, 2.0 / (1.0 + np.exp(5.0 * np.minimum(place, 3.0))) - 1.0)

@@ -2,52 +2,58 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from engine.analysis.detection.detector import CROWD_NATS as CROWD_NATS
-from engine.analysis.detection.detector import Detector, Sign
-from engine.analysis.detection.incidents import Incidents
+from engine.analysis.detection.detector import METRIC_THRESHOLD_NATS as METRIC_THRESHOLD_NATS
+from engine.analysis.detection.detector import AnomalyDetector, DetectedAnomaly
+from engine.analysis.detection.incidents import IncidentGrouper
 from engine.analysis.diagnosis.culprit import blame
-from engine.analysis.diagnosis.evidence import Ground
-from engine.analysis.diagnosis.finding import find
+from engine.analysis.diagnosis.evidence import EvidenceKind
+from engine.analysis.diagnosis.finding import find_root_cause
 from engine.analysis.diagnosis.onset import onset_s
-from engine.analysis.diagnosis.ranking import GROUND_WEIGHT
-from engine.core.stats.anomaly_score import Excursions, Strangeness
-from engine.core.stats.time_to_limit import Runway
+from engine.analysis.diagnosis.ranking import EVIDENCE_WEIGHTS
+from engine.core.stats.anomaly_score import AnomalyScorer, PeakScoreFilter
+from engine.core.stats.time_to_limit import TimeToLimitForecaster
 from engine.telemetry.history import History
-from engine.telemetry.recording import Recording, Told
-from engine.telemetry.records import Point, Span
-from engine.telemetry.records_to_observations import is_of_fleet
-from lab.evaluation.error_budgets import BURNING, Promises
+from engine.telemetry.recording import RecordedItem, TelemetryRecording
+from engine.telemetry.records import MetricPoint, TraceSpan
+from engine.telemetry.records_to_observations import is_link_metric
+from lab.evaluation.error_budgets import BURNING, ErrorBudgetTracker
 from lab.evaluation.fleet import FleetDetector
-from lab.evaluation.method_types import Alarm, Answer, Forecast, Question, Ranked
+from lab.evaluation.method_types import (
+    DiagnosisAnswer,
+    DiagnosisQuery,
+    RankedService,
+    ReplayAlarm,
+    ReplayForecast,
+)
 
-LONE_DIGITS = 5.0
+SINGLE_SERIES_THRESHOLD = 5.0
 """Alarm threshold for a single series: the combined anomaly score, as -log10 of a probability."""
-LOOK_EVERY_S = 5.0
+CHECK_EVERY_S = 5.0
 
 
-class LoneSignal:
+class SingleSeriesDetector:
     """A detector for a single series that scores each sample against the series' own history."""
 
     def __init__(self) -> None:
-        self._strangeness, self._excursions = Strangeness(), Excursions()
+        self._strangeness, self._excursions = AnomalyScorer(), PeakScoreFilter()
         self.scores: list[float] = []
 
-    def take(self, point: Point) -> Alarm | None:
+    def take(self, point: MetricPoint) -> ReplayAlarm | None:
         """Score one sample. Return an alarm if a new excursion reaches the threshold."""
         score = self._excursions.new(self._strangeness.score(point.value))
         self.scores.append(score)
-        if score < LONE_DIGITS:
+        if score < SINGLE_SERIES_THRESHOLD:
             return None
-        return Alarm(point.t, point.service, point.metric, score)
+        return ReplayAlarm(point.t, point.service, point.metric, score)
 
 
-class System:
+class MultiServiceDetector:
     """A detector that correlates the metrics, spans and logs of many services into incidents."""
 
-    def __init__(self, recording: Recording) -> None:
-        self._detector = Detector(recording.services, recording.calls, recording.step_s)
-        self._incidents = Incidents(recording.calls, recording.step_s)
-        self._promises = Promises(recording.objective) if recording.objective else None
+    def __init__(self, recording: TelemetryRecording) -> None:
+        self._detector = AnomalyDetector(recording.services, recording.calls, recording.step_s)
+        self._incidents = IncidentGrouper(recording.calls, recording.step_s)
+        self._promises = ErrorBudgetTracker(recording.objective) if recording.objective else None
         self._looked_s = float("-inf")
         self.history: History | None = None
         """The history that feeds this detector, or None if records are passed in directly."""
@@ -57,28 +63,28 @@ class System:
         self._detector.read_along(history)
         self.history = history
 
-    def take(self, point: Told) -> None:
+    def take(self, point: RecordedItem) -> None:
         """Ingest one record."""
         if self.history is None:
             self._detector.take(point)
-        if self._promises is not None and isinstance(point, Span):
+        if self._promises is not None and isinstance(point, TraceSpan):
             self._promises.add(point)
 
-    def look(self, now_s: float) -> list[Alarm]:
+    def look(self, now_s: float) -> list[ReplayAlarm]:
         """Evaluate the data ingested so far and return the newly opened incidents."""
         opened = self._opened(now_s, self._detector.metrics_off())
-        if now_s - self._looked_s >= LOOK_EVERY_S:
+        if now_s - self._looked_s >= CHECK_EVERY_S:
             self._looked_s = now_s
             burning = self._promises.paging() if self._promises is not None else []
             for service, burn in burning:
                 if self._incidents.opens(now_s, service):
-                    opened.append(Alarm(now_s, service, BURNING, burn))
+                    opened.append(ReplayAlarm(now_s, service, BURNING, burn))
             opened += self._opened(now_s, self._detector.going_wrong(now_s))
         return opened
 
-    def _opened(self, now_s: float, signs: Iterable[Sign]) -> list[Alarm]:
+    def _opened(self, now_s: float, signs: Iterable[DetectedAnomaly]) -> list[ReplayAlarm]:
         return [
-            Alarm(now_s, sign.service, sign.signal, sign.nats, sign.since_s)
+            ReplayAlarm(now_s, sign.service, sign.signal, sign.nats, sign.since_s)
             for sign in signs
             if self._incidents.opens(now_s, sign.service)
         ]
@@ -87,18 +93,18 @@ class System:
 class OwnDetector:
     """The engine's detection and forecasting for one recording."""
 
-    def __init__(self, recording: Recording) -> None:
+    def __init__(self, recording: TelemetryRecording) -> None:
         self._fleet = FleetDetector(recording) if recording.fleet is not None else None
         """The agents' live logic, used if our own recorder made the recording from a live fleet."""
         # A single service with one series has no peers, so it is compared only with its own
         # history.
         is_lone = len(recording.services) == 1 and self._fleet is None
-        self._lone = LoneSignal() if is_lone else None
+        self._lone = SingleSeriesDetector() if is_lone else None
         self._name: tuple[str, str] | None = None
-        self._system = System(recording)
+        self._system = MultiServiceDetector(recording)
         self._recording = recording
         self._runways = {
-            (limit.service, limit.metric): Runway(limit.limit, is_above=limit.above)
+            (limit.service, limit.metric): TimeToLimitForecaster(limit.limit, is_above=limit.above)
             for limit in recording.limits
         }
 
@@ -112,18 +118,20 @@ class OwnDetector:
         if self._fleet is None and self._lone is None:
             self._system.read_along(history)
 
-    def advance(self, now_s: float, points: Sequence[Told]) -> Sequence[Alarm | Forecast]:
+    def advance(
+        self, now_s: float, points: Sequence[RecordedItem]
+    ) -> Sequence[ReplayAlarm | ReplayForecast]:
         """Ingest the records and return the resulting alarms and forecasts."""
-        said: list[Alarm | Forecast] = []
+        said: list[ReplayAlarm | ReplayForecast] = []
         for point in points:
-            if isinstance(point, Point):
+            if isinstance(point, MetricPoint):
                 said += self._of_one(point)
                 # Fleet recordings from earlier releases can be recognized only by their metric
                 # names.
                 if (
                     self._fleet is None
                     and point.metric[:5] == "link_"
-                    and is_of_fleet(point.metric)
+                    and is_link_metric(point.metric)
                 ):
                     self._fleet, self._lone = FleetDetector(self._recording), None
                     if self._system.history is not None:
@@ -136,18 +144,18 @@ class OwnDetector:
             return said
         return [*said, *self._system.look(now_s)]
 
-    def diagnose(self, history: History, question: Question) -> Answer:
+    def diagnose(self, history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
         """Return the live logic's diagnosis if it has one, or else diagnose from the full history."""
         told = self._fleet.answer if self._fleet is not None else None
         return told or own_diagnosis(history, question)
 
-    def _of_one(self, point: Point) -> list[Alarm | Forecast]:
+    def _of_one(self, point: MetricPoint) -> list[ReplayAlarm | ReplayForecast]:
         name = (point.service, point.metric)
         runway = self._runways.get(name)
         crossing = runway.step(point.t, point.value) if runway else None
-        said: list[Alarm | Forecast] = []
+        said: list[ReplayAlarm | ReplayForecast] = []
         if crossing is not None:
-            said.append(Forecast(point.t, *name, crossing.left_s))
+            said.append(ReplayForecast(point.t, *name, crossing.left_s))
         self._name = self._name or name
         if name != self._name:
             self._lone = None
@@ -155,16 +163,18 @@ class OwnDetector:
         return [*said, alarm] if alarm is not None else said
 
 
-def watch(recording: Recording) -> OwnDetector:
+def watch(recording: TelemetryRecording) -> OwnDetector:
     """Create a new detector for ``recording``."""
     return OwnDetector(recording)
 
 
 def own_diagnosis(
-    history: History, question: Question, weights: Mapping[Ground, float] = GROUND_WEIGHT
-) -> Answer:
+    history: History,
+    question: DiagnosisQuery,
+    weights: Mapping[EvidenceKind, float] = EVIDENCE_WEIGHTS,
+) -> DiagnosisAnswer:
     """Diagnose the root cause with the engine's own method."""
-    found = find(
+    found = find_root_cause(
         history,
         question.since_s,
         question.now_s,
@@ -173,8 +183,8 @@ def own_diagnosis(
         weights=weights,
     )
     began_s = onset_s(history, found.ranking.suspects, question.page, found.stretch)
-    return Answer(
-        tuple(Ranked(suspect.service, suspect.score) for suspect in found.ranking.suspects),
+    return DiagnosisAnswer(
+        tuple(RankedService(suspect.service, suspect.score) for suspect in found.ranking.suspects),
         found.confidence,
         blame(history, found.ranking, question.page, began_s).ref,
     )

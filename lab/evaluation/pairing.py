@@ -15,19 +15,25 @@ from typing import NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from lab.evaluation.folds import Fold, folds, system_of
-from lab.evaluation.ground_truth import Case, Measure, Named, Part, Said
+from lab.evaluation.folds import CrossValidationFold, folds, system_of
+from lab.evaluation.ground_truth import (
+    EvaluationMeasure,
+    LabeledRecording,
+    RatioTerm,
+    ReportedResult,
+    ReportedSuspect,
+)
 
 DRAWS = 4_000
 SEED = 7
 Floats = NDArray[np.float64]
-Lines = Mapping[str, Said]
+ResultsByRecording = Mapping[str, ReportedResult]
 """The results of one method, keyed by recording ID."""
 CONSTANT, CHANCE = "constant list", "chance"
 POOLED = "all sets"
 
 
-class Pair(NamedTuple):
+class PairedComparisonRow(NamedTuple):
     """One row of the comparison table: our method against the best baseline."""
 
     group: str
@@ -49,14 +55,14 @@ class Pair(NamedTuple):
     """Name of our variant, chosen on the other systems."""
 
 
-class Gate(NamedTuple):
+class ComparisonGate(NamedTuple):
     """A pass criterion for a measure and whether it is met."""
 
     words: str
     holds: bool
 
 
-def constant_lists(cases: Sequence[Case]) -> dict[str, Said]:
+def constant_lists(cases: Sequence[LabeledRecording]) -> dict[str, ReportedResult]:
     """Build a baseline that ranks services by how often they caused the system's other faults."""
     names = sorted({case.set_name for case in cases})
     systems = {name: system_of(name, names) for name in names}
@@ -69,51 +75,56 @@ def constant_lists(cases: Sequence[Case]) -> dict[str, Said]:
             and systems[other.set_name] == systems[case.set_name]
             and other is not case
         )
-        ranking = tuple(Named(name, count) for name, count in others.items() if name is not None)
-        lines[case.recording.id] = Said(case.recording.id, ranking=ranking)
+        ranking = tuple(
+            ReportedSuspect(name, count) for name, count in others.items() if name is not None
+        )
+        lines[case.recording.id] = ReportedResult(case.recording.id, ranking=ranking)
     return lines
 
 
-def chances(cases: Sequence[Case]) -> dict[str, Said]:
+def chances(cases: Sequence[LabeledRecording]) -> dict[str, ReportedResult]:
     """Build a baseline that gives all services of a recording the same score."""
     return {
-        case.recording.id: Said(
-            case.recording.id, ranking=tuple(Named(name, 1.0) for name in case.recording.services)
+        case.recording.id: ReportedResult(
+            case.recording.id,
+            ranking=tuple(ReportedSuspect(name, 1.0) for name in case.recording.services),
         )
         for case in cases
     }
 
 
 def table(
-    cases: Sequence[Case],
-    measure: Measure,
-    own: Mapping[str, Lines],
-    baselines: Mapping[str, Lines],
-    chosen_by: Measure,
-) -> list[Pair]:
+    cases: Sequence[LabeledRecording],
+    measure: EvaluationMeasure,
+    own: Mapping[str, ResultsByRecording],
+    baselines: Mapping[str, ResultsByRecording],
+    chosen_by: EvaluationMeasure,
+) -> list[PairedComparisonRow]:
     """Return comparison rows for each system, its data sets and fault kinds, and all systems.
 
     ``own`` maps variant names to our results, and ``chosen_by`` selects the best methods. The list
     is empty if ``measure`` applies to no recording.
     """
-    if not _of(measure, cases):
+    if not _applicable_cases(measure, cases):
         return []
     # Selection may use recordings to which ``measure`` does not apply.
-    found = folds(_of(chosen_by, cases))
+    found = folds(_applicable_cases(chosen_by, cases))
     if max(len(own), len(baselines)) == 1 and found[0].is_half:
         # There is nothing to select, so all recordings can be used for scoring.
-        found = [Fold(found[0].system, found[0].judged + found[0].chosen_on, ())]
-    pick = _Picked(measure, baselines, _beside(cases), {}, {}, {}, {}, {})
+        found = [CrossValidationFold(found[0].system, found[0].judged + found[0].chosen_on, ())]
+    pick = _SelectedResults(measure, baselines, _trivial_baselines(cases), {}, {}, {}, {}, {})
     for fold in found:
         pick.choose(fold, own, chosen_by)
-    judged = (fold._replace(judged=tuple(_of(measure, fold.judged))) for fold in found)
+    judged = (
+        fold._replace(judged=tuple(_applicable_cases(measure, fold.judged))) for fold in found
+    )
     found = [fold for fold in judged if fold.judged]
     rows = []
     for fold in found:
         name = f"{fold.system}, one half" if fold.is_half else fold.system
         rows.append(pick.row(name, fold.judged))
-        sets: dict[str, list[Case]] = defaultdict(list)
-        kinds: dict[str, list[Case]] = defaultdict(list)
+        sets: dict[str, list[LabeledRecording]] = defaultdict(list)
+        kinds: dict[str, list[LabeledRecording]] = defaultdict(list)
         for case in fold.judged:
             sets[case.set_name].append(case)
             kinds[case.kind].append(case)
@@ -125,61 +136,74 @@ def table(
     return rows
 
 
-def _beside(cases: Sequence[Case]) -> dict[str, Lines]:
+def _trivial_baselines(cases: Sequence[LabeledRecording]) -> dict[str, ResultsByRecording]:
     return {CONSTANT: constant_lists(cases), CHANCE: chances(cases)}
 
 
-def gates(measure: Measure, rows: Sequence[Pair]) -> list[Gate]:
+def gates(measure: EvaluationMeasure, rows: Sequence[PairedComparisonRow]) -> list[ComparisonGate]:
     """Return the gates: significantly better than the baselines pooled, and nowhere worse."""
     sets = [row for row in rows if "/" not in row.group and row.group != POOLED]
     pooled = [row for row in rows if row.group == POOLED] or sets
     found = [
-        Gate(f"{measure.name}: better, {row.group}", row.low > 0.0)
+        ComparisonGate(f"{measure.name}: better, {row.group}", row.low > 0.0)
         for row in pooled
         if measure.leads
     ]
     worse = [row.group for row in sets if row.high < 0.0]
     words = f"{measure.name}: in no set worse" + (f" (but {', '.join(worse)})" if worse else "")
-    return [*found, Gate(words, not worse)]
+    return [*found, ComparisonGate(words, not worse)]
 
 
-def _of(measure: Measure, cases: Sequence[Case]) -> list[Case]:
+def _applicable_cases(
+    measure: EvaluationMeasure, cases: Sequence[LabeledRecording]
+) -> list[LabeledRecording]:
     """Return the recordings to which ``measure`` applies."""
     return [case for case in cases if measure.part(case, None) is not None]
 
 
-def _ratio(parts: Sequence[Part]) -> float:
+def _ratio(parts: Sequence[RatioTerm]) -> float:
     below = sum(part.below for part in parts)
     return sum(part.above for part in parts) / below if below else 0.0
 
 
-def _parts(cases: Sequence[Case], measure: Measure, lines: Lines) -> list[Part]:
+def _parts(
+    cases: Sequence[LabeledRecording], measure: EvaluationMeasure, lines: ResultsByRecording
+) -> list[RatioTerm]:
     parts = (measure.part(case, lines.get(case.recording.id)) for case in cases)
     return [part for part in parts if part is not None]
 
 
-def _best(cases: Sequence[Case], measure: Measure, methods: Mapping[str, Lines]) -> str:
+def _best(
+    cases: Sequence[LabeledRecording],
+    measure: EvaluationMeasure,
+    methods: Mapping[str, ResultsByRecording],
+) -> str:
     """Return the name of the method that does best on ``cases``."""
     return max(
         methods, key=lambda name: measure.sign * _ratio(_parts(cases, measure, methods[name]))
     )
 
 
-class _Picked(NamedTuple):
+class _SelectedResults(NamedTuple):
     """The results selected for each recording, to be scored by one measure."""
 
-    measure: Measure
-    baselines: Mapping[str, Lines]
-    beside: Mapping[str, Lines]
-    own: dict[str, Said]
-    baseline: dict[str, Said]
-    elsewhere: dict[str, Said]
+    measure: EvaluationMeasure
+    baselines: Mapping[str, ResultsByRecording]
+    beside: Mapping[str, ResultsByRecording]
+    own: dict[str, ReportedResult]
+    baseline: dict[str, ReportedResult]
+    elsewhere: dict[str, ReportedResult]
     names: dict[str, str]
     """Name of the selected baseline for each recording."""
     variants: dict[str, str]
     """Name of our selected variant for each recording."""
 
-    def choose(self, fold: Fold, own: Mapping[str, Lines], chosen_by: Measure) -> None:
+    def choose(
+        self,
+        fold: CrossValidationFold,
+        own: Mapping[str, ResultsByRecording],
+        chosen_by: EvaluationMeasure,
+    ) -> None:
         """Select the best methods for a fold. Our variant is chosen only on its tuning recordings."""
         baseline = _best(fold.judged, chosen_by, self.baselines)
         variant = _best(fold.chosen_on, chosen_by, own)
@@ -194,7 +218,7 @@ class _Picked(NamedTuple):
                 if name in lines:
                     kept[name] = lines[name]
 
-    def row(self, group: str, cases: Sequence[Case]) -> Pair:
+    def row(self, group: str, cases: Sequence[LabeledRecording]) -> PairedComparisonRow:
         """Return the comparison row for one group of recordings."""
         measure = self.measure
         own = _parts(cases, measure, self.own)
@@ -207,28 +231,28 @@ class _Picked(NamedTuple):
         }
         if measure.sign < 0:
             low, high = -high, -low
-        return Pair(
+        return PairedComparisonRow(
             group,
             len(cases),
             _ratio(own),
             _ratio(baseline),
-            _in_words(self.names, cases),
+            _join_names(self.names, cases),
             measure.sign * (_ratio(own) - _ratio(baseline)),
             low,
             high,
             floors[CONSTANT],
             floors[CHANCE],
             _ratio(_parts(cases, measure, self.elsewhere)),
-            _in_words(self.variants, cases),
+            _join_names(self.variants, cases),
         )
 
 
-def _in_words(names: Mapping[str, str], cases: Sequence[Case]) -> str:
+def _join_names(names: Mapping[str, str], cases: Sequence[LabeledRecording]) -> str:
     return " + ".join(dict.fromkeys(names[case.recording.id] for case in cases))
 
 
 def _interval(
-    own: Sequence[Part], other: Sequence[Part], strata: Sequence[str]
+    own: Sequence[RatioTerm], other: Sequence[RatioTerm], strata: Sequence[str]
 ) -> tuple[float, float]:
     """Return the stratified paired bootstrap 95 % interval for the difference of two ratios."""
     rng = np.random.default_rng(SEED)

@@ -10,17 +10,17 @@ from collections.abc import Iterable, Iterator, Sequence
 import msgspec
 
 from engine.telemetry.history import History
-from engine.telemetry.recording import Recording, Told, known_at_s
-from engine.telemetry.records import Point
+from engine.telemetry.recording import RecordedItem, TelemetryRecording, known_at_s
+from engine.telemetry.records import MetricPoint
 from lab.evaluation.method_types import (
-    Alarm,
-    Answer,
-    Detector,
     DiagnosingDetector,
-    Forecast,
-    Method,
-    Question,
-    ReadingDetector,
+    DiagnosisAnswer,
+    DiagnosisQuery,
+    EvaluationMethod,
+    HistoryFedDetector,
+    ReplayAlarm,
+    ReplayDetector,
+    ReplayForecast,
 )
 
 BATCH_S = 5.0
@@ -30,7 +30,7 @@ SETTLE_STEPS = 5
 """Diagnosis runs after ``SETTLE_S`` or this many steps, whichever is longer, or at the end of the recording."""
 
 
-class Line(msgspec.Struct, omit_defaults=False):
+class EvaluationResultLine(msgspec.Struct, omit_defaults=False):
     """The result for one recording, as one line of the results file."""
 
     recording: str
@@ -45,11 +45,11 @@ class Line(msgspec.Struct, omit_defaults=False):
 
 
 def play(
-    recording: Recording,
-    method: Method,
+    recording: TelemetryRecording,
+    method: EvaluationMethod,
     told_s: float | None = None,
-    batches_of: Iterable[tuple[float, list[Told]]] | None = None,
-) -> Line:
+    batches_of: Iterable[tuple[float, list[RecordedItem]]] | None = None,
+) -> EvaluationResultLine:
     """Replay ``recording`` with ``method`` and return the result.
 
     ``told_s`` is the start of the fault, if it is given to the method. ``batches_of`` supplies
@@ -65,9 +65,9 @@ def play(
     return replay.line()
 
 
-def batches(points: Iterator[Told]) -> Iterator[tuple[float, list[Told]]]:
+def batches(points: Iterator[RecordedItem]) -> Iterator[tuple[float, list[RecordedItem]]]:
     """Group records by arrival time and yield (latest time, records), in ascending order."""
-    batch: list[Told] = []
+    batch: list[RecordedItem] = []
     place, newest_s = None, 0.0
     for point in points:
         at_s = known_at_s(point)
@@ -83,23 +83,25 @@ def batches(points: Iterator[Told]) -> Iterator[tuple[float, list[Told]]]:
 class _Replay:
     """The state of one replay."""
 
-    def __init__(self, recording: Recording, method: Method, told_s: float | None) -> None:
+    def __init__(
+        self, recording: TelemetryRecording, method: EvaluationMethod, told_s: float | None
+    ) -> None:
         self._recording = recording
         self._history = History(recording.services, recording.calls, recording.changes)
-        self._detector: Detector = method.watch(recording)
+        self._detector: ReplayDetector = method.watch(recording)
         own = self._detector
-        if isinstance(own, ReadingDetector):
+        if isinstance(own, HistoryFedDetector):
             own.read_along(self._history)
         self._diagnose = own.diagnose if isinstance(own, DiagnosingDetector) else method.diagnose
         self._told_s = told_s
-        self._alarms: list[Alarm] = []
-        self._forecasts: list[Forecast] = []
-        self._answer: Answer | None = None
+        self._alarms: list[ReplayAlarm] = []
+        self._forecasts: list[ReplayForecast] = []
+        self._answer: DiagnosisAnswer | None = None
         self._noticed_s = float("-inf")
         self._points = self._samples = 0
         self._detect_ns = self._diagnose_ns = 0
 
-    def take(self, now_s: float, points: Sequence[Told]) -> None:
+    def take(self, now_s: float, points: Sequence[RecordedItem]) -> None:
         """Pass one batch to the detector, after running the diagnosis if it is due."""
         due_s = self._due_s()
         if due_s is not None and now_s > due_s:
@@ -110,11 +112,11 @@ class _Replay:
         self._heard(self._detector.advance(now_s, points))
         self._detect_ns += time.process_time_ns() - began_ns
         self._points += len(points)
-        self._samples += sum(type(point) is Point for point in points)
+        self._samples += sum(type(point) is MetricPoint for point in points)
 
-    def _heard(self, said: Sequence[Alarm | Forecast]) -> None:
+    def _heard(self, said: Sequence[ReplayAlarm | ReplayForecast]) -> None:
         for word in said:
-            if isinstance(word, Alarm):
+            if isinstance(word, ReplayAlarm):
                 if not self._alarms:
                     self._noticed_s = word.at_s
                 self._alarms.append(word)
@@ -148,7 +150,7 @@ class _Replay:
         began_s = self._began_s()
         assert began_s is not None
         page = self._recording.page
-        question = Question(began_s, now_s, self._is_told(), page, tuple(self._alarms))
+        question = DiagnosisQuery(began_s, now_s, self._is_told(), page, tuple(self._alarms))
         began_ns = time.process_time_ns()
         self._answer = self._diagnose(self._history, question)
         self._diagnose_ns = time.process_time_ns() - began_ns
@@ -160,12 +162,12 @@ class _Replay:
         if self._began_s() is not None and self._answer is None:
             self._ask(end_s)
 
-    def line(self) -> Line:
+    def line(self) -> EvaluationResultLine:
         """Return the alarms, diagnosis and timings as a result line."""
-        answer = self._answer or Answer()
+        answer = self._answer or DiagnosisAnswer()
         scores = list(self._detector.scores)
         assert len(scores) in (0, self._samples), "one score for each sample"
-        return Line(
+        return EvaluationResultLine(
             recording=self._recording.id,
             alarms=[
                 {"t": a.at_s, "service": a.service, "metric": a.metric, "score": a.score}

@@ -6,14 +6,14 @@ from typing import NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from lab.evaluation.ground_truth import MERGE_S, Case, Said
+from lab.evaluation.ground_truth import MERGE_S, LabeledRecording, ReportedResult
 
 RECALLS = (0.5, 0.7, 0.8, 0.9)
-PROBATION, MOST_PROBATION = 0.15, 750
+PROBATION, MAX_PROBATION = 0.15, 750
 """Fraction and maximum number of initial rows that NAB does not score (Lavin & Ahmad, ICMLA 2015)."""
 
 
-class Series(NamedTuple):
+class ScoredSeries(NamedTuple):
     """A single series' anomaly scores and its labeled anomaly windows."""
 
     step_s: float
@@ -23,19 +23,21 @@ class Series(NamedTuple):
     @property
     def first(self) -> int:
         """Index of the first row that is scored."""
-        return min(int(PROBATION * len(self.scores)), MOST_PROBATION)
+        return min(int(PROBATION * len(self.scores)), MAX_PROBATION)
 
 
-def series_of(case: Case, said: Said | None) -> Series | None:
+def series_of(case: LabeledRecording, said: ReportedResult | None) -> ScoredSeries | None:
     """Return the scored series of ``case``, or None if it has no labeled windows or no scores."""
     if case.truth.rows is None or said is None or not said.scores:
         return None
-    return Series(case.recording.step_s, np.asarray(said.scores), case.truth.rows)
+    return ScoredSeries(case.recording.step_s, np.asarray(said.scores), case.truth.rows)
 
 
-def by_kind(cases: Sequence[Case], lines: Mapping[str, Said]) -> dict[str, list[Series]]:
+def by_kind(
+    cases: Sequence[LabeledRecording], lines: Mapping[str, ReportedResult]
+) -> dict[str, list[ScoredSeries]]:
     """Return all scored single series, grouped by their kind in the ground truth."""
-    found: dict[str, list[Series]] = {}
+    found: dict[str, list[ScoredSeries]] = {}
     for case in cases:
         series = series_of(case, lines.get(case.recording.id))
         if series is not None:
@@ -43,7 +45,7 @@ def by_kind(cases: Sequence[Case], lines: Mapping[str, Said]) -> dict[str, list[
     return found
 
 
-def threshold_for(all_series: Sequence[Series], recall: float) -> float:
+def threshold_for(all_series: Sequence[ScoredSeries], recall: float) -> float:
     """Return the highest threshold at which the fraction ``recall`` of windows has an alarm."""
     peaks = sorted(
         (
@@ -57,7 +59,7 @@ def threshold_for(all_series: Sequence[Series], recall: float) -> float:
     return peaks[wanted - 1]
 
 
-def false_alarms(series: Series, threshold: float) -> tuple[int, float]:
+def false_alarms(series: ScoredSeries, threshold: float) -> tuple[int, float]:
     """Return the number of alarms outside the labeled windows, and the days that were scored.
 
     Alarms within five minutes of each other count as one.

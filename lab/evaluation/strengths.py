@@ -5,16 +5,18 @@ This allows the threshold to be chosen on other systems than the one that is sco
 
 from collections.abc import Mapping, Sequence
 
-from engine.analysis.detection.incidents import Incidents
-from engine.telemetry.recording import Recording
-from lab.evaluation.anomalies import LEAST_STRENGTH
-from lab.evaluation.ground_truth import Case, Said
+from engine.analysis.detection.incidents import IncidentGrouper
+from engine.telemetry.recording import TelemetryRecording
+from lab.evaluation.anomalies import MIN_STRENGTH
+from lab.evaluation.ground_truth import LabeledRecording, ReportedResult
 
-STRENGTHS = (1.0, 1.1, 0.9, 1.25, 0.8, 1.5, LEAST_STRENGTH)
+STRENGTHS = (1.0, 1.1, 0.9, 1.25, 0.8, 1.5, MIN_STRENGTH)
 """Candidate thresholds, closest to the default first, because ties go to the first."""
 
 
-def opened(cases: Sequence[Case], signs: Mapping[str, Said]) -> dict[str, dict[str, Said]]:
+def results_by_threshold(
+    cases: Sequence[LabeledRecording], signs: Mapping[str, ReportedResult]
+) -> dict[str, dict[str, ReportedResult]]:
     """Return the detection results for each candidate threshold, keyed by a display name."""
     told = [case for case in cases if case.recording.id in signs]
     return {
@@ -26,11 +28,11 @@ def opened(cases: Sequence[Case], signs: Mapping[str, Said]) -> dict[str, dict[s
     }
 
 
-def _opened(recording: Recording, said: Said, strength: float) -> Said:
-    incidents = Incidents(recording.calls, recording.step_s)
+def _opened(recording: TelemetryRecording, said: ReportedResult, strength: float) -> ReportedResult:
+    incidents = IncidentGrouper(recording.calls, recording.step_s)
     alarms = [
         sign
         for sign in said.alarms
         if sign.score >= strength and incidents.opens(sign.t, sign.service)
     ]
-    return Said(recording.id, tuple(alarms))
+    return ReportedResult(recording.id, tuple(alarms))

@@ -8,10 +8,15 @@ count as one.
 import math
 from typing import NamedTuple
 
-from lab.evaluation.ground_truth import Case, Measure, Part, Said
+from lab.evaluation.ground_truth import (
+    EvaluationMeasure,
+    LabeledRecording,
+    RatioTerm,
+    ReportedResult,
+)
 
-SAME_STEPS = 10
-LEAST_LEAD_S, LEAST_LEAD_STEPS = 60.0, 2
+MERGE_STEPS = 10
+MIN_LEAD_S, MIN_LEAD_STEPS = 60.0, 2
 """Minimum lead time before the limit is reached, in seconds or steps, whichever is longer."""
 
 
@@ -22,18 +27,18 @@ class _Count(NamedTuple):
     """Metric-days observed while no metric was approaching its limit."""
 
 
-def _count(case: Case, said: Said | None) -> _Count | None:
+def _count(case: LabeledRecording, said: ReportedResult | None) -> _Count | None:
     recording, truth = case.recording, case.truth
     if not recording.limits:
         return None
     breach_s = math.inf if truth.breach_t is None else truth.breach_t
     onset_s = math.inf if truth.start is None else truth.start
-    late_s = breach_s - max(LEAST_LEAD_S, LEAST_LEAD_STEPS * recording.step_s)
+    late_s = breach_s - max(MIN_LEAD_S, MIN_LEAD_STEPS * recording.step_s)
     last_s: dict[tuple[str, str], float] = {}
     right, false = False, 0
     for warning in sorted(said.warnings if said else (), key=lambda each: each.t):
         name = (warning.service, warning.metric)
-        is_new = warning.t - last_s.get(name, -math.inf) > SAME_STEPS * recording.step_s
+        is_new = warning.t - last_s.get(name, -math.inf) > MERGE_STEPS * recording.step_s
         last_s[name] = warning.t
         if is_new and (name != (truth.service, truth.metric) or warning.t < onset_s):
             false += 1
@@ -43,32 +48,36 @@ def _count(case: Case, said: Said | None) -> _Count | None:
     return _Count(right, false, len(recording.limits) * free_s / 86_400)
 
 
-def _precision(case: Case, said: Said | None) -> Part | None:
+def _precision(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
     count = _count(case, said)
-    return None if count is None else Part(float(count.right), float(count.right + count.false))
+    return (
+        None if count is None else RatioTerm(float(count.right), float(count.right + count.false))
+    )
 
 
-def _recall(case: Case, said: Said | None) -> Part | None:
+def _recall(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
     count = _count(case, said)
-    return None if count is None or case.truth.breach_t is None else Part(float(count.right), 1.0)
+    return (
+        None if count is None or case.truth.breach_t is None else RatioTerm(float(count.right), 1.0)
+    )
 
 
-def _f1(case: Case, said: Said | None) -> Part | None:
+def _f1(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
     count = _count(case, said)
     if count is None:
         return None
     missed = case.truth.breach_t is not None and not count.right
-    return Part(2.0 * count.right, 2.0 * count.right + count.false + missed)
+    return RatioTerm(2.0 * count.right, 2.0 * count.right + count.false + missed)
 
 
-def _false(case: Case, said: Said | None) -> Part | None:
+def _false(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
     count = _count(case, said)
-    return None if count is None else Part(float(count.false), count.metric_days)
+    return None if count is None else RatioTerm(float(count.false), count.metric_days)
 
 
 MEASURES = (
-    Measure("warned in time", _recall, is_one_sided=True),
-    Measure("warnings that are right", _precision, is_one_sided=True),
-    Measure("F1 of warnings", _f1, leads=True),
-    Measure("false a metric-day", _false, sign=-1, is_one_sided=True),
+    EvaluationMeasure("warned in time", _recall, is_one_sided=True),
+    EvaluationMeasure("warnings that are right", _precision, is_one_sided=True),
+    EvaluationMeasure("F1 of warnings", _f1, leads=True),
+    EvaluationMeasure("false a metric-day", _false, sign=-1, is_one_sided=True),
 )

@@ -6,7 +6,7 @@ from typing import Annotated
 import msgspec
 
 from engine.core.codec import Malformed
-from engine.core.io.toml_files import tables_in
+from engine.core.io.toml_files import read_toml
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 FLEETS_DIR = CHECKOUT / "lab" / "fleets"
@@ -114,6 +114,6 @@ def load_fleet(name: str, parent: Path = FLEETS_DIR) -> Fleet:
     """
     path = parent / name / "fleet.toml"
     try:
-        return msgspec.convert({**tables_in(path), "name": name}, Fleet)
+        return msgspec.convert({**read_toml(path), "name": name}, Fleet)
     except msgspec.ValidationError as error:
         raise Malformed(f"{path}: {error}; see docs/scorecard.md") from None

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 import msgspec
 from msgspec.structs import replace
 
-from engine.consensus.state_machine.state import WITH_PEOPLE
+from engine.consensus.state_machine.state import OPERATOR_OWNED_STATUSES
 from engine.core.types import OutcomeKind
 from engine.stream.state import IncidentRow, TimelineEntry
 from lab.scorecard.recording import ActionRecord, IncidentRecord, NotificationRecord
@@ -64,7 +64,9 @@ class Observations:
         """Record which incidents wait for a person."""
         for row in rows:
             if known := self.incidents.get(row.key):
-                self.incidents[row.key] = replace(known, is_escalated=row.status in WITH_PEOPLE)
+                self.incidents[row.key] = replace(
+                    known, is_escalated=row.status in OPERATOR_OWNED_STATUSES
+                )
 
     def add_webhook(self, body: bytes, at: float) -> None:
         """Record a webhook, unless it only announces the end of an incident.

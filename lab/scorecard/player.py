@@ -175,7 +175,7 @@ class Player:
             await asyncio.sleep(POLL_S)
         return condition()
 
-    async def _script(self, scene: Scene, verb: str) -> shell.Ran:
+    async def _script(self, scene: Scene, verb: str) -> shell.SoakCommandResult:
         line = shlex.join(("bash", str(self._fleet.directory / "break.sh"), scene.name, verb))
         return await shell.run(line, self._directory, SCRIPT_TIMEOUT_S)
 

@@ -13,12 +13,12 @@ import msgspec
 from aiohttp import web
 
 from engine.cli.connect import FILE
-from engine.cli.instance_config import run_folder
-from engine.core.types import CommandId, Ended, Ending, IncidentKey
-from engine.stream.commands import Shown
-from engine.stream.connection import Happened, LinkEvent, Received
-from engine.stream.link import NotConnected, Wish
-from engine.stream.local_instances import Place
+from engine.cli.instance_config import data_dir_for
+from engine.core.types import CommandId, IncidentClosedManually, IncidentKey, ManualResolution
+from engine.stream.commands import DisplayedPlan
+from engine.stream.connection import EventsReceived, LinkEvent, StateReceived
+from engine.stream.link import NotConnected, StreamSubscription
+from engine.stream.local_instances import EngineLocator
 from engine.stream.state import IncidentRow, ScreenState
 from engine.stream.wire import Lane
 from lab.scorecard.fleets import CHECKOUT
@@ -43,9 +43,11 @@ class Product:
         self.observations = Observations()
         self._directory = directory
         self._settings = directory / FILE
-        self._data_dir = run_folder(self._settings)
-        self._place = Place(root=self._data_dir)
-        self._link = self._place.link(self._on_event, Wish(STREAM_HZ, (Lane.TIMELINE,)))
+        self._data_dir = data_dir_for(self._settings)
+        self._place = EngineLocator(root=self._data_dir)
+        self._link = self._place.link(
+            self._on_event, StreamSubscription(STREAM_HZ, (Lane.TIMELINE,))
+        )
         self._state = ScreenState()
         self._engine: asyncio.subprocess.Process | None = None
         self._lost_events = 0
@@ -118,9 +120,11 @@ class Product:
         """Resolve the open incidents, as the operator who removed the fault would."""
         for row in self._open_rows():
 
-            def resolve(command: CommandId, row: IncidentRow = row) -> Ended:
+            def resolve(command: CommandId, row: IncidentRow = row) -> IncidentClosedManually:
                 note = "The scorecard removed the fault."
-                return Ended(command, IncidentKey(row.key), row.version, Ending.MENDED, note)
+                return IncidentClosedManually(
+                    command, IncidentKey(row.key), row.version, ManualResolution.MENDED, note
+                )
 
             with suppress(NotConnected):  # The caller tries again.
                 await self._link.send(self._place.operator().order(resolve, _now_ms()))
@@ -136,21 +140,21 @@ class Product:
         return [row for row in rows if row is not None and not row.closed_ms]
 
     async def _approve(self) -> None:
-        sent_at: dict[Shown, float] = {}
+        sent_at: dict[DisplayedPlan, float] = {}
         while True:
             await asyncio.sleep(APPROVAL_POLL_S)
             now = time.time()
             sent_at = {shown: at for shown, at in sent_at.items() if now - at < APPROVE_AGAIN_S}
             for row in self._open_rows():
-                if row.needs_approval and (shown := Shown.of(row)) not in sent_at:
+                if row.needs_approval and (shown := DisplayedPlan.of(row)) not in sent_at:
                     with suppress(NotConnected):  # The next round tries again.
                         await self._link.send(self._place.operator().approve(shown, _now_ms()))
                         sent_at[shown] = now
 
     def _on_event(self, event: LinkEvent) -> None:
-        if isinstance(event, Received):
+        if isinstance(event, StateReceived):
             self._state = event.snapshot.state
-        elif isinstance(event, Happened):
+        elif isinstance(event, EventsReceived):
             self._lost_events += event.lost
             for it in event.events:
                 if it.timeline is not None:

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 
-from engine.core.process.parent_watch import dying_with
+from engine.core.process.parent_watch import die_with_parent_hook
 from lab.scorecard.fleets import CHECKOUT, Fleet, Scene
 from lab.scorecard.judge import judge
 from lab.scorecard.recording import Played, Progress
@@ -110,7 +110,7 @@ class FleetRunner:
                 stderr=output,
                 limit=MAX_MESSAGE_BYTES,
                 start_new_session=True,
-                preexec_fn=dying_with(os.getpid(), signal.SIGTERM),
+                preexec_fn=die_with_parent_hook(os.getpid(), signal.SIGTERM),
             )
         try:
             yield process

@@ -12,21 +12,21 @@ from collections.abc import Callable, Iterable
 import msgspec
 
 from engine.consensus.cluster.genesis import Genesis
-from engine.consensus.committee import Refused
+from engine.consensus.committee import FrameRejected
 from engine.consensus.digests import batch_digest
 from engine.consensus.messages import (
     AnyMessage,
     Checkpoint,
     Commit,
-    Message,
+    ConsensusMessage,
     NewView,
     Packet,
     Prepare,
-    Prepared,
+    PreparedCertificate,
     PrePrepare,
-    Proposal,
+    ProposalPacket,
+    ReplicaStatusMessage,
     StableCheckpoint,
-    Status,
     ViewChange,
     Vote,
 )
@@ -41,11 +41,11 @@ TWINS = "twins"
 AMNESIAC = "amnesiac"
 TWO_ANSWERS = "two-answers"
 FRAMING = "framing"
-REMEMBERED = 64
+REPLAY_BUFFER_FRAMES = 64
 """Number of frames that a Byzantine agent keeps for replay attacks."""
 
 
-class Liar:
+class SimulatedAttacker:
     """The active attacks of one Byzantine agent and the state that they need."""
 
     def __init__(self, members: Members, agent: AgentId, chance: random.Random) -> None:
@@ -58,7 +58,7 @@ class Liar:
         self.ways: set[str] = set()
         self.fooled = {peer for peer in members.ids if chance.random() < 0.5}
         """The peers that receive the conflicting version of a message."""
-        self.heard: deque[bytes] = deque(maxlen=REMEMBERED)
+        self.heard: deque[bytes] = deque(maxlen=REPLAY_BUFFER_FRAMES)
         self.made_up: list[bytes] = []
         """Submissions that this agent invented, so that the checker treats them as submitted."""
         self._notes: dict[tuple[int, int], bytes] = {}
@@ -66,11 +66,11 @@ class Liar:
     def alter(self, peer: AgentId, frame: bytes) -> Outgoing:
         """Return the frames to send to ``peer`` instead of ``frame``."""
         outgoing: Outgoing = [(0, frame)]
-        for way in sorted(self.ways & ALTERING.keys()):
+        for way in sorted(self.ways & FRAME_ATTACKS.keys()):
             outgoing = [
                 (delay + more, altered)
                 for delay, earlier in outgoing
-                for more, altered in ALTERING[way](self, peer, earlier)
+                for more, altered in FRAME_ATTACKS[way](self, peer, earlier)
             ]
         return outgoing
 
@@ -87,7 +87,7 @@ class Liar:
         if "forging" in self.ways and self.chance.random() < 0.3:
             yield self._forged(view, number)
 
-    def sign(self, message: Message) -> bytes:
+    def sign(self, message: ConsensusMessage) -> bytes:
         """Sign ``message`` with this agent's own key, the only key that it has."""
         return self.committee.sign(self.signer, message)
 
@@ -124,9 +124,9 @@ class Liar:
         """Decode a frame as far as possible. An earlier attack may have corrupted it."""
         try:
             packet = self.committee.unpack(frame)
-            if isinstance(packet, (Vote, Proposal)):
+            if isinstance(packet, (Vote, ProposalPacket)):
                 return packet, self.committee.read(packet.frame)
-        except (Malformed, Refused):
+        except (Malformed, FrameRejected):
             return None, None
         return packet, None
 
@@ -134,15 +134,15 @@ class Liar:
 # --- attacks --------------------------------------------------------------------------------------
 
 
-def _silent(_liar: Liar, _peer: AgentId, _frame: bytes) -> Outgoing:
+def _silent(_liar: SimulatedAttacker, _peer: AgentId, _frame: bytes) -> Outgoing:
     return []
 
 
-def _delaying(liar: Liar, _peer: AgentId, frame: bytes) -> Outgoing:
+def _delaying(liar: SimulatedAttacker, _peer: AgentId, frame: bytes) -> Outgoing:
     return [(liar.chance.randrange(100, 900), frame)]
 
 
-def _tampering(liar: Liar, _peer: AgentId, frame: bytes) -> Outgoing:
+def _tampering(liar: SimulatedAttacker, _peer: AgentId, frame: bytes) -> Outgoing:
     if liar.chance.random() < 0.5:
         return [(0, frame)]
     at = liar.chance.randrange(len(frame))
@@ -150,7 +150,7 @@ def _tampering(liar: Liar, _peer: AgentId, frame: bytes) -> Outgoing:
     return [(0, frame[:at] + bytes([flipped]) + frame[at + 1 :])]
 
 
-def _conflicting_votes(liar: Liar, peer: AgentId, frame: bytes) -> Outgoing:
+def _conflicting_votes(liar: SimulatedAttacker, peer: AgentId, frame: bytes) -> Outgoing:
     _, message = liar.read(frame)
     if peer not in liar.fooled or not isinstance(message, (Prepare, Commit)):
         return [(0, frame)]
@@ -158,23 +158,23 @@ def _conflicting_votes(liar: Liar, peer: AgentId, frame: bytes) -> Outgoing:
     return [(0, liar.sign(other))]
 
 
-def _equivocating_primary(liar: Liar, peer: AgentId, frame: bytes) -> Outgoing:
+def _equivocating_primary(liar: SimulatedAttacker, peer: AgentId, frame: bytes) -> Outgoing:
     packet, message = liar.read(frame)
-    told = peer in liar.fooled and isinstance(packet, Proposal)
+    told = peer in liar.fooled and isinstance(packet, ProposalPacket)
     if not told or not isinstance(message, PrePrepare):
         return [(0, frame)]
     batch = (liar.note(message.view, message.sequence_number),)
     digest = batch_digest(liar.committee.cluster, liar.committee.epoch, batch)
     header = liar.sign(msgspec.structs.replace(message, digest=digest))
-    return [(0, encode(Proposal(header, batch)))]
+    return [(0, encode(ProposalPacket(header, batch)))]
 
 
-def _withholding(liar: Liar, _peer: AgentId, frame: bytes) -> Outgoing:
+def _withholding(liar: SimulatedAttacker, _peer: AgentId, frame: bytes) -> Outgoing:
     _, message = liar.read(frame)
     return [] if isinstance(message, NewView) else [(0, frame)]
 
 
-def _forged_view_change(liar: Liar, peer: AgentId, frame: bytes) -> Outgoing:
+def _forged_view_change(liar: SimulatedAttacker, peer: AgentId, frame: bytes) -> Outgoing:
     _, message = liar.read(frame)
     if not isinstance(message, ViewChange):
         return [(0, frame)]
@@ -183,11 +183,11 @@ def _forged_view_change(liar: Liar, peer: AgentId, frame: bytes) -> Outgoing:
         genesis = StableCheckpoint(0, liar.committee.cluster, ())
         lie = msgspec.structs.replace(message, stable=genesis, prepared=())
     else:
-        lie = msgspec.structs.replace(message, prepared=(_made_up(liar, message),))
+        lie = msgspec.structs.replace(message, prepared=(_forged_prepared_proof(liar, message),))
     return [(0, liar.sign(lie))]
 
 
-def _made_up(liar: Liar, message: ViewChange) -> Prepared:
+def _forged_prepared_proof(liar: SimulatedAttacker, message: ViewChange) -> PreparedCertificate:
     """Forge a proof for a batch that was never prepared, signing all votes with the agent's key."""
     view, number = message.view - 1, message.stable.sequence_number + 1
     c, digest = liar.committee, liar.chance.randbytes(32)
@@ -197,10 +197,10 @@ def _made_up(liar: Liar, message: ViewChange) -> Prepared:
         if place != c.primary_of(view)
     )
     header = PrePrepare(c.cluster, c.epoch, c.primary_of(view), view, number, digest)
-    return Prepared(liar.sign(header), votes[: c.quorum - 1])
+    return PreparedCertificate(liar.sign(header), votes[: c.quorum - 1])
 
 
-def _bad_new_view(liar: Liar, _peer: AgentId, frame: bytes) -> Outgoing:
+def _bad_new_view(liar: SimulatedAttacker, _peer: AgentId, frame: bytes) -> Outgoing:
     _, message = liar.read(frame)
     if not isinstance(message, NewView):
         return [(0, frame)]
@@ -211,15 +211,15 @@ def _bad_new_view(liar: Liar, _peer: AgentId, frame: bytes) -> Outgoing:
     return [(0, liar.sign(lie))]
 
 
-def _lying_checkpoint(liar: Liar, peer: AgentId, frame: bytes) -> Outgoing:
+def _lying_checkpoint(liar: SimulatedAttacker, peer: AgentId, frame: bytes) -> Outgoing:
     _, message = liar.read(frame)
-    if peer not in liar.fooled or not isinstance(message, (Checkpoint, Status)):
+    if peer not in liar.fooled or not isinstance(message, (Checkpoint, ReplicaStatusMessage)):
         return [(0, frame)]
     lie = msgspec.structs.replace(message, chain=_other(message.chain))
     return [(0, liar.sign(lie))]
 
 
-def _replay(liar: Liar, _peer: AgentId, frame: bytes) -> Outgoing:
+def _replay(liar: SimulatedAttacker, _peer: AgentId, frame: bytes) -> Outgoing:
     liar.heard.append(frame)
     if liar.chance.random() < 0.3:
         return [(0, frame), (0, liar.chance.choice(liar.heard))]
@@ -230,7 +230,7 @@ def _other(digest: bytes) -> bytes:
     return bytes([digest[0] ^ 1]) + digest[1:]
 
 
-ALTERING: dict[str, Callable[[Liar, AgentId, bytes], Outgoing]] = {
+FRAME_ATTACKS: dict[str, Callable[[SimulatedAttacker, AgentId, bytes], Outgoing]] = {
     "silent": _silent,
     "delaying": _delaying,
     "tampering": _tampering,
@@ -242,5 +242,5 @@ ALTERING: dict[str, Callable[[Liar, AgentId, bytes], Outgoing]] = {
     "lying-checkpoint": _lying_checkpoint,
     "replay": _replay,
 }
-WAYS = (*ALTERING, "flood", "forging", TWO_ANSWERS, FRAMING, TWINS, AMNESIAC)
+ATTACKS = (*FRAME_ATTACKS, "flood", "forging", TWO_ANSWERS, FRAMING, TWINS, AMNESIAC)
 """All attacks that a scenario can assign to a Byzantine agent."""

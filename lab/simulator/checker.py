@@ -2,17 +2,17 @@
 
 from contextlib import suppress
 
-from engine.consensus.committee import OtherEpoch, Refused
-from engine.consensus.evidence import Evidence, content_of, subject_of, verify_evidence
-from engine.consensus.log import MOST_ACCEPTED
-from engine.consensus.messages import AnyMessage, Proposal, Status, Vote
+from engine.consensus.committee import FrameRejected, OtherEpoch
+from engine.consensus.evidence import ByzantineEvidence, content_of, subject_of, verify_evidence
+from engine.consensus.log import MAX_ACCEPTED_PER_SLOT
+from engine.consensus.messages import AnyMessage, ProposalPacket, ReplicaStatusMessage, Vote
 from engine.consensus.replica import Replica
-from engine.consensus.settings import Settings
-from engine.consensus.state_machine import Happening
+from engine.consensus.settings import ConsensusSettings
+from engine.consensus.state_machine import StateEvent
 from engine.core.codec import Malformed, decode
-from engine.core.types import AgentId, Digest, Entry, Signed, Submission
+from engine.core.types import AgentId, Digest, LedgerEntry, Signed, Submission
 from lab.simulator.members import Members
-from lab.simulator.reference_machine import Law
+from lab.simulator.reference_machine import ReferenceStateMachine
 from lab.simulator.violation import Violation
 
 __all__ = ["Checker", "Violation"]
@@ -23,12 +23,14 @@ _ON_SLOTS = frozenset({"pre-prepare", "prepare", "commit"})
 class Checker:
     """An invariant checker that compares every replica with one canonical log."""
 
-    def __init__(self, members: Members, settings: Settings, quorum: int | None = None) -> None:
+    def __init__(
+        self, members: Members, settings: ConsensusSettings, quorum: int | None = None
+    ) -> None:
         self._members = members
         self._settings = settings
         self.byzantine: set[AgentId] = set()
         """The key holders that may be Byzantine. An agent's successor is a different key holder."""
-        self.law = Law(members, settings, quorum, self.byzantine)
+        self.law = ReferenceStateMachine(members, settings, quorum, self.byzantine)
         self.canonical: dict[int, tuple[bytes, ...]] = {}
         self.submitted: set[bytes] = set()
         self.convicted: set[AgentId] = set()
@@ -38,7 +40,9 @@ class Checker:
         self._votes: dict[tuple[object, ...], bytes] = {}
         self._read: set[bytes] = set()
 
-    def executed(self, agent: AgentId, entry: Entry, head: tuple[int, bytes], chain: bytes) -> None:
+    def executed(
+        self, agent: AgentId, entry: LedgerEntry, head: tuple[int, bytes], chain: bytes
+    ) -> None:
         """Check agreement, integrity, validity, commit certificate and hash chain for an entry.
 
         Raises:
@@ -63,7 +67,7 @@ class Checker:
             raise Violation(f"{agent} computed another chain digest")
 
     def folded(
-        self, agent: AgentId, number: int, told: list[Happening], digest: Digest | None
+        self, agent: AgentId, number: int, told: list[StateEvent], digest: Digest | None
     ) -> None:
         """Check that the agent's state machine produced the reference result for this entry.
 
@@ -81,7 +85,7 @@ class Checker:
         s = self._settings
         most = {
             "slots": s.window,
-            "batches": s.window * (MOST_ACCEPTED + 3) + 1,
+            "batches": s.window * (MAX_ACCEPTED_PER_SLOT + 3) + 1,
             "checkpoints": s.window // s.checkpoint_period + 1,
             "pending": s.pending_submissions,
             "future frames": s.future_frames,
@@ -116,14 +120,14 @@ class Checker:
         last = self.law.epochs.last_of(message.epoch)
         if last is not None and subject[0] in _ON_SLOTS and subject[2] > last:
             raise Violation(f"{person} votes on {subject} in an epoch that ends at {last}")
-        if isinstance(message, Status) and message.executed > len(self.canonical):
+        if isinstance(message, ReplicaStatusMessage) and message.executed > len(self.canonical):
             raise Violation(f"{agent} claims what was never executed")
 
     def _opened(self, agent: AgentId, person: AgentId, frame: bytes) -> AnyMessage | None:
         """Return the message in ``frame`` if ``agent`` validly signed it, or else None."""
         try:
             packet = self.law.epochs.committee.unpack(frame)
-            if not isinstance(packet, (Vote, Proposal)):
+            if not isinstance(packet, (Vote, ProposalPacket)):
                 return None
             for committee in reversed(self.law.epochs.committees):
                 with suppress(OtherEpoch):
@@ -133,11 +137,11 @@ class Checker:
                     if not own or self._members.persons[key] != person:
                         return None
                     return message if committee.signed(packet.frame, message) else None
-        except (Malformed, Refused):
+        except (Malformed, FrameRejected):
             pass
         return None
 
-    def accused(self, evidence: Evidence) -> None:
+    def accused(self, evidence: ByzantineEvidence) -> None:
         """Check that evidence is verifiable and does not accuse an honest replica.
 
         Raises:

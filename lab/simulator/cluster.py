@@ -6,28 +6,28 @@ from functools import partial
 
 from engine.consensus.cluster.catalogues import NEWEST, Catalogue
 from engine.consensus.effects import Receive, Submit, Tick
-from engine.consensus.settings import Settings
+from engine.consensus.settings import ConsensusSettings
 from engine.core.types import AgentId
-from lab.simulator.adversary import TWINS, Liar
+from lab.simulator.adversary import TWINS, SimulatedAttacker
 from lab.simulator.checker import Checker
-from lab.simulator.event_queue import Agenda
+from lab.simulator.event_queue import VirtualEventQueue
 from lab.simulator.members import Members
 from lab.simulator.network import Network
 from lab.simulator.node import Node
 from lab.simulator.trace import Tracer
 
-__all__ = ["SETTINGS", "TICK_MS", "Cluster", "Network", "Node"]
+__all__ = ["SETTINGS", "TICK_MS", "Network", "Node", "SimulatedCluster"]
 
-SETTINGS = Settings(checkpoint_period=8, in_flight=4, batch_submissions=4)
+SETTINGS = ConsensusSettings(checkpoint_period=8, in_flight=4, batch_submissions=4)
 TICK_MS = 50
 
 
-class Cluster:
+class SimulatedCluster:
     """``n`` nodes, a network and a clock, all driven by one ``random.Random``."""
 
     def __init__(
         self, n: int, f: int, seed: int, *,
-        liars: int = 0, quorum: int | None = None, settings: Settings = SETTINGS,
+        liars: int = 0, quorum: int | None = None, settings: ConsensusSettings = SETTINGS,
         chance: random.Random | None = None, tracer: Tracer | None = None,
         catalogue: Catalogue = NEWEST,
     ) -> None:  # fmt: skip
@@ -39,7 +39,7 @@ class Cluster:
         self.checker = Checker(self.members, settings, quorum)
         self.tracer = tracer or Tracer()
         self.marks: set[str] = set()
-        self._agenda = Agenda(now_ms=1_000_000)
+        self._agenda = VirtualEventQueue(now_ms=1_000_000)
         self.at = self._agenda.at
         """Schedules an action after a delay in milliseconds."""
         self.on_tick: Callable[[Node], None] = lambda _: None
@@ -60,12 +60,12 @@ class Cluster:
     def _begin(self, node: Node) -> None:
         self.at(self.random.randrange(TICK_MS), partial(self._tick, node))
 
-    def turn(self, agent: AgentId, way: str) -> Liar:
+    def turn(self, agent: AgentId, way: str) -> SimulatedAttacker:
         """Make ``agent`` Byzantine and add the attack ``way`` to its behavior."""
         self.checker.byzantine.add(agent)
         first = self.nodes[agent][0]
         if first.liar is None:
-            first.liar = Liar(self.members, agent, self.random)
+            first.liar = SimulatedAttacker(self.members, agent, self.random)
         first.liar.ways.add(way)
         if way == TWINS and len(self.nodes[agent]) == 1:
             twin = Node(self, agent, side=1)
@@ -121,7 +121,7 @@ class Cluster:
         self.on_tick(node)
         self.at(TICK_MS, partial(self._tick, node))
 
-    def _noise(self, node: Node, liar: Liar) -> None:
+    def _noise(self, node: Node, liar: SimulatedAttacker) -> None:
         if node.replica is not None and liar.ways:
             view, number = node.replica.view, node.replica.executed
             for peer in self.members.ids:

@@ -16,7 +16,7 @@ KINDS = (
 """Events that must occur in at least a tenth of the seeds for a passing run to be meaningful."""
 
 
-class Coverage:
+class SimulationCoverage:
     """A counter of the seeds in which each kind of event occurred."""
 
     def __init__(self) -> None:

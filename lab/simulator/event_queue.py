@@ -7,7 +7,7 @@ from collections.abc import Callable
 Action = Callable[[], None]
 
 
-class Agenda:
+class VirtualEventQueue:
     """A queue of actions, grouped by the millisecond in which they are due."""
 
     def __init__(self, now_ms: int) -> None:

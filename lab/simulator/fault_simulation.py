@@ -15,47 +15,47 @@ from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.fleet_edits import Edits, edits_between
 from engine.consensus.cluster.fleet_manifest import ServiceSpec
 from engine.consensus.cluster.genesis import ACTUATOR
-from engine.consensus.cluster.policy import DRILL_RULES, Limits, Spans
+from engine.consensus.cluster.policy import DRILL_RULES, Limits, PlanLifetimes
 from engine.consensus.effects import Receive, Tick
-from engine.consensus.messages import Relay
-from engine.consensus.settings import Settings
+from engine.consensus.messages import RelayPacket
+from engine.consensus.settings import ConsensusSettings
 from engine.core.codec import encode
 from engine.core.types import (
-    Accepted,
     AgentId,
-    Arranged,
-    Assessed,
+    AgentKeyReplaced,
+    AssessmentVerdict,
     AuthorId,
+    AutomationFrozen,
+    AutomationUnfrozen,
+    CatalogueUpgraded,
     CommandId,
-    Configured,
-    Convicted,
-    Duty,
-    Edited,
-    Frozen,
-    Invited,
-    Moved,
+    EquivocationProven,
+    FleetEdited,
+    FleetReplaced,
+    InvitationAccepted,
+    MemberMoved,
     Operation,
-    Replaced,
+    OperatorInvited,
+    OperatorRole,
+    PlanAssessed,
+    PolicyChanged,
+    ServiceDiscovered,
     ServiceName,
-    Sighted,
-    Thawed,
-    Upgraded,
-    Verdict,
 )
 from lab.simulator.adversary import FRAMING, TWO_ANSWERS
-from lab.simulator.cluster import TICK_MS, Cluster, Node
-from lab.simulator.fleet import Fleet
+from lab.simulator.cluster import TICK_MS, Node, SimulatedCluster
+from lab.simulator.fleet import SimulatorFleet
 from lab.simulator.members import MANIFEST, OPERATOR, HashSigner
 from lab.simulator.network import Network
 from lab.simulator.outbox import Outbox
-from lab.simulator.scenario import STORM_MS, Item, Scenario, draw, founded_with
+from lab.simulator.scenario import FAULT_PHASE_MS, Item, Scenario, draw, initial_catalogue
 from lab.simulator.trace import Tracer
 from lab.simulator.violation import Violation
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-CALM_TICKS = 800
+RECOVERY_TICKS = 800
 """Ticks within which a recovered quorum must decide everything.
 
 This is 40 s, because a view change may have backed off to 2**5 timeouts.
@@ -63,13 +63,13 @@ This is 40 s, because a view change may have backed off to 2**5 timeouts.
 GUEST = AuthorId("guest")
 NEWCOMER, GHOST = ServiceName("newcomer"), ServiceName("ghost")
 """A new service that all honest agents discover, and one that only Byzantine agents report."""
-FINAL = 900
+FINAL_COUNTER = 900
 """Counter of the submission that is sent at the start of the recovery phase."""
-SETTINGS = Settings(checkpoint_period=8, in_flight=4, batch_submissions=8)
+SETTINGS = ConsensusSettings(checkpoint_period=8, in_flight=4, batch_submissions=8)
 
 
-class Storm:
-    """A simulation that applies a seed's faults to a cluster for ``STORM_MS`` and then heals it."""
+class FaultSimulation:
+    """A simulation that applies a seed's faults to a cluster for ``FAULT_PHASE_MS`` and then heals it."""
 
     def __init__(
         self, n: int, f: int, seed: int, *,
@@ -78,11 +78,11 @@ class Storm:
         self.random = random.Random(seed)
         self.drawn = draw(n, f, seed, self.random)
         self.scenario: Scenario = self.drawn if only is None else self.drawn.only(only)
-        self.cluster = Cluster(
+        self.cluster = SimulatedCluster(
             n, f, seed, quorum=quorum, settings=SETTINGS, chance=self.random, tracer=tracer,
-            catalogue=founded_with(seed),
+            catalogue=initial_catalogue(seed),
         )  # fmt: skip
-        self.fleet = Fleet()
+        self.fleet = SimulatorFleet()
         members = self.cluster.members
         self.actuator = Outbox(members, ACTUATOR, members.actuator)
         self.operator = Outbox(members, OPERATOR, members.operator)
@@ -97,7 +97,7 @@ class Storm:
             self.cluster.checker.byzantine.add(self._agent(place))
         self.cluster.on_tick = self._agent_ticks
 
-    def run(self) -> Cluster:
+    def run(self) -> SimulatedCluster:
         """Run the fault phase and then the recovery phase.
 
         Raises:
@@ -106,12 +106,12 @@ class Storm:
         cluster = self.cluster
         for item in self.scenario.items:
             cluster.at(item.at_ms, partial(self._happen, item))
-        cluster.run(STORM_MS)
+        cluster.run(FAULT_PHASE_MS)
         self._heal_a_quorum()
         began_ms = cluster.now_ms
-        if not cluster.run(CALM_TICKS * TICK_MS, until=self._all_decided):
+        if not cluster.run(RECOVERY_TICKS * TICK_MS, until=self._all_decided):
             heads = {node.agent: node.head[0] for node in self._core}
-            raise Violation(f"liveness: not all decided in {CALM_TICKS} ticks of calm; {heads}")
+            raise Violation(f"liveness: not all decided in {RECOVERY_TICKS} ticks of calm; {heads}")
         self.calm_ticks = (cluster.now_ms - began_ms) // TICK_MS
         self._count()
         return cluster
@@ -145,11 +145,11 @@ class Storm:
                 cluster.restart(node)
             else:
                 cluster.crash(node)
-        self.operator.put(FINAL, cluster.members.note(FINAL))
+        self.operator.put(FINAL_COUNTER, cluster.members.note(FINAL_COUNTER))
 
     def _all_decided(self) -> bool:
         law = self.cluster.checker.law
-        if not law.clients.knows((OPERATOR, FINAL)):
+        if not law.clients.knows((OPERATOR, FINAL_COUNTER)):
             return False
         core = self._core
         # Any epoch change must be complete, with all successors running.
@@ -181,15 +181,23 @@ class Storm:
     def _lie(self, node: Node, ways: set[str], operation: Operation) -> None:
         """Submit a Byzantine agent's operation, plus conflicting votes or false accusations."""
         node.outbox.write(operation)
-        if TWO_ANSWERS in ways and isinstance(operation, Assessed):
-            other = Verdict.ACCEPT if operation.verdict is Verdict.REJECT else Verdict.REJECT
+        if TWO_ANSWERS in ways and isinstance(operation, PlanAssessed):
+            other = (
+                AssessmentVerdict.ACCEPT
+                if operation.verdict is AssessmentVerdict.REJECT
+                else AssessmentVerdict.REJECT
+            )
             node.outbox.write(
-                Assessed(operation.incident, operation.proposal, other, operation.score_permille)
+                PlanAssessed(
+                    operation.incident, operation.proposal, other, operation.score_permille
+                )
             )
         if FRAMING in ways and node.liar is not None and len(node.liar.heard) > 1:
             victim = self.random.choice([it.agent for it in self.cluster.honest()])
             first, second = self.random.sample(list(node.liar.heard), 2)
-            node.outbox.write(Convicted(victim, "double-prepare", first[:4096], second[:4096]))
+            node.outbox.write(
+                EquivocationProven(victim, "double-prepare", first[:4096], second[:4096])
+            )
 
     def _outsiders(self) -> None:
         cluster, law = self.cluster, self.cluster.checker.law
@@ -249,7 +257,11 @@ class Storm:
         note = self.cluster.members.submission(1000 + item.at_ms, epoch=self._epoch)
         self.cluster.checker.submitted.add(note)
         peer = self._agent((item.places[0] + 1) % self.scenario.n)
-        event = Receive(peer, encode(Relay((note,)))) if item.number else Tick(self.cluster.now_ms)
+        event = (
+            Receive(peer, encode(RelayPacket((note,))))
+            if item.number
+            else Tick(self.cluster.now_ms)
+        )
         node.die_in(event, item.number, item.shares[0])
         self.cluster.at(item.lasts_ms, partial(self.cluster.restart, node))
 
@@ -274,11 +286,11 @@ class Storm:
         cluster.submit(note, [node for node in alive if node.replica is not None] or alive[:1])
 
     def _freeze(self, item: Item) -> None:
-        self.operator.write(Frozen(CommandId(f"freeze {item.at_ms}")))
+        self.operator.write(AutomationFrozen(CommandId(f"freeze {item.at_ms}")))
         self.cluster.at(item.lasts_ms, partial(self._thaw, CommandId(f"thaw {item.at_ms}")))
 
     def _thaw(self, command: CommandId) -> None:
-        self.operator.write(Thawed(command))
+        self.operator.write(AutomationUnfrozen(command))
 
     def _lose(self, item: Item) -> None:
         """Destroy a node's disk, including its votes. The node must never vote again."""
@@ -289,7 +301,7 @@ class Storm:
     def _upgrade(self, item: Item) -> None:
         """Submit an operator's upgrade to the newest log format while faults are active."""
         command = CommandId(f"newest {item.at_ms}")
-        self.operator.write(Upgraded(command, encode(NEWEST)))
+        self.operator.write(CatalogueUpgraded(command, encode(NEWEST)))
 
     def _replace(self, item: Item) -> None:
         """Start a successor node for an agent and submit the operator's key replacement.
@@ -302,14 +314,14 @@ class Storm:
         signer = self.cluster.succeed(agent).signer
         claimed = claim(agent, law.council.genesis, signer)
         command = CommandId(f"replace {item.at_ms}")
-        self.operator.write(Replaced(command, agent, signer.public_key, claimed))
+        self.operator.write(AgentKeyReplaced(command, agent, signer.public_key, claimed))
         if item.at_ms % 2:
             rules = replace(
                 DRILL_RULES,
                 limits=Limits(attempts=1 + item.at_ms % 5),
-                spans=Spans(auto_ms=30_000 + item.at_ms),
+                spans=PlanLifetimes(auto_ms=30_000 + item.at_ms),
             )
-            order = Configured(CommandId(f"configure {item.at_ms}"), rules.encoded)
+            order = PolicyChanged(CommandId(f"configure {item.at_ms}"), rules.encoded)
             self.operator.write(order)
         self._change_law(item.at_ms)
 
@@ -317,11 +329,11 @@ class Storm:
         """In some simulations, also change the format, catalog or fleet, or add a new service."""
         if at_ms % 3:
             catalogue = replace(NEWEST, most_actions=1 + at_ms % 4)
-            self.operator.write(Upgraded(CommandId(f"upgrade {at_ms}"), encode(catalogue)))
+            self.operator.write(CatalogueUpgraded(CommandId(f"upgrade {at_ms}"), encode(catalogue)))
         if at_ms % 5 < 3:
             third = ServiceSpec(ServiceName(f"third-{at_ms % 7}"), "http", "1.0.0")
             fleet = replace(MANIFEST, service=(*MANIFEST.service, third))
-            self.operator.write(Arranged(CommandId(f"arrange {at_ms}"), encode(fleet)))
+            self.operator.write(FleetReplaced(CommandId(f"arrange {at_ms}"), encode(fleet)))
         self._change_people(at_ms)
         self._newcomer = self._newcomer or at_ms % 2 == 0
 
@@ -330,14 +342,16 @@ class Storm:
         members, constitution = self.cluster.members, self.cluster.checker.law.council.genesis
         if at_ms % 2:
             away = self._agent(at_ms % members.genesis.n)
-            self.operator.write(Moved(CommandId(f"move {at_ms}"), away, "elsewhere"))
+            self.operator.write(MemberMoved(CommandId(f"move {at_ms}"), away, "elsewhere"))
         edits = edits_between(MANIFEST, replace(MANIFEST, earns_trust=True))
         edited = encode(Edits(edits, encode(MANIFEST)))
-        self.operator.write(Edited(CommandId(f"edit {at_ms}"), edited))
+        self.operator.write(FleetEdited(CommandId(f"edit {at_ms}"), edited))
         once = HashSigner(f"{members.name} guest".encode())
         held = claim(AgentId(GUEST), constitution, once)
         command = CommandId(f"invite {at_ms}")
-        self.operator.write(Invited(command, GUEST, once.public_key, held, Duty.ANSWER, at_ms))
+        self.operator.write(
+            OperatorInvited(command, GUEST, once.public_key, held, OperatorRole.ANSWER, at_ms)
+        )
         self._guest = Outbox(members, GUEST, once)
 
     def _guest_arrives(self) -> None:
@@ -348,7 +362,7 @@ class Storm:
         if not guest.waiting:
             own = HashSigner(f"{self.cluster.members.name} guest himself {self._epoch}".encode())
             held = claim(AgentId(GUEST), constitution, own)
-            guest.write(Accepted(GUEST, own.public_key, held))
+            guest.write(InvitationAccepted(GUEST, own.public_key, held))
 
     def _look_around(self, node: Node) -> None:
         """Have the agent report a discovered service that is not in the fleet yet."""
@@ -361,7 +375,7 @@ class Storm:
             and said not in self._looked
         ):
             self._looked.add(said)
-            node.outbox.write(Sighted(name))
+            node.outbox.write(ServiceDiscovered(name))
 
     # --- coverage ---------------------------------------------------------------------------------
 

@@ -8,33 +8,33 @@ from dataclasses import dataclass, field
 
 from engine.consensus.cluster.action_catalogue import plan
 from engine.consensus.cluster.catalogues import NEWEST
-from engine.consensus.cluster.certificate import certificate_digest, objection_to
-from engine.consensus.cluster.effective_policy import Law
+from engine.consensus.cluster.certificate import certificate_digest, certificate_rejection_reason
+from engine.consensus.cluster.effective_policy import EffectivePolicy
 from engine.core.types import (
-    Acted,
     Anomaly,
     Certificate,
     Digest,
     FaultKind,
-    Generation,
     Hypothesis,
+    InstanceId,
     OutcomeKind,
-    Plan,
+    RemediationPlan,
     RestartService,
-    Signal,
+    SignalId,
     SignalKind,
+    StepExecuted,
 )
 from lab.simulator.members import BACK, MANIFEST
-from lab.simulator.reference_machine import Law as Canon
+from lab.simulator.reference_machine import ReferenceStateMachine as Canon
 
-ANOMALY = Anomaly(Signal(BACK, SignalKind.LIVENESS), 0, 1000, 20, 990)
+ANOMALY = Anomaly(SignalId(BACK, SignalKind.LIVENESS), 0, 1000, 20, 990)
 SUSPECT = Hypothesis(BACK, FaultKind.CRASH, 900)
 PLAN_MS = 60_000
 """Time for which a plan remains valid."""
 
 
 @dataclass
-class Fleet:
+class SimulatorFleet:
     """The state of the one service that can fail, and the actions taken on it."""
 
     broken_since_ms: int | None = None
@@ -43,26 +43,28 @@ class Fleet:
     """The outcome of each executed certificate, keyed by its digest."""
 
     @property
-    def generation(self) -> Generation:
+    def generation(self) -> InstanceId:
         """The current process instance of the service that can fail."""
-        return Generation(self.pid, self.pid * 1000, "1.0.0")
+        return InstanceId(self.pid, self.pid * 1000, "1.0.0")
 
     def breaks(self, now_ms: int) -> None:
         """Make the service stop responding."""
         if self.broken_since_ms is None:
             self.broken_since_ms = now_ms
 
-    def repair(self, now_ms: int, law: Law | None = None) -> Plan:
+    def repair(self, now_ms: int, law: EffectivePolicy | None = None) -> RemediationPlan:
         """Return the restart plan under the effective policy ``law``, or a new cluster's by default."""
         action = RestartService(BACK, self.generation)
         fleet, catalogue = (law.fleet, law.catalogue) if law else (MANIFEST, NEWEST)
         return plan((action,), SUSPECT, fleet, now_ms + PLAN_MS, catalogue)
 
-    def carry_out(self, certificate: Certificate, law: Canon, now_ms: int) -> Acted | None:
+    def carry_out(self, certificate: Certificate, law: Canon, now_ms: int) -> StepExecuted | None:
         """Execute a valid certificate. Return None if it is invalid, expired or already executed."""
         name = certificate_digest(certificate.body)
         newest = law.council.genesis
-        if name in self.acted or objection_to(certificate, newest, law.council.verifier):
+        if name in self.acted or certificate_rejection_reason(
+            certificate, newest, law.council.verifier
+        ):
             return None
         if now_ms > certificate.body.not_after_ms:
             return None
@@ -72,4 +74,4 @@ class Fleet:
             self.pid += 1
             self.broken_since_ms = None
         self.acted[name] = outcome
-        return Acted(name, 0, outcome, self.generation)
+        return StepExecuted(name, 0, outcome, self.generation)

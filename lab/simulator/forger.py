@@ -17,9 +17,9 @@ from engine.consensus.messages import (
     NewView,
     Packet,
     Prepare,
-    Prepared,
+    PreparedCertificate,
     PrePrepare,
-    Proposal,
+    ProposalPacket,
     StableCheckpoint,
     ViewChange,
     Vote,
@@ -28,15 +28,17 @@ from engine.consensus.messages import (
 )
 from engine.consensus.view_change import select
 from engine.core.signing import Signer
-from lab.simulator.replica_states import EVERYBODY, Message, Wire
+from lab.simulator.replica_states import BROADCAST, ModelMessage, ModelMessageTable
 
-PLACE = 1
+SLOT = 1
 
 
 class Forger:
     """Generator of the Byzantine replica's possible messages, as message numbers."""
 
-    def __init__(self, wire: Wire, signer: Signer, me: int, batches: Sequence[Batch]) -> None:
+    def __init__(
+        self, wire: ModelMessageTable, signer: Signer, me: int, batches: Sequence[Batch]
+    ) -> None:
         """Generate messages as replica ``me`` about ``batches`` and the null batch."""
         self._wire = wire
         self._signer = signer
@@ -63,14 +65,14 @@ class Forger:
 
     def _numbers(self, packets: Iterable[Packet]) -> Iterator[int]:
         for packet in packets:
-            number = self._wire.number(Message(self._me, EVERYBODY, encode_packet(packet)))
+            number = self._wire.number(ModelMessage(self._me, BROADCAST, encode_packet(packet)))
             assert number is not None, "a traitor speaks about the one place only"
             yield number
 
     def _tells(self, number: int) -> bool:
         """Check whether a message enables more forgeries: view 0 proposals and prepares, view changes."""
         view, packet = self._wire.view_of[number], decode_packet(self._wire.messages[number].frame)
-        if isinstance(packet, Proposal):
+        if isinstance(packet, ProposalPacket):
             return view == 0
         assert isinstance(packet, Vote), "nothing else is signed"
         message = self._committee.read(packet.frame)
@@ -83,11 +85,11 @@ class Forger:
             leads = self._committee.primary_of(view) == self._me
             for digest, batch in self._batches.items():
                 if leads:
-                    header = PrePrepare(*self._head, self._me, view, PLACE, digest)
-                    yield Proposal(self._sign(header), batch)
+                    header = PrePrepare(*self._head, self._me, view, SLOT, digest)
+                    yield ProposalPacket(self._sign(header), batch)
                 else:
-                    yield Vote(self._sign(Prepare(*self._head, self._me, view, PLACE, digest)))
-                yield Vote(self._sign(Commit(*self._head, self._me, view, PLACE, digest)))
+                    yield Vote(self._sign(Prepare(*self._head, self._me, view, SLOT, digest)))
+                yield Vote(self._sign(Commit(*self._head, self._me, view, SLOT, digest)))
         for batch in self._batches.values():
             # Any replica may supply a batch that another one lacks.
             yield Batches((batch,))
@@ -109,7 +111,7 @@ class Forger:
         for chosen in combinations(others, by_others + 1):
             yield from self._beginnings(list(chosen))
 
-    def _proofs(self, said: frozenset[int]) -> Iterator[tuple[Prepared, ...]]:
+    def _proofs(self, said: frozenset[int]) -> Iterator[tuple[PreparedCertificate, ...]]:
         """Yield the proofs that it can present: none, or one for each batch prepared in view 0."""
         yield ()
         primary, needed = self._committee.primary_of(0), self._committee.quorum - 1
@@ -127,7 +129,7 @@ class Forger:
             }
             if headers and len(votes) >= needed and primary not in votes:
                 chosen = [votes[replica] for replica in sorted(votes)][:needed]
-                yield (Prepared(headers[0], tuple(chosen)),)
+                yield (PreparedCertificate(headers[0], tuple(chosen)),)
 
     def _beginnings(self, votes: list[tuple[ViewChange, bytes]]) -> Iterator[Packet]:
         """Yield a correct NEW-VIEW for ``votes`` and one that contradicts them."""
@@ -138,12 +140,12 @@ class Forger:
         lie = [next(digest for digest in self._batches if [digest] != follows)]
         for digests in (follows, lie):
             headers = tuple(
-                self._sign(PrePrepare(*self._head, self._me, 1, PLACE + place, digest))
+                self._sign(PrePrepare(*self._head, self._me, 1, SLOT + place, digest))
                 for place, digest in enumerate(digests)
             )
             yield Vote(self._sign(NewView(*self._head, self._me, 1, frames, headers)))
 
-    def _view_change(self, proofs: tuple[Prepared, ...]) -> ViewChange:
+    def _view_change(self, proofs: tuple[PreparedCertificate, ...]) -> ViewChange:
         return ViewChange(*self._head, self._me, 1, self._genesis, proofs)
 
     def _always_signed(self) -> frozenset[int]:
@@ -151,7 +153,7 @@ class Forger:
 
     def _read(self, number: int) -> tuple[object, bytes]:
         packet = decode_packet(self._wire.messages[number].frame)
-        assert isinstance(packet, (Vote, Proposal)), "only what is signed is read"
+        assert isinstance(packet, (Vote, ProposalPacket)), "only what is signed is read"
         return self._committee.read(packet.frame), packet.frame
 
     def _sign(self, message: PrePrepare | Prepare | Commit | ViewChange | NewView) -> bytes:

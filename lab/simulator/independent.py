@@ -11,7 +11,7 @@ import msgspec
 
 from engine.consensus.cluster.genesis import Genesis
 from engine.core.signing import Domain, Verifier
-from engine.core.types import Certificate, Entry
+from engine.core.types import Certificate, LedgerEntry
 
 _CONSENSUS = Domain("incident-commander/1/consensus")
 _CERTIFICATE = Domain("incident-commander/1/certificate")
@@ -22,7 +22,7 @@ def smallest_quorum(n: int, f: int) -> int:
     return next(q for q in range(1, n + 1) if 2 * q - n > f)
 
 
-class Notary:
+class IndependentVerifier:
     """An independent verifier for the entries and certificates of one cluster."""
 
     def __init__(self, genesis: Genesis, verifier: Verifier, quorum: int | None = None) -> None:
@@ -34,7 +34,7 @@ class Notary:
         self._quorum = quorum or smallest_quorum(genesis.n, genesis.f)
         self._verifier = verifier
 
-    def objection_to_entry(self, entry: Entry) -> str:
+    def objection_to_entry(self, entry: LedgerEntry) -> str:
         """Return why ``entry`` lacks a valid commit quorum, or an empty string if it has one."""
         digest = self._digest(entry.batch)
         voters: set[int] = set()

@@ -10,24 +10,24 @@ from engine.consensus.cluster.fleet_manifest import (
     Objective,
     ServiceSpec,
 )
-from engine.consensus.cluster.genesis import ACTUATOR, Genesis, Member
+from engine.consensus.cluster.genesis import ACTUATOR, AgentMember, Genesis
 from engine.consensus.cluster.policy import DRILL_RULES
 from engine.consensus.committee import Committee
 from engine.consensus.epochs import Epochs
-from engine.consensus.evidence import convicts
+from engine.consensus.evidence import make_evidence_checker
 from engine.consensus.messages import decode_packet
-from engine.consensus.settings import Settings
-from engine.consensus.state_machine import Council
+from engine.consensus.settings import ConsensusSettings
+from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.codec import encode
 from engine.core.signing import Domain
 from engine.core.types import (
     AgentId,
+    AgentRole,
     AuthorId,
     CommandId,
     IncidentKey,
-    Noted,
+    NoteAdded,
     Operation,
-    Role,
     ServiceName,
     Signed,
     Submission,
@@ -42,7 +42,7 @@ MANIFEST = Manifest(
     call=(CallSpec(FRONT, BACK),),
 )
 """A fleet of two services, of which the second can fail and be repaired."""
-MOST_PACKETS = 8_192
+PACKET_CACHE_SIZE = 8_192
 """Size of the decoded-packet cache that all nodes of a simulation share."""
 
 
@@ -73,9 +73,9 @@ class Members:
         self.signers = {agent: HashSigner(f"{name} {agent}".encode()) for agent in self.ids}
         self.operator = HashSigner(f"{name} operator".encode())
         self.actuator = HashSigner(f"{name} actuator".encode())
-        roles = tuple(Role)
+        roles = tuple(AgentRole)
         members = tuple(
-            Member(agent, roles[place % len(roles)], self.signers[agent].public_key)
+            AgentMember(agent, roles[place % len(roles)], self.signers[agent].public_key)
             for place, agent in enumerate(self.ids)
         )
         self.genesis = Genesis(
@@ -97,7 +97,7 @@ class Members:
         self.persons[signer.public_key] = person
         return person, signer
 
-    def epochs(self, settings: Settings, quorum: int | None = None) -> Epochs:
+    def epochs(self, settings: ConsensusSettings, quorum: int | None = None) -> Epochs:
         """Return a new epoch tracker that starts at genesis."""
         return Epochs(self.committee(quorum), settings)
 
@@ -110,15 +110,15 @@ class Members:
         founders = self._committees.get(quorum)
         if founders is None:
             founders = self._committees[quorum] = Committee(
-                self.genesis, self.verifier, lru_cache(MOST_PACKETS)(decode_packet)
+                self.genesis, self.verifier, lru_cache(PACKET_CACHE_SIZE)(decode_packet)
             )
             founders.quorum = quorum or founders.quorum
         return founders
 
-    def council(self, settings: Settings) -> Council:
+    def council(self, settings: ConsensusSettings) -> IncidentStateMachine:
         """Return a new instance of the agents' state machine at genesis."""
-        proves = convicts(self.verifier, settings)
-        return Council(
+        proves = make_evidence_checker(self.verifier, settings)
+        return IncidentStateMachine(
             self.genesis, DRILL_RULES, MANIFEST, self.verifier, proves, settings.checkpoint_period
         )
 
@@ -140,9 +140,9 @@ class Members:
         key = signer or self.signer_of(author)
         return encode(Signed(payload, key.sign(Domain.SUBMISSION, payload)))
 
-    def note(self, counter: int, author: AuthorId = OPERATOR) -> Noted:
+    def note(self, counter: int, author: AuthorId = OPERATOR) -> NoteAdded:
         """Return an operation without effect: a note on a nonexistent incident."""
-        return Noted(CommandId(f"{author} {counter}"), IncidentKey("sim/front#0"), "")
+        return NoteAdded(CommandId(f"{author} {counter}"), IncidentKey("sim/front#0"), "")
 
     def submission(self, counter: int, author: AuthorId = OPERATOR, epoch: int = 0) -> bytes:
         """Return an encoded, signed submission that contains a note."""

@@ -18,23 +18,28 @@ from itertools import combinations, permutations
 
 import msgspec
 
-from engine.consensus.checkpoint import Diverged
+from engine.consensus.checkpoint import ReplicaDiverged
 from engine.consensus.committee import Committee
-from engine.consensus.messages import Batch, Batches, Proposal, Vote, decode_packet
+from engine.consensus.messages import Batch, Batches, ProposalPacket, Vote, decode_packet
 from lab.simulator.forger import Forger
 from lab.simulator.members import Members
-from lab.simulator.replica_states import EVERYBODY, Futures, Step, Wire
+from lab.simulator.replica_states import (
+    BROADCAST,
+    ModelMessageTable,
+    ReplicaStateGraph,
+    ReplicaTransition,
+)
 from lab.simulator.violation import Violation
 
 N, F = 4, 1
-TRAITORS = (0, 1, 2)
+BYZANTINE_REPLICAS = (0, 1, 2)
 """The replicas to try as Byzantine: the primary of view 0, that of view 1, and a backup."""
 TIMEOUT = -1
-Cluster = tuple[int, ...]
+ModelClusterState = tuple[int, ...]
 """A cluster state: one state number for each honest replica."""
 
 
-class Explored(msgspec.Struct):
+class ModelCheckResult(msgspec.Struct):
     """The result of model checking with one choice of Byzantine replica."""
 
     traitor: int
@@ -52,7 +57,7 @@ class Explored(msgspec.Struct):
     """Number of states that were found but not expanded. 0 if the search was exhaustive."""
 
 
-class Explorer:
+class ModelChecker:
     """A breadth-first model checker, so that counterexamples are as short as possible."""
 
     def __init__(self, traitor: int, quorum: int | None = None, views: int = 2) -> None:
@@ -66,8 +71,8 @@ class Explorer:
         committee = Committee(members.genesis, members.verifier)
         if quorum is not None:
             committee.quorum = quorum
-        self.found = Explored(traitor)
-        self._wire = Wire(committee)
+        self.found = ModelCheckResult(traitor)
+        self._wire = ModelMessageTable(committee)
         self._batches: dict[Batch, str] = {
             (members.submission(1),): "a", (members.submission(2),): "b", (): "nothing",
         }  # fmt: skip
@@ -75,23 +80,23 @@ class Explorer:
         signer = members.signers[members.ids[traitor]]
         self._forger = Forger(self._wire, signer, traitor, (a, b))
         self._honest = [
-            Futures(self._wire, members, place) for place in range(N) if place != traitor
+            ReplicaStateGraph(self._wire, members, place) for place in range(N) if place != traitor
         ]
         # The primaries of view 0 and view 1 start with different submissions.
         begun = (it.begin(*(b if it.me == 1 else a)) for it in self._honest)
-        self._from: dict[Cluster, tuple[Cluster, int, tuple[int, ...]] | None] = {
-            tuple(begun): None
-        }
+        self._from: dict[
+            ModelClusterState, tuple[ModelClusterState, int, tuple[int, ...]] | None
+        ] = {tuple(begun): None}
 
     def run(
         self, most: int, tell: Callable[[int, int], None] = lambda _seen, _left: None
-    ) -> Explored:
+    ) -> ModelCheckResult:
         """Visit up to ``most`` cluster states, and stop at the first violation.
 
         ``tell`` is called with the number of states found and the number still to be expanded.
         """
         found, waiting = self.found, deque(self._from)
-        here: Cluster = ()
+        here: ModelClusterState = ()
         try:
             while waiting:
                 here = waiting.popleft()
@@ -105,7 +110,7 @@ class Explorer:
                     self._check(after)
                 if len(self._from) >= most:
                     break
-        except (Violation, Diverged, AssertionError) as error:
+        except (Violation, ReplicaDiverged, AssertionError) as error:
             found.violation = str(error) or repr(error)
             found.path = tuple(self._story(waiting[-1] if waiting else here))
         found.left = len(waiting)
@@ -114,7 +119,9 @@ class Explorer:
 
     # --- transitions ------------------------------------------------------------------------------
 
-    def _moves(self, here: Cluster) -> Iterator[tuple[Cluster, int, tuple[int, ...]]]:
+    def _moves(
+        self, here: ModelClusterState
+    ) -> Iterator[tuple[ModelClusterState, int, tuple[int, ...]]]:
         said = frozenset[int]().union(
             *(it.said(state) for it, state in zip(self._honest, here, strict=True))
         )
@@ -126,13 +133,13 @@ class Explorer:
                 yield (*here[:place], after, *here[place + 1 :]), place, path
 
     def _deliveries(
-        self, replica: Futures, state: int, words: list[int]
+        self, replica: ReplicaStateGraph, state: int, words: list[int]
     ) -> Iterator[tuple[int, tuple[int, ...]]]:
         """Yield each delivery with a visible effect, preceded by the fewest silent ones it needs."""
         me, messages = replica.me, self._wire.messages
         words = [
             it for it in words
-            if messages[it].sender != me and messages[it].target in (EVERYBODY, me)
+            if messages[it].sender != me and messages[it].target in (BROADCAST, me)
         ]  # fmt: skip
         alone = {word: replica.hears(state, word) for word in words}
         for word, step in alone.items():
@@ -146,7 +153,7 @@ class Explorer:
             yield from self._counted(replica, alone, together)
 
     def _counted(
-        self, replica: Futures, alone: dict[int, Step], together: list[int]
+        self, replica: ReplicaStateGraph, alone: dict[int, ReplicaTransition], together: list[int]
     ) -> Iterator[tuple[int, tuple[int, ...]]]:
         """Yield the minimal pairs and triples of votes that have a visible effect only together."""
         pairs = set[tuple[int, int]]()
@@ -165,7 +172,7 @@ class Explorer:
 
     # --- invariants -------------------------------------------------------------------------------
 
-    def _check(self, cluster: Cluster) -> None:
+    def _check(self, cluster: ModelClusterState) -> None:
         decided = {
             batch
             for it, state in zip(self._honest, cluster, strict=True)
@@ -182,7 +189,7 @@ class Explorer:
 
     # --- counterexamples --------------------------------------------------------------------------
 
-    def _story(self, cluster: Cluster) -> list[str]:
+    def _story(self, cluster: ModelClusterState) -> list[str]:
         lines: list[str] = []
         while (step := self._from[cluster]) is not None:
             cluster, place, path = step
@@ -196,7 +203,7 @@ class Explorer:
         packet = decode_packet(frame)
         if isinstance(packet, Batches):
             return f"what [{self._batches[packet.batches[0]]}] holds"
-        assert isinstance(packet, (Vote, Proposal)), "nothing else is on this wire"
+        assert isinstance(packet, (Vote, ProposalPacket)), "nothing else is on this wire"
         message = self._wire.committee.read(packet.frame)
         digest = getattr(message, "digest", None)
         names = {self._forger.digest(batch): name for batch, name in self._batches.items()}

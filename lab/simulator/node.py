@@ -4,7 +4,7 @@ from collections.abc import Collection, Sequence
 from typing import Protocol
 
 from engine.consensus.clients import ClientTable
-from engine.consensus.cluster.epoch_changes import Charter
+from engine.consensus.cluster.epoch_changes import EpochConfig
 from engine.consensus.commit_certificate import check_entry
 from engine.consensus.effects import (
     AnyRecord,
@@ -13,39 +13,39 @@ from engine.consensus.effects import (
     Effect,
     Event,
     Execute,
+    PacketTrace,
     Persist,
     Receive,
     ReportEvidence,
     Send,
     Serve,
-    Trace,
 )
-from engine.consensus.evidence import Evidence
+from engine.consensus.evidence import ByzantineEvidence
 from engine.consensus.messages import Entries
 from engine.consensus.replica import Replica
-from engine.consensus.resume import Resume
-from engine.consensus.settings import Settings
-from engine.consensus.state_machine import Happening
+from engine.consensus.resume import ReplicaStartState
+from engine.consensus.settings import ConsensusSettings
+from engine.consensus.state_machine import StateEvent
 from engine.core.codec import encode
-from engine.core.types import AgentId, Convicted, Digest, Entry
-from lab.simulator.adversary import AMNESIAC, Liar
+from engine.core.types import AgentId, Digest, EquivocationProven, LedgerEntry
+from lab.simulator.adversary import AMNESIAC, SimulatedAttacker
 from lab.simulator.checker import Checker
 from lab.simulator.members import Members
 from lab.simulator.outbox import FIRST_COUNTER, Outbox
-from lab.simulator.planner import Mind
+from lab.simulator.planner import SimulatorPlanner
 from lab.simulator.reference_machine import DIGEST_EVERY
 from lab.simulator.storage import reread, torn
 from lab.simulator.trace import Tracer
 
-FOLLOWED = 64
+CATCH_UP_BATCH = 64
 """Number of entries that a waiting successor copies at a time."""
 
 
-class Surroundings(Protocol):
+class NodeEnvironment(Protocol):
     """The interface that a node needs from its cluster."""
 
     members: Members
-    settings: Settings
+    settings: ConsensusSettings
     quorum: int | None
     checker: Checker
     tracer: Tracer
@@ -72,7 +72,7 @@ class Node:
     """
 
     def __init__(
-        self, cluster: Surroundings, agent: AgentId, side: int = 0, generation: int = 0
+        self, cluster: NodeEnvironment, agent: AgentId, side: int = 0, generation: int = 0
     ) -> None:
         members = cluster.members
         self.cluster = cluster
@@ -86,11 +86,11 @@ class Node:
         """Whether the node has lost its disk, in which case it must never vote again."""
         self.records: list[AnyRecord] = []
         self.torn_tail = b""
-        self.entries: list[Entry] = []
+        self.entries: list[LedgerEntry] = []
         self.head: tuple[int, bytes] = (0, cluster.members.genesis.cluster)
         self.replica: Replica | None = None
-        self.liar: Liar | None = None
-        self.mind = Mind(agent, self.signer)
+        self.liar: SimulatedAttacker | None = None
+        self.mind = SimulatorPlanner(agent, self.signer)
         first = FIRST_COUNTER * (generation + 1)
         self.outbox = Outbox(members, agent, self.signer, first)
         self.start()
@@ -107,7 +107,7 @@ class Node:
         self.clients = ClientTable()
         self.epochs = members.epochs(cluster.settings, cluster.quorum)
         self.council = members.council(cluster.settings)
-        self._came_to: dict[int, tuple[list[Happening], Digest | None, tuple[int, bytes]]] = {}
+        self._came_to: dict[int, tuple[list[StateEvent], Digest | None, tuple[int, bytes]]] = {}
         for entry in self.entries:
             clients.note(entry)
             epochs.take(entry)
@@ -116,7 +116,7 @@ class Node:
             return
         self.replica = Replica(
             epochs.committees[0], self.agent, self.signer, cluster.settings,
-            Resume(self.head, clients, self.records, self.council.proven, epochs), self._apply,
+            ReplicaStartState(self.head, clients, self.records, self.council.proven, epochs), self._apply,
         )  # fmt: skip
 
     @property
@@ -132,7 +132,7 @@ class Node:
         next epoch proceeds without it. Until then, the old epoch may still need the replaced
         agent's vote.
         """
-        for entry in source.entries[self.head[0] : self.head[0] + FOLLOWED]:
+        for entry in source.entries[self.head[0] : self.head[0] + CATCH_UP_BATCH]:
             check_entry(entry, self.epochs.committee)
             self._fold(entry)
             self.entries.append(entry)
@@ -208,7 +208,7 @@ class Node:
     def carry_out(self, effect: Effect, sent_ms: int = 0) -> None:
         """Execute an effect. ``sent_ms`` is the send time of the message that caused it."""
         match effect:
-            case Trace():
+            case PacketTrace():
                 self.cluster.tracer.message(self.agent, effect, sent_ms, self.cluster.now_ms)
             case Persist():
                 self.records.extend(effect.records)
@@ -241,7 +241,7 @@ class Node:
             if self.replica is not None:
                 cluster.checker.bounded(self.agent, self.replica)
 
-    def _apply(self, entry: Entry) -> Collection[AgentId]:
+    def _apply(self, entry: LedgerEntry) -> Collection[AgentId]:
         """Apply an entry to the state machine. The replica calls this when it commits the entry."""
         number = entry.sequence_number
         told = self._fold(entry)
@@ -249,28 +249,30 @@ class Node:
         self._came_to[number] = (told, digest, self.epochs.head)
         return self.council.proven
 
-    def _fold(self, entry: Entry) -> list[Happening]:
-        told: list[Happening] = []
+    def _fold(self, entry: LedgerEntry) -> list[StateEvent]:
+        told: list[StateEvent] = []
         for submission, frame in self.clients.fresh_frames(
             entry, self.epochs.committee.known_submission
         ):
             told += self.council.apply(entry.sequence_number, submission, frame)
         if self.epochs.take(entry):
             charter = self.epochs.constitution
-            assert isinstance(charter, Charter), "every epoch but the first has a charter"
+            assert isinstance(charter, EpochConfig), "every epoch but the first has a charter"
             told += self.council.begin(charter)
         return told
 
-    def _report(self, evidence: Evidence) -> None:
+    def _report(self, evidence: ByzantineEvidence) -> None:
         if self.honest:
             self.cluster.checker.accused(evidence)
             if evidence.is_orderable and evidence.culprit not in self.council.proven:
                 self.outbox.write(
-                    Convicted(evidence.culprit, evidence.kind, evidence.first, evidence.second)
+                    EquivocationProven(
+                        evidence.culprit, evidence.kind, evidence.first, evidence.second
+                    )
                 )
 
 
 def _fetched(effects: Sequence[Effect]) -> bool:
     """Check whether the executed entries came from a peer through state transfer."""
     last = effects[-1]
-    return isinstance(last, Trace) and last.kind == "entries"
+    return isinstance(last, PacketTrace) and last.kind == "entries"

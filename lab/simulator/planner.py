@@ -1,49 +1,53 @@
 """A simplified agent planner that opens incidents and proposes, assesses and certifies plans.
 
 It follows the same rules as the real planner: everything goes through the log, each statement is
-submitted once, and time enters as ``Elapsed`` operations from the agent's own clock.
+submitted once, and time enters as ``StepTimedOut`` operations from the agent's own clock.
 """
 
 from collections.abc import Iterator
 
 from engine.consensus.cluster.certificate import certificate_digest, sign_body
-from engine.consensus.state_machine import Council, Incident, IncidentStatus
+from engine.consensus.state_machine import (
+    IncidentLifecycleState,
+    IncidentStateMachine,
+    IncidentStatus,
+)
 from engine.consensus.state_machine.authority import role_of
 from engine.consensus.state_machine.step_timeouts import AWAITED_IN
 from engine.core.types import (
     AgentId,
-    Assessed,
-    Certified,
-    Cited,
-    Cleared,
-    Corroborated,
-    Diagnosed,
-    Elapsed,
-    Opened,
+    AgentRole,
+    AssessmentVerdict,
+    CertificateSigned,
+    IncidentCorroborated,
+    IncidentDiagnosed,
+    IncidentOpened,
+    IncidentRecovered,
+    IncidentStep,
     Operation,
-    Outdated,
-    Proposed,
-    Recovered,
+    PlanAssessed,
+    PlanOutdated,
+    PlanProposed,
     RestartService,
-    Role,
-    Source,
     SourceKind,
-    Step,
-    Verdict,
+    StepTimedOut,
+    SymptomSource,
+    SymptomSourcesCited,
+    SymptomSourcesCleared,
 )
-from lab.simulator.fleet import ANOMALY, SUSPECT, Fleet
+from lab.simulator.fleet import ANOMALY, SUSPECT, SimulatorFleet
 from lab.simulator.members import BACK, FRONT, HashSigner
 
-SOURCE = Source(SourceKind.ORCHESTRATOR, BACK)
+SOURCE = SymptomSource(SourceKind.ORCHESTRATOR, BACK)
 DEPUTY_MS = 1_000
 """Time after which an agent without the detection role opens an incident itself."""
-PATIENCE_MS = 1_200
+STEP_TIMEOUT_MS = 1_200
 """Timeout for each incident step, measured by the agent's own clock."""
-_LATER = {Step.PROPOSE: 2, Step.PLAN: 4}
+_TIMEOUT_FACTORS = {IncidentStep.PROPOSE: 2, IncidentStep.PLAN: 4}
 """Timeout multipliers for steps that must wait for an earlier step."""
 
 
-class Mind:
+class SimulatorPlanner:
     """One simulated agent's planner. As in production, its past statements survive a crash."""
 
     def __init__(self, agent: AgentId, signer: HashSigner) -> None:
@@ -52,7 +56,9 @@ class Mind:
         self._said: set[tuple[object, ...]] = set()
         self._since: dict[tuple[object, ...], int] = {}
 
-    def speak(self, council: Council, fleet: Fleet, now_ms: int) -> list[Operation]:
+    def speak(
+        self, council: IncidentStateMachine, fleet: SimulatorFleet, now_ms: int
+    ) -> list[Operation]:
         """Return the new operations that the agent should submit now."""
         if fleet.broken_since_ms is None and not council.open_incidents:
             return []
@@ -67,17 +73,23 @@ class Mind:
         self._said.add(identity)
         return True
 
-    def _open(self, council: Council, fleet: Fleet, now_ms: int) -> Iterator[Operation]:
+    def _open(
+        self, council: IncidentStateMachine, fleet: SimulatorFleet, now_ms: int
+    ) -> Iterator[Operation]:
         since = fleet.broken_since_ms
         if since is None or council.open_incidents:
             return
-        own = role_of(self.agent, council.genesis) is Role.DETECTION
+        own = role_of(self.agent, council.genesis) is AgentRole.DETECTION
         key = council.next_key(FRONT)
         if (own or now_ms - since >= DEPUTY_MS) and self._once("opened", key):
-            yield Opened(key, (ANOMALY,))
+            yield IncidentOpened(key, (ANOMALY,))
 
     def _take_part(
-        self, council: Council, incident: Incident, fleet: Fleet, now_ms: int
+        self,
+        council: IncidentStateMachine,
+        incident: IncidentLifecycleState,
+        fleet: SimulatorFleet,
+        now_ms: int,
     ) -> Iterator[Operation]:
         key, attempt = incident.key, incident.attempt.number
         broken = fleet.broken_since_ms is not None
@@ -86,13 +98,13 @@ class Mind:
         match incident.status:
             case IncidentStatus.CLAIMED if broken and self.agent not in incident.witnesses:
                 if self._once("seen", key):
-                    yield Corroborated(key, (ANOMALY,))
-            case IncidentStatus.OPEN if self._may(council, incident, Step.DIAGNOSE):
+                    yield IncidentCorroborated(key, (ANOMALY,))
+            case IncidentStatus.OPEN if self._may(council, incident, IncidentStep.DIAGNOSE):
                 if self._once("diagnosed", key, attempt):
-                    yield Diagnosed(key, attempt, (SUSPECT,) if broken else ())
-            case IncidentStatus.DIAGNOSED if self._may(council, incident, Step.PROPOSE):
+                    yield IncidentDiagnosed(key, attempt, (SUSPECT,) if broken else ())
+            case IncidentStatus.DIAGNOSED if self._may(council, incident, IncidentStep.PROPOSE):
                 if self._once("proposed", key, attempt):
-                    yield Proposed(key, attempt, fleet.repair(now_ms, council.law))
+                    yield PlanProposed(key, attempt, fleet.repair(now_ms, council.law))
             case IncidentStatus.PROPOSED:
                 yield from self._assess(incident, fleet)
             case IncidentStatus.DECIDED:
@@ -103,13 +115,17 @@ class Mind:
             yield from self._recover(council, incident)
         yield from self._wait(incident, now_ms)
 
-    def _may(self, council: Council, incident: Incident, step: Step) -> bool:
-        duty = Role.DIAGNOSIS if step is Step.DIAGNOSE else Role.RESOLUTION
+    def _may(
+        self, council: IncidentStateMachine, incident: IncidentLifecycleState, step: IncidentStep
+    ) -> bool:
+        duty = AgentRole.DIAGNOSIS if step is IncidentStep.DIAGNOSE else AgentRole.RESOLUTION
         if role_of(self.agent, council.genesis) is duty:
             return True
         return council.says_enough(incident.attempt.elapsed.get(step, ()))
 
-    def _assess(self, incident: Incident, fleet: Fleet) -> Iterator[Operation]:
+    def _assess(
+        self, incident: IncidentLifecycleState, fleet: SimulatorFleet
+    ) -> Iterator[Operation]:
         for proposal in incident.attempt.proposals.values():
             if proposal.refused or not self._once("assessed", proposal.digest):
                 continue
@@ -118,46 +134,50 @@ class Mind:
                 for action in proposal.plan.actions
             )
             accept = current and fleet.broken_since_ms is not None
-            verdict = Verdict.ACCEPT if accept else Verdict.REJECT
-            yield Assessed(incident.key, proposal.digest, verdict, 800 if accept else 100)
+            verdict = AssessmentVerdict.ACCEPT if accept else AssessmentVerdict.REJECT
+            yield PlanAssessed(incident.key, proposal.digest, verdict, 800 if accept else 100)
 
-    def _recover(self, council: Council, incident: Incident) -> Iterator[Operation]:
+    def _recover(
+        self, council: IncidentStateMachine, incident: IncidentLifecycleState
+    ) -> Iterator[Operation]:
         key, attempt, case = incident.key, incident.attempt.number, council.cases.get(incident.key)
         if case is not None and self.agent in case.sources.get(SOURCE, ()):
             if self._once("cleared", key, attempt):
-                yield Cleared(key, (SOURCE,))
+                yield SymptomSourcesCleared(key, (SOURCE,))
         elif self._once("recovered", key, attempt, incident.status):
-            yield Recovered(key, attempt)
+            yield IncidentRecovered(key, attempt)
 
-    def _in_format_3(self, incident: Incident, fleet: Fleet) -> Iterator[Operation]:
+    def _in_format_3(
+        self, incident: IncidentLifecycleState, fleet: SimulatorFleet
+    ) -> Iterator[Operation]:
         """Yield the format 3 operations: the agent's evidence source and the outdated plans."""
         seen = fleet.broken_since_ms is not None and self.agent in incident.witnesses
         if seen and self._once("cited", incident.key):
-            yield Cited(incident.key, (SOURCE,))
+            yield SymptomSourcesCited(incident.key, (SOURCE,))
         for proposal in incident.attempt.proposals.values():
             named = {
                 it.generation for it in proposal.plan.actions if isinstance(it, RestartService)
             }
             if fleet.generation not in named and self._once("outdated", proposal.digest):
-                yield Outdated(incident.key, proposal.digest)
+                yield PlanOutdated(incident.key, proposal.digest)
 
-    def _certify(self, incident: Incident) -> Iterator[Operation]:
+    def _certify(self, incident: IncidentLifecycleState) -> Iterator[Operation]:
         attempt = incident.attempt
         if attempt.body is None or attempt.chosen is None:
             return
         name = certificate_digest(attempt.body)
         if self._once("certified", name):
             signature = sign_body(attempt.body, self._signer)
-            yield Certified(incident.key, attempt.chosen, name, signature)
+            yield CertificateSigned(incident.key, attempt.chosen, name, signature)
 
-    def _wait(self, incident: Incident, now_ms: int) -> Iterator[Operation]:
+    def _wait(self, incident: IncidentLifecycleState, now_ms: int) -> Iterator[Operation]:
         place = (incident.key, incident.attempt.number, incident.status)
         waited = now_ms - self._since.setdefault(place, now_ms)
-        if waited < PATIENCE_MS:
+        if waited < STEP_TIMEOUT_MS:
             return
         for step, statuses in AWAITED_IN.items():
-            if incident.status not in statuses or step is Step.ACT:
+            if incident.status not in statuses or step is IncidentStep.ACT:
                 continue  # The actuator's deadline is the plan's expiry, long after the fault phase.
-            due = waited >= PATIENCE_MS * _LATER.get(step, 1)
+            due = waited >= STEP_TIMEOUT_MS * _TIMEOUT_FACTORS.get(step, 1)
             if due and self._once("elapsed", *place[:2], step):
-                yield Elapsed(incident.key, incident.attempt.number, step)
+                yield StepTimedOut(incident.key, incident.attempt.number, step)

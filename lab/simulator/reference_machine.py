@@ -1,21 +1,21 @@
 """A reference state machine over the canonical log, with independent vote counts."""
 
 from engine.consensus.clients import ClientTable
-from engine.consensus.cluster.epoch_changes import Charter
-from engine.consensus.settings import Settings
-from engine.consensus.state_machine import Council, Happening
+from engine.consensus.cluster.epoch_changes import EpochConfig
+from engine.consensus.settings import ConsensusSettings
+from engine.consensus.state_machine import IncidentStateMachine, StateEvent
 from engine.core.types import (
     AgentId,
-    Assessed,
+    AssessmentVerdict,
     AuthorId,
     Certificate,
     Digest,
-    Entry,
-    Risk,
+    LedgerEntry,
+    PlanAssessed,
+    RiskLevel,
     Submission,
-    Verdict,
 )
-from lab.simulator.independent import Notary
+from lab.simulator.independent import IndependentVerifier
 from lab.simulator.members import Members
 from lab.simulator.violation import Violation
 
@@ -23,38 +23,42 @@ DIGEST_EVERY = 8
 """Interval in entries at which full state digests are compared. Events are compared at every entry."""
 
 
-class Law:
+class ReferenceStateMachine:
     """The reference state machine against which all replicas and certificates are checked."""
 
     def __init__(
-        self, members: Members, settings: Settings, quorum: int | None, byzantine: set[AgentId]
+        self,
+        members: Members,
+        settings: ConsensusSettings,
+        quorum: int | None,
+        byzantine: set[AgentId],
     ) -> None:
         """Start at genesis. ``byzantine`` is the shared, growing set of Byzantine key holders."""
         self._members = members
         self._quorum = quorum
         self.epochs = members.epochs(settings, quorum)
-        self.notaries = [Notary(members.genesis, members.verifier, quorum)]
+        self.notaries = [IndependentVerifier(members.genesis, members.verifier, quorum)]
         """The independent verifier for each epoch."""
         self._byzantine = byzantine
-        self.council: Council = members.council(settings)
+        self.council: IncidentStateMachine = members.council(settings)
         self.clients = ClientTable()
         self.certificates: list[Certificate] = []
         """The complete certificates, in log order."""
         self.chains: dict[int, bytes] = {}
         """The chain digest after each entry."""
-        self._told: dict[int, list[Happening]] = {}
+        self._told: dict[int, list[StateEvent]] = {}
         self._digests: dict[int, Digest] = {}
-        self._answers: dict[Digest, dict[AuthorId, Assessed]] = {}
+        self._answers: dict[Digest, dict[AuthorId, PlanAssessed]] = {}
         self._decided: set[tuple[str, int]] = set()
 
-    def extend(self, entry: Entry) -> None:
+    def extend(self, entry: LedgerEntry) -> None:
         """Apply the next entry of the canonical log.
 
         Raises:
             Violation: A certificate breaks the rules, or an honest agent was quarantined.
         """
         number = entry.sequence_number
-        told: list[Happening] = []
+        told: list[StateEvent] = []
         for submission, frame in self.clients.fresh_frames(
             entry, self.epochs.committee.known_submission
         ):
@@ -68,7 +72,7 @@ class Law:
             told += happenings
         if self.epochs.take(entry):
             charter = self.epochs.constitution
-            assert isinstance(charter, Charter), "every epoch but the first has a charter"
+            assert isinstance(charter, EpochConfig), "every epoch but the first has a charter"
             before = self.council.genesis.agent_keys()
             told += self.council.begin(charter)
             for agent, key in charter.agent_keys().items():
@@ -76,7 +80,7 @@ class Law:
                     # The successor is a different key holder and casts its own vote.
                     for given in self._answers.values():
                         given.pop(AuthorId(agent), None)
-            self.notaries.append(Notary(charter, self._members.verifier, self._quorum))
+            self.notaries.append(IndependentVerifier(charter, self._members.verifier, self._quorum))
         self.chains[number] = self.epochs.head[1]
         self._told[number] = told
         if number % DIGEST_EVERY == 0:
@@ -87,7 +91,7 @@ class Law:
             raise Violation(f"honest {sorted(framed)} convicted at {number}")
 
     def compare(
-        self, agent: AgentId, number: int, told: list[Happening], digest: Digest | None
+        self, agent: AgentId, number: int, told: list[StateEvent], digest: Digest | None
     ) -> None:
         """Compare an agent's events and state digest for an entry with the reference.
 
@@ -101,11 +105,14 @@ class Law:
 
     def _count(self, submission: Submission) -> None:
         for operation in submission.operations:
-            if isinstance(operation, Assessed) and submission.author not in self.council.convicted:
+            if (
+                isinstance(operation, PlanAssessed)
+                and submission.author not in self.council.convicted
+            ):
                 given = self._answers.setdefault(operation.proposal, {})
                 given.setdefault(submission.author, operation)
 
-    def _judge(self, happening: Happening) -> None:
+    def _judge(self, happening: StateEvent) -> None:
         assert happening.incident is not None, "a certificate is about an incident"
         attempt = self.council.incidents[happening.incident].attempt
         certificate = attempt.certificate
@@ -120,9 +127,9 @@ class Law:
             raise Violation(f"two certificates for {place}")
         self._decided.add(place)
         genesis = self._members.genesis
-        needed = genesis.quorum if certificate.plan.risk is Risk.HIGH else 2 * genesis.f + 1
+        needed = genesis.quorum if certificate.plan.risk is RiskLevel.HIGH else 2 * genesis.f + 1
         answers = self._answers.get(attempt.chosen, {}).values()
-        accepts = sum(answer.verdict is Verdict.ACCEPT for answer in answers)
+        accepts = sum(answer.verdict is AssessmentVerdict.ACCEPT for answer in answers)
         if accepts < needed:
             raise Violation(f"{place} certified with {accepts} accepts of {needed}")
         self.certificates.append(certificate)

@@ -6,7 +6,7 @@ cached. A cluster state is then just one state number per replica.
 
 from typing import NamedTuple
 
-from engine.consensus.committee import Committee, Refused
+from engine.consensus.committee import Committee, FrameRejected
 from engine.consensus.effects import (
     Broadcast,
     Event,
@@ -24,42 +24,42 @@ from engine.consensus.messages import (
     NewView,
     Prepare,
     PrePrepare,
-    Proposal,
+    ProposalPacket,
     ViewChange,
     Vote,
     decode_packet,
 )
 from engine.consensus.replica import Replica
-from engine.consensus.resume import Resume
-from engine.consensus.settings import Settings
-from engine.consensus.view_change import plan_of
-from lab.simulator.independent import Notary
+from engine.consensus.resume import ReplicaStartState
+from engine.consensus.settings import ConsensusSettings
+from engine.consensus.view_change import verify_new_view
+from lab.simulator.independent import IndependentVerifier
 from lab.simulator.members import Members
-from lab.simulator.snapshot import canonical, copied, meaning_of
+from lab.simulator.snapshot import copy_replica, meaning_of, replica_digest
 from lab.simulator.violation import Violation
 
-PATIENT_MS = 1_000_000_000
-SETTINGS = Settings(
-    in_flight=1, batch_submissions=1, request_timeout_ms=1, longest_tick_ms=PATIENT_MS,
-    relay_ms=PATIENT_MS, pace_ms=PATIENT_MS,
+TIMEOUT_TICK_MS = 1_000_000_000
+SETTINGS = ConsensusSettings(
+    in_flight=1, batch_submissions=1, request_timeout_ms=1, longest_tick_ms=TIMEOUT_TICK_MS,
+    relay_ms=TIMEOUT_TICK_MS, pace_ms=TIMEOUT_TICK_MS,
 )  # fmt: skip
 """Settings for one single-submission batch at a time. A replica's only tick triggers its timeout."""
 SLOTS = 1
 """Messages about higher sequence numbers are not delivered."""
 
 
-class Message(NamedTuple):
-    """A frame with its sender and its target, which is ``EVERYBODY`` for a broadcast."""
+class ModelMessage(NamedTuple):
+    """A frame with its sender and its target, which is ``BROADCAST`` for a broadcast."""
 
     sender: int
     target: int
     frame: bytes
 
 
-EVERYBODY = -1
+BROADCAST = -1
 
 
-class Step(NamedTuple):
+class ReplicaTransition(NamedTuple):
     """The result of delivering one event to a replica."""
 
     state: int
@@ -69,28 +69,28 @@ class Step(NamedTuple):
     """Whether the effect is visible: the replica sent a message, decided, or left or entered a view."""
 
 
-class _Future(NamedTuple):
+class _ReplicaState(NamedTuple):
     replica: Replica
     said: frozenset[int]
     decided: tuple[bytes, ...] | None
     timed_out: bool
 
 
-class Wire:
+class ModelMessageTable:
     """A table that assigns a number to every message that was ever sent."""
 
     def __init__(self, committee: Committee) -> None:
         """Create an empty table for the messages of ``committee``."""
         self.committee = committee
-        self.messages: list[Message] = []
-        self._numbers: dict[Message, int | None] = {}
+        self.messages: list[ModelMessage] = []
+        self._numbers: dict[ModelMessage, int | None] = {}
         self._meanings: dict[tuple[object, ...], int] = {}
         self.view_of: list[int | None] = []
         """For each message, the view in which it counts if it is a vote on a slot."""
         self.counted_with: list[object] = []
         """For each message, a key shared by the votes that count toward the same quorum."""
 
-    def number(self, message: Message) -> int | None:
+    def number(self, message: ModelMessage) -> int | None:
         """Return the number of ``message``, or None if its kind or slot is outside the model.
 
         Messages that prove the same thing share the number of the first one.
@@ -99,11 +99,11 @@ class Wire:
             self._numbers[message] = self._new(message)
         return self._numbers[message]
 
-    def _new(self, message: Message) -> int | None:
+    def _new(self, message: ModelMessage) -> int | None:
         packet, view = decode_packet(message.frame), None
         together: tuple[object, ...] | None = None
         meaning: tuple[object, ...] = message
-        if isinstance(packet, (Vote, Proposal)):
+        if isinstance(packet, (Vote, ProposalPacket)):
             inner = self.committee.read(packet.frame)
             if inner.replica != message.sender:
                 return None
@@ -129,27 +129,29 @@ class Wire:
     def _begins(self, beginning: NewView) -> object:
         """Return the slots that a NEW-VIEW proposes, or None if it contradicts its view changes."""
         try:
-            return plan_of(beginning, self.committee, SETTINGS.window).slots
-        except Refused:
+            return verify_new_view(beginning, self.committee, SETTINGS.window).slots
+        except FrameRejected:
             return None
 
 
-class Futures:
+class ReplicaStateGraph:
     """The states and transitions found so far for one honest replica."""
 
-    def __init__(self, wire: Wire, members: Members, me: int) -> None:
+    def __init__(self, wire: ModelMessageTable, members: Members, me: int) -> None:
         """Create the initial state of replica ``me``."""
         self.me = me
         self._wire = wire
-        self._notary = Notary(members.genesis, members.verifier, wire.committee.quorum)
-        self._states: list[_Future] = []
+        self._notary = IndependentVerifier(members.genesis, members.verifier, wire.committee.quorum)
+        self._states: list[_ReplicaState] = []
         self._numbers: dict[tuple[object, ...], int] = {}
-        self._steps: dict[tuple[int, int], Step] = {}
+        self._steps: dict[tuple[int, int], ReplicaTransition] = {}
         agent = members.ids[me]
         self._ids = members.ids
-        replica = Replica(wire.committee, agent, members.signers[agent], SETTINGS, Resume())
+        replica = Replica(
+            wire.committee, agent, members.signers[agent], SETTINGS, ReplicaStartState()
+        )
         replica.step(Tick(0))
-        self._first = _Future(replica, frozenset(), None, timed_out=False)
+        self._first = _ReplicaState(replica, frozenset(), None, timed_out=False)
 
     def begin(self, *submissions: bytes) -> int:
         """Return the state in which the replica has received ``submissions``."""
@@ -175,14 +177,14 @@ class Futures:
         """Return the view that the replica is in or is changing to in ``state``."""
         return self._states[state].replica.view
 
-    def times_out(self, state: int) -> Step | None:
+    def times_out(self, state: int) -> ReplicaTransition | None:
         """Return the transition for a timeout, or None if a timeout is outside the model's bounds."""
         known = self._states[state]
         if known.timed_out or known.replica.view or not known.replica.entered:
             return None
         return self._step(state, -1)
 
-    def hears(self, state: int, message: int) -> Step:
+    def hears(self, state: int, message: int) -> ReplicaTransition:
         """Return the transition for the delivery of ``message`` in ``state``."""
         found = self._steps.get((state, message))
         if found is None:
@@ -190,15 +192,17 @@ class Futures:
             if view is not None and (view != replica.view or not replica.entered):
                 # The replica would buffer or reject this vote. The model's network can deliver it
                 # later.
-                found = self._steps[state, message] = Step(state, heard=False, loud=False)
+                found = self._steps[state, message] = ReplicaTransition(
+                    state, heard=False, loud=False
+                )
             else:
                 found = self._step(state, message)
         return found
 
-    def _step(self, state: int, message: int) -> Step:
+    def _step(self, state: int, message: int) -> ReplicaTransition:
         known = self._states[state]
         if message < 0:
-            event: Event = Tick(PATIENT_MS)
+            event: Event = Tick(TIMEOUT_TICK_MS)
             known = known._replace(timed_out=True)
         else:
             sender, _, frame = self._wire.messages[message]
@@ -214,12 +218,12 @@ class Futures:
             or following.decided != known.decided
             or (before.view, before.entered) != (after.view, after.entered)
         )
-        found = self._steps[state, message] = Step(number, number != state, loud)
+        found = self._steps[state, message] = ReplicaTransition(number, number != state, loud)
         return found
 
-    def _intern(self, state: _Future) -> int:
+    def _intern(self, state: _ReplicaState) -> int:
         timed_out = state.timed_out or state.replica.view > 0
-        key = (canonical(state.replica), state.said, state.decided, timed_out)
+        key = (replica_digest(state.replica), state.said, state.decided, timed_out)
         number = self._numbers.setdefault(key, len(self._states))
         if number == len(self._states):
             self._states.append(state)
@@ -227,8 +231,8 @@ class Futures:
 
     # --- effects -------------------------------------------------------------------------------
 
-    def _after(self, state: _Future, event: Event) -> _Future | None:
-        replica = copied(state.replica)
+    def _after(self, state: _ReplicaState, event: Event) -> _ReplicaState | None:
+        replica = copy_replica(state.replica)
         said, decided = set(state.said), state.decided
         for effect in replica.step(event):
             match effect:
@@ -247,18 +251,18 @@ class Futures:
                     pass
         if len(said) > len(state.said):
             self._check_words(said)
-        return _Future(replica, frozenset(said), decided, state.timed_out)
+        return _ReplicaState(replica, frozenset(said), decided, state.timed_out)
 
-    def _sent(self, effect: Broadcast | Send) -> Message:
-        target = self._ids.index(effect.peer) if isinstance(effect, Send) else EVERYBODY
-        return Message(self.me, target, effect.frame)
+    def _sent(self, effect: Broadcast | Send) -> ModelMessage:
+        target = self._ids.index(effect.peer) if isinstance(effect, Send) else BROADCAST
+        return ModelMessage(self.me, target, effect.frame)
 
     def _check_words(self, said: set[int]) -> None:
         """Check that no message or pair of messages from an honest replica incriminates it."""
         words: dict[tuple[object, ...], bytes] = {}
         for number in said:
             packet = decode_packet(self._wire.messages[number].frame)
-            assert isinstance(packet, (Vote, Proposal)), "nothing else is kept"
+            assert isinstance(packet, (Vote, ProposalPacket)), "nothing else is kept"
             message = self._wire.committee.read(packet.frame)
             subject, content = subject_of(message), content_of(message)
             assert subject is not None, "whatever is kept is about something"

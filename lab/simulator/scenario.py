@@ -9,10 +9,10 @@ import random
 import msgspec
 
 from engine.consensus.cluster.catalogues import FIRST, NEWEST, SECOND, Catalogue
-from lab.simulator.adversary import AMNESIAC, WAYS
+from lab.simulator.adversary import AMNESIAC, ATTACKS
 
-STORM_MS = 4000
-REPLACED = 0.3
+FAULT_PHASE_MS = 4000
+REPLACEMENT_SHARE = 0.3
 """Fraction of seeds in which an agent gets a new key."""
 NOTES = 6
 """Number of client submissions in addition to those that incidents cause."""
@@ -71,8 +71,8 @@ def draw(n: int, f: int, seed: int, chance: random.Random) -> Scenario:
     liars = tuple(sorted(chance.sample(range(n), chance.randrange(f + 1) or min(f, seed % 2))))
     items: list[Item] = []
     for place in liars:
-        items += _lies(place, chance)
-    items += (_weather(chance) for _ in range(chance.randrange(1, 4)))
+        items += _attack_items(place, chance)
+    items += (_network_conditions(chance) for _ in range(chance.randrange(1, 4)))
     items += (_split(n, chance) for _ in range(chance.randrange(1, 4)))
     items += (_crash(n, chance) for _ in range(chance.randrange(0, 4)))
     items += (Item(chance.randrange(2000), "trouble") for _ in range(1))
@@ -80,19 +80,19 @@ def draw(n: int, f: int, seed: int, chance: random.Random) -> Scenario:
     items += _replacements(n, f, liars, chance)
     if chance.random() < 0.15:
         items.append(Item(chance.randrange(2000), "freeze", lasts_ms=chance.randrange(200, 1500)))
-    if founded_with(seed) is not NEWEST:
+    if initial_catalogue(seed) is not NEWEST:
         items.append(Item(seed * 37 % 2000, "upgrade"))
     return Scenario(n, f, seed, liars, tuple(items))
 
 
-def founded_with(seed: int) -> Catalogue:
+def initial_catalogue(seed: int) -> Catalogue:
     """Return the log format that a seed starts with. Even seeds use an older one and upgrade."""
     return {0: FIRST, 2: SECOND}.get(seed % 4, NEWEST)
 
 
 def _replacements(n: int, f: int, liars: tuple[int, ...], chance: random.Random) -> list[Item]:
     """Maybe generate a key replacement for a random agent, a Byzantine one or one with a lost disk."""
-    if chance.random() >= REPLACED:
+    if chance.random() >= REPLACEMENT_SHARE:
         return []
     at_ms, place = chance.randrange(2500), chance.randrange(n)
     if liars and chance.random() < 0.5:
@@ -105,21 +105,21 @@ def _replacements(n: int, f: int, liars: tuple[int, ...], chance: random.Random)
     return found
 
 
-def _lies(place: int, chance: random.Random) -> list[Item]:
-    ways = chance.sample(WAYS, chance.choice((1, 1, 2, 3)))
+def _attack_items(place: int, chance: random.Random) -> list[Item]:
+    ways = chance.sample(ATTACKS, chance.choice((1, 1, 2, 3)))
     found = [Item(chance.choice((0, 0, 1000)), "lie", (place,), way=way) for way in ways]
     if AMNESIAC in ways:
         found += (_crash_of(place, chance) for _ in range(2))
     found += (
-        Item(chance.randrange(STORM_MS), "faces", (place,), number=chance.randrange(1 << 16))
+        Item(chance.randrange(FAULT_PHASE_MS), "faces", (place,), number=chance.randrange(1 << 16))
         for _ in range(chance.randrange(2))
     )
     return found
 
 
-def _weather(chance: random.Random) -> Item:
+def _network_conditions(chance: random.Random) -> Item:
     return Item(
-        chance.randrange(STORM_MS), "weather", number=chance.choice(DELAYS),
+        chance.randrange(FAULT_PHASE_MS), "weather", number=chance.choice(DELAYS),
         shares=(
             chance.choice((0.0, 0.0, 0.1, 0.3)),
             chance.choice((0.0, 0.2)),
@@ -133,7 +133,7 @@ def _split(n: int, chance: random.Random) -> Item:
     # Isolate a group or a single replica. An isolated primary is the most revealing case.
     size = chance.choice((1, chance.randrange(1, n)))
     group = tuple(sorted(chance.sample(range(n), size)))
-    return Item(chance.randrange(STORM_MS), kind, group, lasts_ms=chance.randrange(200, 2500))
+    return Item(chance.randrange(FAULT_PHASE_MS), kind, group, lasts_ms=chance.randrange(200, 2500))
 
 
 def _crash(n: int, chance: random.Random) -> Item:
@@ -142,7 +142,7 @@ def _crash(n: int, chance: random.Random) -> Item:
 
 def _crash_of(place: int, chance: random.Random) -> Item:
     return Item(
-        chance.randrange(STORM_MS), "crash", (place,), lasts_ms=chance.randrange(50, 2000),
+        chance.randrange(FAULT_PHASE_MS), "crash", (place,), lasts_ms=chance.randrange(50, 2000),
         number=chance.randrange(5), shares=(chance.random(),),
     )  # fmt: skip
 
@@ -150,4 +150,4 @@ def _crash_of(place: int, chance: random.Random) -> Item:
 def _note(n: int, number: int, chance: random.Random) -> Item:
     size = chance.randrange(1, n + 1)
     chosen = tuple(sorted(chance.sample(range(n), size)))
-    return Item(chance.randrange(STORM_MS), "note", chosen, number=number)
+    return Item(chance.randrange(FAULT_PHASE_MS), "note", chosen, number=number)

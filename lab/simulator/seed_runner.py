@@ -2,14 +2,14 @@
 
 import msgspec
 
-from lab.simulator.fault_simulation import Storm
+from lab.simulator.fault_simulation import FaultSimulation
 from lab.simulator.trace import Tracer
 
 SIZES = (4, 5, 6, 7)
 """Cluster sizes that seeds use in rotation, unless a size is requested."""
 
 
-class Played(msgspec.Struct, frozen=True):
+class SeedResult(msgspec.Struct, frozen=True):
     """The result of simulating one seed."""
 
     seed: int
@@ -29,10 +29,10 @@ def size_of(seed: int, agents: int | None = None) -> int:
 
 def play(
     seed: int, n: int, only: frozenset[int] | None = None, tracer: Tracer | None = None
-) -> Played:
+) -> SeedResult:
     """Simulate ``seed`` with ``n`` replicas, optionally limited to the scenario items ``only``."""
     tracer = tracer or Tracer()
-    storm = Storm(n, (n - 1) // 3, seed, only=only, tracer=tracer)
+    storm = FaultSimulation(n, (n - 1) // 3, seed, only=only, tracer=tracer)
     violation = ""
     try:
         storm.run()
@@ -40,4 +40,4 @@ def play(
         # Any exception from an honest replica counts as a violation.
         violation = f"{type(error).__name__}: {error}"
     marks = tuple(sorted(storm.cluster.marks))
-    return Played(seed, n, violation, marks, storm.calm_ticks, tracer.digest)
+    return SeedResult(seed, n, violation, marks, storm.calm_ticks, tracer.digest)

@@ -16,15 +16,15 @@ import msgspec
 
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.committee import Committee
-from engine.consensus.log import Slot
+from engine.consensus.log import LogSlot
 from engine.consensus.messages import PrePrepare, ViewChange, open_message
 from engine.consensus.replica import Replica
-from engine.consensus.state import State
-from engine.consensus.view_changer import Succession
-from engine.core.types import Entry
+from engine.consensus.state import ReplicaState
+from engine.consensus.view_changer import ViewChanger
+from engine.core.types import LedgerEntry
 from lab.simulator.members import HashSigner, HashVerifier
 
-_LEFT_OUT = frozenset({
+_IGNORED_ATTRIBUTES = frozenset({
     "signer", "_verifier", "out", "_accused", "shown_to", "told_on", "failed_views", "pace",
     "proof", "new_view_frame", "view_change_frame", "_replayed",
 })  # fmt: skip
@@ -33,14 +33,14 @@ _STAMP = "_ms"
 _PLAIN: frozenset[type] = frozenset({str, bytes, int, float, bool, type(None)})
 
 
-def copied(replica: Replica) -> Replica:
+def copy_replica(replica: Replica) -> Replica:
     """Return an independent copy of ``replica`` in the same state."""
     found = _copied(replica, {})
     assert isinstance(found, Replica)
     return found
 
 
-def canonical(replica: Replica) -> bytes:
+def replica_digest(replica: Replica) -> bytes:
     """Return a 32-byte digest of the replica's state that does not depend on PYTHONHASHSEED."""
     return hashlib.sha256(repr(_frozen(replica, {})).encode()).digest()
 
@@ -81,7 +81,7 @@ def _copied(thing: object, made: dict[int, object]) -> object:
     kind = type(thing)
     if kind in _PLAIN or _is_shared(kind):
         return thing
-    copier = _COPIES.get(kind)
+    copier = _COPIERS.get(kind)
     if copier is not None:
         return copier(thing, made)
     known = made.get(id(thing))
@@ -104,7 +104,7 @@ def _copied_method(thing: MethodType, made: dict[int, object]) -> object:
     return MethodType(thing.__func__, _copied(thing.__self__, made))
 
 
-_COPIES: dict[type, Callable[..., object]] = {
+_COPIERS: dict[type, Callable[..., object]] = {
     dict: _copied_dict,
     list: lambda thing, made: [_copied(item, made) for item in thing],
     deque: lambda thing, made: deque(_copied(item, made) for item in thing),
@@ -120,7 +120,7 @@ def _frozen(thing: object, seen: dict[int, int]) -> object:
     kind = type(thing)
     if kind in _PLAIN:
         return thing
-    freeze = _NAMES.get(kind)
+    freeze = _CANONICALIZERS.get(kind)
     if freeze is not None:
         return freeze(thing, seen)
     if isinstance(thing, Genesis):
@@ -137,14 +137,14 @@ def _frozen(thing: object, seen: dict[int, int]) -> object:
         return f"again {seen[id(thing)]}"
     seen[id(thing)] = len(seen)
     attributes = _attributes(thing)
-    if isinstance(thing, Slot):
+    if isinstance(thing, LogSlot):
         attributes = attributes | _settled(thing)
-    elif isinstance(thing, Succession):
+    elif isinstance(thing, ViewChanger):
         attributes = attributes | _joined(attributes["_state"])
     return {
         name: _frozen(attributes[name], seen)
         for name in sorted(attributes)
-        if name not in _LEFT_OUT and not name.endswith(_STAMP)
+        if name not in _IGNORED_ATTRIBUTES and not name.endswith(_STAMP)
     }
 
 
@@ -158,10 +158,12 @@ def meaning_of(vote: ViewChange) -> tuple[object, ...]:
 
 
 def _batch_of(thing: msgspec.Struct) -> object:
-    return ("entry", *thing.batch) if isinstance(thing, Entry) else msgspec.msgpack.encode(thing)
+    return (
+        ("entry", *thing.batch) if isinstance(thing, LedgerEntry) else msgspec.msgpack.encode(thing)
+    )
 
 
-def _settled(slot: Slot) -> dict[str, object]:
+def _settled(slot: LogSlot) -> dict[str, object]:
     """Return overrides that clear a slot's votes for phases that are already complete."""
     over: dict[str, object] = {}
     if "commit" in slot.own or slot.entry is not None:
@@ -173,7 +175,7 @@ def _settled(slot: Slot) -> dict[str, object]:
 
 def _joined(state: object) -> dict[str, object]:
     """Return overrides that clear the votes for a view that has started or has another primary."""
-    assert isinstance(state, State)
+    assert isinstance(state, ReplicaState)
     mine = state.is_primary and not state.entered
     return {"_newest": None} if state.view and not mine else {}
 
@@ -185,7 +187,7 @@ def _frozen_dict(thing: dict[Hashable, object], seen: dict[int, int]) -> object:
     return [(_frozen(key, seen), _frozen(value, seen)) for key, value in thing.items()]
 
 
-_NAMES: dict[type, Callable[..., object]] = {
+_CANONICALIZERS: dict[type, Callable[..., object]] = {
     dict: _frozen_dict,
     list: lambda thing, seen: [_frozen(item, seen) for item in thing],
     deque: lambda thing, seen: [_frozen(item, seen) for item in thing],

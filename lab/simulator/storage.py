@@ -3,16 +3,16 @@
 from collections.abc import Sequence
 
 from engine.consensus.effects import AnyRecord
-from engine.consensus.vote_frames import MAGIC, framed, parsed
+from engine.consensus.vote_frames import MAGIC, encode_record_group, parse_vote_log
 
 
 def torn(records: Sequence[AnyRecord], share: float) -> bytes:
     """Return the bytes that remain if a crash interrupts the write of ``records`` at ``share``."""
-    group = framed(records)
+    group = encode_record_group(records)
     return group[: int(share * len(group))]
 
 
 def reread(records: Sequence[AnyRecord], tail: bytes = b"") -> list[AnyRecord]:
     """Encode ``records``, append the torn ``tail``, and parse the bytes as the real vote log does."""
-    whole = b"".join(framed((record,)) for record in records)
-    return list(parsed(MAGIC + whole + tail)[0])
+    whole = b"".join(encode_record_group((record,)) for record in records)
+    return list(parse_vote_log(MAGIC + whole + tail)[0])

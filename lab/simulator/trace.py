@@ -2,11 +2,11 @@
 
 import hashlib
 
-from engine.consensus.effects import Trace
+from engine.consensus.effects import PacketTrace
 from engine.core.types import AgentId, TraceEvent
 
 NS_PER_MS = 1_000_000
-AT_ONCE = 1_000
+HASH_BATCH_PARTS = 1_000
 """Number of parts that are hashed together, because each call costs as much as hashing a line."""
 
 
@@ -18,7 +18,7 @@ class Tracer:
         self._hash = hashlib.sha256()
         self._unhashed: list[bytes] = []
 
-    def message(self, receiver: AgentId, seen: Trace, sent_ms: int, now_ms: int) -> None:
+    def message(self, receiver: AgentId, seen: PacketTrace, sent_ms: int, now_ms: int) -> None:
         """Record the receipt or rejection of one message."""
         view, number, digest = seen.place
         line = (
@@ -39,7 +39,7 @@ class Tracer:
 
     def _note(self, *parts: bytes) -> None:
         self._unhashed += parts
-        if len(self._unhashed) > AT_ONCE:
+        if len(self._unhashed) > HASH_BATCH_PARTS:
             self._hash_all()
 
     def _hash_all(self) -> None:

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from engine.consensus.checkpoint import Diverged
+from engine.consensus.checkpoint import ReplicaDiverged
 from engine.consensus.effects import (
     Broadcast,
     Event,
@@ -23,15 +23,15 @@ from engine.consensus.effects import (
     Tick,
 )
 from engine.consensus.replica import Replica
-from engine.consensus.resume import Resume
+from engine.consensus.resume import ReplicaStartState
 from engine.core.types import AgentId
 from lab.simulator.members import Members
-from lab.simulator.replica_states import PATIENT_MS, SETTINGS
-from lab.simulator.snapshot import canonical, copied
+from lab.simulator.replica_states import SETTINGS, TIMEOUT_TICK_MS
+from lab.simulator.snapshot import copy_replica, replica_digest
 from lab.simulator.violation import Violation
 
 N, F = 4, 1
-MOST_MESSAGES = 2_000
+MAX_MESSAGES = 2_000
 """Maximum number of messages in one round. More means that the replicas never settle."""
 
 Partition = tuple[int, ...]
@@ -46,7 +46,7 @@ class Instance(NamedTuple):
     ledger: tuple[tuple[bytes, ...], ...]
 
 
-class Tried(msgspec.Struct):
+class TwinsResult(msgspec.Struct):
     """The result of the Twins search for one duplicated replica."""
 
     twin: int
@@ -89,16 +89,18 @@ class Twins:
         begun = []
         for place in (*range(N), twin):
             agent = members.ids[place]
-            replica = Replica(committee, agent, members.signers[agent], SETTINGS, Resume())
+            replica = Replica(
+                committee, agent, members.signers[agent], SETTINGS, ReplicaStartState()
+            )
             replica.step(Tick(0))
             begun.append(Instance(agent, replica, ()))
         # The twin gets the submissions in reverse order, so the two conflict when they are primary.
         self._asked = [(a, b)] * N + [(b, a)]
         self._begun = tuple(begun)
 
-    def run(self, rounds: int, tell: Callable[[int, int], None] = lambda *_: None) -> Tried:
+    def run(self, rounds: int, tell: Callable[[int, int], None] = lambda *_: None) -> TwinsResult:
         """Try every sequence of ``rounds`` partitions. ``tell`` gets each round and its state count."""
-        tried = Tried(self._twin, rounds, len(self._partitions) ** rounds)
+        tried = TwinsResult(self._twin, rounds, len(self._partitions) ** rounds)
         seen: dict[tuple[object, ...], None] = {}
         now: list[tuple[tuple[Instance, ...], tuple[str, ...]]] = [(self._begun, ())]
         for number in range(1, rounds + 1):
@@ -110,10 +112,10 @@ class Twins:
                     told = (*path, self._in_words(partition))
                     try:
                         after = self._round(before, partition, number)
-                    except (Violation, Diverged, AssertionError) as error:
+                    except (Violation, ReplicaDiverged, AssertionError) as error:
                         tried.violation, tried.path = str(error) or repr(error), told
                         return tried
-                    key = tuple((canonical(it.replica), it.ledger) for it in after)
+                    key = tuple((replica_digest(it.replica), it.ledger) for it in after)
                     if key not in seen:
                         seen[key] = None
                         tried.deciding += any(it.ledger for it in self._honest(after))
@@ -129,14 +131,16 @@ class Twins:
         self, before: tuple[Instance, ...], partition: Partition, number: int
     ) -> tuple[Instance, ...]:
         """Run one round: deliver all messages within each group, time out, and deliver again."""
-        playing = _Round([it._replace(replica=copied(it.replica)) for it in before], partition)
+        playing = _Round(
+            [it._replace(replica=copy_replica(it.replica)) for it in before], partition
+        )
         if number == 1:
             for place, asked in enumerate(self._asked):
                 for submission in asked:
                     playing.step(place, Submit(submission))
             playing.settle()
         for place in range(N + 1):
-            playing.step(place, Tick(number * PATIENT_MS))
+            playing.step(place, Tick(number * TIMEOUT_TICK_MS))
         playing.settle()
         self._check(playing)
         return tuple(playing.instances)
@@ -204,5 +208,5 @@ class _Round:
             for source, target, frame in now:
                 self.step(target, Receive(self.instances[source].agent, frame))
             delivered += len(now)
-            if delivered > MOST_MESSAGES:
-                raise Violation(f"more than {MOST_MESSAGES} messages in one round")
+            if delivered > MAX_MESSAGES:
+                raise Violation(f"more than {MAX_MESSAGES} messages in one round")

@@ -6,50 +6,50 @@ import sys
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.operator_client import Asking
-from engine.config.loader import Settings
-from engine.consensus.cluster.operator_requests import ReleaseWanted
+from engine.cli.operator_client import OperatorClient
+from engine.config.loader import EngineSettings
+from engine.consensus.cluster.operator_requests import SwitchReleaseRequest
 from engine.core.codec import Malformed
 from engine.core.signing import KeyFileError
-from engine.core.types import Generation, RestartService, ServiceName
-from engine.remediation.orchestrators.observed_state import Unreadable
+from engine.core.types import InstanceId, RestartService, ServiceName
+from engine.remediation.orchestrators.observed_state import StateUnavailableError
 from engine.remediation.orchestrators.supervisord import change as supervisord
-from engine.remediation.resources.bindings import Supervisord, action_by, on_this_machine
+from engine.remediation.resources.bindings import Supervisord, describe_action, on_this_machine
 from engine.server.agent_replacement import MAIN
 from lab.soak import shell
-from lab.soak.observed_instance import ObservedRun
-from lab.soak.scenarios import Usual, UsualScene
+from lab.soak.observed_instance import ObservedInstance
+from lab.soak.scenarios import BuiltinScenarioKind, BuiltinSoakScenario
 
-BACK_WITHIN_S = 90.0
-ORDERED_WITHIN_S = 60.0
-RESTARTED_WITHIN_S = 120.0
-NO_RUN = Generation(0, 0, "-")
+READY_TIMEOUT_S = 90.0
+COMMAND_TIMEOUT_S = 60.0
+RESTART_TIMEOUT_S = 120.0
+ANY_INSTANCE = InstanceId(0, 0, "-")
 """Placeholder process instance, because a manual restart applies to whichever one is running."""
 NO_RELEASE = ""
 """An empty release makes the engine restart with the release that is on disk."""
 
 
-class Usually:
+class BuiltinScenarioRunner:
     """Runner for the built-in soak test scenarios."""
 
-    def __init__(self, watched: ObservedRun, settings: Settings, folder: Path) -> None:
+    def __init__(self, watched: ObservedInstance, settings: EngineSettings, folder: Path) -> None:
         self._watched = watched
         self._resources = on_this_machine(settings.resources)
         self._folder = folder
 
-    async def play(self, scene: UsualScene) -> str:
+    async def play(self, scene: BuiltinSoakScenario) -> str:
         """Run ``scene``. Return an error message, or an empty string on success."""
         try:
             match scene.usual:
-                case Usual.RESTART:
+                case BuiltinScenarioKind.RESTART:
                     return await self._restart(scene.service)
-                case Usual.WORK:
+                case BuiltinScenarioKind.WORK:
                     return await self._work_on(scene.service)
-                case Usual.AGENT:
+                case BuiltinScenarioKind.AGENT:
                     return await self._end_agent()
-                case Usual.ENGINE:
+                case BuiltinScenarioKind.ENGINE:
                     return await self._start_anew()
-        except (Unreadable, CommandError, Malformed, KeyFileError, OSError) as error:
+        except (StateUnavailableError, CommandError, Malformed, KeyFileError, OSError) as error:
             return str(error)
 
     async def _restart(self, service: str) -> str:
@@ -64,8 +64,8 @@ class Usually:
         binding = self._resources[service]
         if isinstance(binding, Supervisord):
             return await supervisord.restart(binding)
-        line = action_by(binding, RestartService(ServiceName(service), NO_RUN))
-        return (await shell.run(line, self._folder, RESTARTED_WITHIN_S)).objection
+        line = describe_action(binding, RestartService(ServiceName(service), ANY_INSTANCE))
+        return (await shell.run(line, self._folder, RESTART_TIMEOUT_S)).objection
 
     async def _work_on(self, service: str) -> str:
         why = await self._main("pause", service, "--for", "10m", "--why", "main.py day")
@@ -81,20 +81,20 @@ class Usually:
         line = shlex.join(
             [sys.executable, str(MAIN), *words, "--run-dir", str(self._watched.paths.root)]
         )
-        return (await shell.run(line, self._folder, ORDERED_WITHIN_S)).objection
+        return (await shell.run(line, self._folder, COMMAND_TIMEOUT_S)).objection
 
     async def _end_agent(self) -> str:
         before = self._agents()
         if not before:
             return "the engine runs no agents here"
         name, pid = next(iter(before.items()))
-        ran = await shell.run(f"kill {pid}", self._folder, RESTARTED_WITHIN_S)
+        ran = await shell.run(f"kill {pid}", self._folder, RESTART_TIMEOUT_S)
         return ran.objection or await self._until_back({name: pid})
 
     async def _start_anew(self) -> str:
         before = self._agents()
-        asking = Asking(self._watched.paths)
-        await asking.ask(ReleaseWanted(*asking.wished(), NO_RELEASE))
+        asking = OperatorClient(self._watched.paths)
+        await asking.ask(SwitchReleaseRequest(*asking.wished(), NO_RELEASE))
         return await self._until_back(before)
 
     def _agents(self) -> dict[str, int]:
@@ -110,6 +110,6 @@ class Usually:
                 now.get(name, 0) not in (0, pid) for name, pid in before.items()
             )
 
-        if await self._watched.until(is_back, BACK_WITHIN_S):
+        if await self._watched.until(is_back, READY_TIMEOUT_S):
             return ""
-        return f"the swarm was not ready again within {BACK_WITHIN_S:.0f} s"
+        return f"the swarm was not ready again within {READY_TIMEOUT_S:.0f} s"

@@ -7,12 +7,12 @@ import msgspec
 from chaos.drill.measurement import ActionTaken
 from engine.consensus.cluster.action_catalogue import tag_of
 from engine.consensus.cluster.certificate import certificate_digest
-from engine.consensus.state_machine import Council, Happening, IncidentStatus
-from engine.core.types import Acted, Diagnosed, IncidentKey, OutcomeKind, Repair
-from engine.incidents.postmortem.wording import deed_in_words
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus, StateEvent
+from engine.core.types import IncidentDiagnosed, IncidentKey, OutcomeKind, Repair, StepExecuted
+from engine.incidents.postmortem.wording import describe_past_action
 
 
-class Deed(msgspec.Struct, frozen=True):
+class RecordedAction(msgspec.Struct, frozen=True):
     """An action that the swarm executed or attempted."""
 
     at_ms: int
@@ -25,14 +25,14 @@ class Deed(msgspec.Struct, frozen=True):
         return self.taken.outcome != OutcomeKind.NOT_DONE
 
 
-class Alarm(msgspec.Struct):
+class TrackedIncident(msgspec.Struct):
     """An incident confirmed by more than one agent. Times are Unix milliseconds, or 0 for never."""
 
     key: IncidentKey
     opened_ms: int
     suspects: list[tuple[int, str]] = []
     """The time and top suspect of each diagnosis."""
-    deeds: list[Deed] = []
+    deeds: list[RecordedAction] = []
     asked_ms: int = 0
     """When a plan first waited for approval."""
     observed_ms: int = 0
@@ -52,35 +52,35 @@ class Alarm(msgspec.Struct):
         return self.opened_ms <= at_ms and not 0 < self.closed_ms <= at_ms
 
 
-_TURNS = {
+_TIMESTAMP_FIELDS = {
     "awaiting approval": "asked_ms",
     "observed": "observed_ms",
     "handed over": "handed_over_ms",
 }
 
 
-class Alarms:
+class IncidentTracker:
     """A tracker that builds a history of each incident from state machine events."""
 
-    def __init__(self, council: Council) -> None:
+    def __init__(self, council: IncidentStateMachine) -> None:
         """Track the incidents of the state machine ``council``."""
         self._council = council
-        self.found: dict[IncidentKey, Alarm] = {}
+        self.found: dict[IncidentKey, TrackedIncident] = {}
 
     @property
-    def open(self) -> list[Alarm]:
+    def open(self) -> list[TrackedIncident]:
         """The incidents that are still open."""
         return [it for it in self.found.values() if not it.closed_ms]
 
-    def ordered(self, happenings: Iterable[Happening], received_ms: int) -> None:
+    def ordered(self, happenings: Iterable[StateEvent], received_ms: int) -> None:
         """Process the events that resulted from the next ledger entry."""
         for it in happenings:
-            if isinstance(it.operation, Acted) and it.kind == "acted":
+            if isinstance(it.operation, StepExecuted) and it.kind == "acted":
                 self._act(it.operation, received_ms)
             if it.incident is None or it.kind == "ignored":
                 continue
             if it.kind == "open":
-                self.found.setdefault(it.incident, Alarm(it.incident, received_ms))
+                self.found.setdefault(it.incident, TrackedIncident(it.incident, received_ms))
                 self._recall(it.incident, received_ms)
             alarm = self.found.get(it.incident)
             if alarm is not None:
@@ -93,27 +93,27 @@ class Alarms:
         if said is not None and said.hypotheses:
             self.found[key].suspects.append((at_ms, said.hypotheses[0].service))
 
-    def _hear(self, alarm: Alarm, it: Happening, at_ms: int) -> None:
+    def _hear(self, alarm: TrackedIncident, it: StateEvent, at_ms: int) -> None:
         incident = self._council.incidents.get(alarm.key)
         if incident is not None:
             alarm.status = incident.status
-        if isinstance(it.operation, Diagnosed) and it.operation.hypotheses:
+        if isinstance(it.operation, IncidentDiagnosed) and it.operation.hypotheses:
             alarm.suspects.append((at_ms, it.operation.hypotheses[0].service))
-        turn = _TURNS.get(it.kind)
+        turn = _TIMESTAMP_FIELDS.get(it.kind)
         if turn is not None and not getattr(alarm, turn):
             setattr(alarm, turn, at_ms)
         if it.kind == "closed":
             alarm.closed_ms, alarm.status = at_ms, IncidentStatus(it.note)
 
-    def _act(self, acted: Acted, at_ms: int) -> None:
+    def _act(self, acted: StepExecuted, at_ms: int) -> None:
         found = self._certified(acted)
         if found is None or found[0] not in self.found:
             return
         key, action = found
         taken = ActionTaken(tag_of(action), action.service, str(acted.outcome), None)
-        self.found[key].deeds.append(Deed(at_ms, taken, deed_in_words(action)))
+        self.found[key].deeds.append(RecordedAction(at_ms, taken, describe_past_action(action)))
 
-    def _certified(self, acted: Acted) -> tuple[IncidentKey, Repair] | None:
+    def _certified(self, acted: StepExecuted) -> tuple[IncidentKey, Repair] | None:
         """Return the incident and the certified action that ``acted`` reports on, or None."""
         for incident in self._council.incidents.values():
             for attempt in incident.attempts:

@@ -11,23 +11,23 @@ from pathlib import Path
 import msgspec
 
 from engine.cli import CommandError
-from engine.core.paths import RunPaths
-from engine.remediation.orchestrators.observed_state import Unreadable
+from engine.core.paths import DataPaths
+from engine.remediation.orchestrators.observed_state import StateUnavailableError
 from engine.remediation.resources.bindings import LocalBinding
-from engine.remediation.resources.sources import look_at
+from engine.remediation.resources.sources import read_service_state
 from lab.soak import shell
 from lab.soak.observed_instance import pids_of
 
-STRETCH_S = 30.0
+INTERVAL_S = 30.0
 PAIRS = 4
 """Pairs of intervals with and without the swarm. They alternate so that both see similar traffic."""
 SETTLES_S = 5.0
 """Unmeasured settling time after each pause or resume."""
-MINUTES = round(2 * PAIRS * (STRETCH_S + SETTLES_S) / 60)
+MINUTES = round(2 * PAIRS * (INTERVAL_S + SETTLES_S) / 60)
 _TICKS = os.sysconf("SC_CLK_TCK")
 
 
-class Strain(msgspec.Struct, frozen=True):
+class MonitoringOverhead(msgspec.Struct, frozen=True):
     """CPU use of the monitored services, as a fraction of one core."""
 
     watched: float
@@ -44,7 +44,7 @@ class Strain(msgspec.Struct, frozen=True):
         )
 
 
-async def measure(paths: RunPaths, bindings: Mapping[str, LocalBinding]) -> Strain:
+async def measure(paths: DataPaths, bindings: Mapping[str, LocalBinding]) -> MonitoringOverhead:
     """Pause and resume the swarm at ``paths`` repeatedly and measure the services' CPU use.
 
     Raises:
@@ -52,40 +52,40 @@ async def measure(paths: RunPaths, bindings: Mapping[str, LocalBinding]) -> Stra
     """
     used = {True: 0.0, False: 0.0}
     for _ in range(PAIRS):
-        used[True] += await _stretch(bindings)
+        used[True] += await _measure_interval(bindings)
         async with stopped(paths):
-            used[False] += await _stretch(bindings)
-    span_s = PAIRS * STRETCH_S
-    return Strain(used[True] / span_s, used[False] / span_s)
+            used[False] += await _measure_interval(bindings)
+    span_s = PAIRS * INTERVAL_S
+    return MonitoringOverhead(used[True] / span_s, used[False] / span_s)
 
 
-async def _stretch(bindings: Mapping[str, LocalBinding]) -> float:
+async def _measure_interval(bindings: Mapping[str, LocalBinding]) -> float:
     await asyncio.sleep(SETTLES_S)
     pids = await _services(bindings)
-    before, began_s = _processor_s(pids), time.monotonic()
-    await asyncio.sleep(STRETCH_S)
-    used = _processor_s(pids) - before
-    return max(0.0, used) * STRETCH_S / (time.monotonic() - began_s)
+    before, began_s = _cpu_seconds(pids), time.monotonic()
+    await asyncio.sleep(INTERVAL_S)
+    used = _cpu_seconds(pids) - before
+    return max(0.0, used) * INTERVAL_S / (time.monotonic() - began_s)
 
 
 async def _services(bindings: Mapping[str, LocalBinding]) -> list[int]:
     """Return the main PID of each service that runs on this machine."""
     found = []
     for binding in bindings.values():
-        with suppress(Unreadable):
-            found.append((await look_at(binding)).pid)
+        with suppress(StateUnavailableError):
+            found.append((await read_service_state(binding)).pid)
     if not any(found):
         raise CommandError("no process of a watched service is known on this machine")
     return [pid for pid in found if pid]
 
 
 @asynccontextmanager
-async def stopped(paths: RunPaths) -> AsyncGenerator[None]:
+async def stopped(paths: DataPaths) -> AsyncGenerator[None]:
     """Pause all swarm processes during the block. They resume even if this process dies."""
     # Pause the engine first and resume it last, or it would replace the paused agents.
     pids = with_children(pids_of(paths))
     again = list(reversed(pids))
-    async with shell.guarding(f"kill -CONT {' '.join(map(str, again))}", paths.root):
+    async with shell.run_if_killed(f"kill -CONT {' '.join(map(str, again))}", paths.root):
         try:
             _send(pids, signal.SIGSTOP)
             yield
@@ -110,7 +110,7 @@ def with_children(pids: Sequence[int]) -> list[int]:
     return found
 
 
-def _processor_s(pids: Sequence[int]) -> float:
+def _cpu_seconds(pids: Sequence[int]) -> float:
     """Return the CPU seconds used by ``pids`` and their descendants, including exited ones."""
     ticks = 0
     for pid in with_children(pids):

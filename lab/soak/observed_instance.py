@@ -6,27 +6,27 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from chaos.drill.observation import Screen
+from chaos.drill.observation import EngineStateFollower
 from engine.cli import CommandError
-from engine.cli.operator_client import Asking
-from engine.cli.submit import have_ordered
+from engine.cli.operator_client import OperatorClient
+from engine.cli.submit import submit_and_wait
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.process.supervisor import ProcessState, read_states
 from engine.core.signing import KeyFileError
-from engine.core.types import CommandId, Ended, Ending, IncidentKey
-from engine.incidents.postmortem.ledger_reader import LedgerFold
-from engine.stream.local_instances import live_runs
+from engine.core.types import CommandId, IncidentClosedManually, IncidentKey, ManualResolution
+from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer
+from engine.stream.local_instances import live_instances
 from engine.stream.state import Health
 from lab.bench.idle_cost import cpu_seconds
 from lab.soak import shell
-from lab.soak.incident_history import Alarm, Alarms
-from lab.soak.table import Cost
+from lab.soak.incident_history import IncidentTracker, TrackedIncident
+from lab.soak.table import MonitoringCost
 
 POLL_S = 0.25
-ORDERED_WITHIN_S = 20.0
-COUNTED_WITHIN_S = 10.0
+COMMAND_TIMEOUT_S = 20.0
+COUNT_TIMEOUT_S = 10.0
 
 
 def now_ms() -> int:
@@ -34,27 +34,27 @@ def now_ms() -> int:
     return time.time_ns() // 1_000_000
 
 
-def pids_of(paths: RunPaths) -> list[int]:
+def pids_of(paths: DataPaths) -> list[int]:
     """Return the PIDs of the instance at ``paths``, with the engine first."""
     root = str(paths.root.resolve())
-    pids = [it.pid for it in live_runs() if it.root == root]
+    pids = [it.pid for it in live_instances() if it.root == root]
     return pids + [it.pid for it in read_states(paths.processes).values() if it.pid]
 
 
-class ObservedRun:
+class ObservedInstance:
     """An external view of a running Incident Commander instance."""
 
-    def __init__(self, paths: RunPaths) -> None:
+    def __init__(self, paths: DataPaths) -> None:
         """Open the ledger of the instance at ``paths``.
 
         Raises:
             Malformed: The ledger is missing or damaged.
         """
         self.paths = paths
-        self.screen = Screen(paths)
-        self._fold = LedgerFold(paths.engine_ledger)
+        self.screen = EngineStateFollower(paths)
+        self._fold = LedgerFileReplayer(paths.engine_ledger)
         self._replay = self._fold.replay()
-        self._alarms = Alarms(self._replay.council)
+        self._alarms = IncidentTracker(self._replay.council)
 
     @property
     def fleet(self) -> Manifest:
@@ -62,12 +62,12 @@ class ObservedRun:
         return self._replay.council.manifest
 
     @property
-    def alarms(self) -> list[Alarm]:
+    def alarms(self) -> list[TrackedIncident]:
         """All incidents so far."""
         return list(self._alarms.found.values())
 
     @property
-    def open(self) -> list[Alarm]:
+    def open(self) -> list[TrackedIncident]:
         """The incidents that are still open."""
         return self._alarms.open
 
@@ -110,22 +110,22 @@ class ObservedRun:
 
             def order(
                 command: CommandId, key: IncidentKey = alarm.key, version: int = incident.version
-            ) -> Ended:
+            ) -> IncidentClosedManually:
                 said = "nothing is wrong any more (main.py day)"
-                return Ended(command, key, version, Ending.MENDED, said)
+                return IncidentClosedManually(command, key, version, ManualResolution.MENDED, said)
 
             try:
-                await have_ordered(Asking(self.paths), order, ORDERED_WITHIN_S)
+                await submit_and_wait(OperatorClient(self.paths), order, COMMAND_TIMEOUT_S)
             except (CommandError, Malformed, KeyFileError) as error:
                 left.append(f"{alarm.key}: {error}")
         self.poll()
         return left
 
 
-class Meter:
+class MonitoringCostMeter:
     """A meter for the swarm's CPU time and the number of requests that it sends to the fleet."""
 
-    def __init__(self, paths: RunPaths, requests: str, folder: Path) -> None:
+    def __init__(self, paths: DataPaths, requests: str, folder: Path) -> None:
         """Set up the meter. ``requests`` is an optional command that prints the request count.
 
         The command runs in ``folder``.
@@ -142,15 +142,15 @@ class Meter:
         self._asked = await self._count()
         self._began_s, self._used = time.monotonic(), self._processor_s()
 
-    async def end(self) -> Cost:
+    async def end(self) -> MonitoringCost:
         """Return the cost since ``begin`` was called."""
         used, asked = self._processor_s(), await self._count()
         span_s = time.monotonic() - self._began_s
         processor_s = sum(max(0.0, it - self._used.get(pid, 0.0)) for pid, it in used.items())
         if asked is None or self._asked is None or asked < self._asked:
             # A lower count than before means that the request log was rotated.
-            return Cost(span_s, processor_s)
-        return Cost(span_s, processor_s, span_s, asked - self._asked)
+            return MonitoringCost(span_s, processor_s)
+        return MonitoringCost(span_s, processor_s, span_s, asked - self._asked)
 
     def _processor_s(self) -> dict[int, float]:
         found = {}
@@ -162,5 +162,5 @@ class Meter:
     async def _count(self) -> int | None:
         if not self._requests:
             return None
-        ran = await shell.run(self._requests, self._folder, COUNTED_WITHIN_S)
+        ran = await shell.run(self._requests, self._folder, COUNT_TIMEOUT_S)
         return int(ran.said) if ran.said.isdecimal() else None

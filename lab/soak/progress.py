@@ -7,67 +7,67 @@ import platformdirs
 
 from engine.core.codec import digest_of
 from engine.core.io.files import replace_file
-from lab.soak.scenarios import Scene
-from lab.soak.scoring import Judged
-from lab.soak.table import Cost
+from lab.soak.scenarios import SoakScenario
+from lab.soak.scoring import SoakVerdict
+from lab.soak.table import MonitoringCost
 
 
-class Result(msgspec.Struct, frozen=True):
+class SoakScenarioResult(msgspec.Struct, frozen=True):
     """A scenario's score and the monitoring overhead measured while it ran."""
 
-    judged: Judged
-    cost: Cost
+    judged: SoakVerdict
+    cost: MonitoringCost
 
 
-class Sofar(msgspec.Struct, frozen=True):
+class SoakProgress(msgspec.Struct, frozen=True):
     """The saved state of a running or interrupted soak test."""
 
-    results: dict[str, Result] = {}
+    results: dict[str, SoakScenarioResult] = {}
     """Results keyed by a digest of the scenario's definition, so that an edited scenario runs again."""
     standing: str = ""
     """The undo command of the active scenario, or an empty string if none is active."""
 
 
-def digest_of_scene(scene: Scene) -> str:
+def scenario_digest(scene: SoakScenario) -> str:
     """Return a digest that changes whenever the scenario's definition changes."""
     return digest_of("scene", msgspec.json.encode(scene)).hex()[:16]
 
 
-def place_of(file: Path, run: Path) -> Path:
+def progress_file_path(file: Path, run: Path) -> Path:
     """Return the progress file for the soak test ``file`` on the data directory ``run``."""
     name = digest_of("day", f"{file.resolve()}\n{run.resolve()}".encode()).hex()[:16]
     return platformdirs.user_state_path("incident-commander") / "days" / f"{file.stem}-{name}.json"
 
 
-class Kept:
+class SoakProgressFile:
     """The progress file of one soak test."""
 
     def __init__(self, path: Path) -> None:
         """Load the progress from ``path``. Start from scratch if the file is missing or invalid."""
         self._path = path
         try:
-            self.sofar = msgspec.json.decode(path.read_bytes(), type=Sofar)
+            self.sofar = msgspec.json.decode(path.read_bytes(), type=SoakProgress)
         except (OSError, msgspec.DecodeError):
-            self.sofar = Sofar()
+            self.sofar = SoakProgress()
 
-    def known(self, scene: Scene) -> Result | None:
+    def known(self, scene: SoakScenario) -> SoakScenarioResult | None:
         """Return the saved result of ``scene``, or None if it has not run in its current form."""
-        return self.sofar.results.get(digest_of_scene(scene))
+        return self.sofar.results.get(scenario_digest(scene))
 
     def stand(self, undo: str) -> None:
         """Save a fault's undo command before injecting it. An empty string clears the command."""
         self._write(msgspec.structs.replace(self.sofar, standing=undo))
 
-    def add(self, scene: Scene, result: Result) -> None:
+    def add(self, scene: SoakScenario, result: SoakScenarioResult) -> None:
         """Save the result of ``scene``, replacing any earlier result."""
-        results = {**self.sofar.results, digest_of_scene(scene): result}
+        results = {**self.sofar.results, scenario_digest(scene): result}
         self._write(msgspec.structs.replace(self.sofar, results=results))
 
     def forget(self) -> None:
         """Discard the saved results but keep a pending undo command."""
-        self._write(Sofar(standing=self.sofar.standing))
+        self._write(SoakProgress(standing=self.sofar.standing))
 
-    def _write(self, sofar: Sofar) -> None:
+    def _write(self, sofar: SoakProgress) -> None:
         self.sofar = sofar
         self._path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
         replace_file(self._path, msgspec.json.encode(sofar))

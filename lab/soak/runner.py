@@ -6,57 +6,71 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.config.loader import Settings
+from engine.config.loader import EngineSettings
 from lab.soak import shell
-from lab.soak.builtin_runner import Usually
-from lab.soak.observed_instance import Meter, ObservedRun, now_ms
-from lab.soak.progress import Kept, Result
-from lab.soak.scenarios import Day, OwnScene, UsualScene
-from lab.soak.scoring import Answer, Played, judge
+from lab.soak.builtin_runner import BuiltinScenarioRunner
+from lab.soak.observed_instance import MonitoringCostMeter, ObservedInstance, now_ms
+from lab.soak.progress import SoakProgressFile, SoakScenarioResult
+from lab.soak.scenarios import BuiltinSoakScenario, CustomSoakScenario, SoakTestConfig
+from lab.soak.scoring import ScenarioTiming, SoakOutcome, score_scenario
 
-CALM_WITHIN_S = 150.0
+QUIET_TIMEOUT_S = 150.0
 """Time after which incidents that are still open are resolved with an operator command."""
 SETTLED_S = 10.0
 """Time for which an outcome must hold before the fault is removed, as another repair may follow."""
-LOOK_EVERY_S = 2.0
-LOOK_WITHIN_S = 15.0
-WELL_WITHIN_S = 60.0
-END_WITHIN_S = 180.0
+CHECK_INTERVAL_S = 2.0
+CHECK_TIMEOUT_S = 15.0
+HEALTHY_TIMEOUT_S = 60.0
+UNDO_TIMEOUT_S = 180.0
 _ANSWERED = frozenset(
-    {Answer.MENDED, Answer.HANDED_OVER, Answer.ASKED, Answer.OBSERVED, Answer.OVER}
+    {
+        SoakOutcome.MENDED,
+        SoakOutcome.HANDED_OVER,
+        SoakOutcome.ASKED,
+        SoakOutcome.OBSERVED,
+        SoakOutcome.OVER,
+    }
 )
-Say = Callable[[str], None]
+SoakProgressCallback = Callable[[str], None]
 
 
-class Player:
+class SoakRunner:
     """Runner that executes scenarios on a fleet and scores the swarm's responses."""
 
     def __init__(
-        self, day: Day, folder: Path, watched: ObservedRun, settings: Settings, kept: Kept, say: Say
+        self,
+        day: SoakTestConfig,
+        folder: Path,
+        watched: ObservedInstance,
+        settings: EngineSettings,
+        kept: SoakProgressFile,
+        say: SoakProgressCallback,
     ) -> None:
         """Set up the runner. The commands of ``day`` run in ``folder``, and ``say`` gets progress."""
         self._day = day
         self._folder = folder
         self._watched = watched
-        self._usually = Usually(watched, settings, folder)
+        self._usually = BuiltinScenarioRunner(watched, settings, folder)
         self._kept = kept
         self._say = say
 
-    async def play(self, scene: OwnScene | UsualScene) -> Result:
+    async def play(self, scene: CustomSoakScenario | BuiltinSoakScenario) -> SoakScenarioResult:
         """Run ``scene`` and return its result.
 
         Raises:
             CommandError: The scenario left the fleet broken.
         """
-        meter = Meter(self._watched.paths, self._day.requests, self._folder)
+        meter = MonitoringCostMeter(self._watched.paths, self._day.requests, self._folder)
         await meter.begin()
-        if isinstance(scene, UsualScene):
+        if isinstance(scene, BuiltinSoakScenario):
             played = await self._quiet(lambda: self._usually.play(scene))
         elif scene.quiet or scene.planned:
             played = await self._quiet(lambda: self._happen(scene))
         else:
             played = await self._break(scene)
-        return Result(judge(scene, played, self._watched.alarms), await meter.end())
+        return SoakScenarioResult(
+            score_scenario(scene, played, self._watched.alarms), await meter.end()
+        )
 
     async def end_standing(self) -> None:
         """Undo a fault that an interrupted soak test left active."""
@@ -67,14 +81,14 @@ class Player:
 
     # --- scenarios --------------------------------------------------------------------------------
 
-    async def _quiet(self, happen: Callable[[], Coroutine[None, None, str]]) -> Played:
+    async def _quiet(self, happen: Callable[[], Coroutine[None, None, str]]) -> ScenarioTiming:
         began_ms = now_ms()
         why_not = await happen()
         ended_ms = now_ms()
         await self._calm()
-        return Played(began_ms, ended_ms, now_ms(), why_not=why_not)
+        return ScenarioTiming(began_ms, ended_ms, now_ms(), why_not=why_not)
 
-    async def _happen(self, scene: OwnScene) -> str:
+    async def _happen(self, scene: CustomSoakScenario) -> str:
         """Run a fault-free scenario and return an error message, or an empty string.
 
         With an ``end`` command it stays active for ``lasts_s``. Otherwise it ends when its command does.
@@ -87,16 +101,18 @@ class Player:
                 await self._watched.until(lambda: False, scene.lasts_s)
         return ran.objection
 
-    async def _break(self, scene: OwnScene) -> Played:
+    async def _break(self, scene: CustomSoakScenario) -> ScenarioTiming:
         """Inject a fault, wait for the swarm's response, and remove the fault.
 
         Raises:
             CommandError: Users are still affected after the fault was removed.
         """
-        users = Users(scene.works or self._day.works, self._folder)
-        if not await users.served_within(WELL_WITHIN_S):
+        users = UserImpactCheck(scene.works or self._day.works, self._folder)
+        if not await users.served_within(HEALTHY_TIMEOUT_S):
             at_ms = now_ms()
-            return Played(at_ms, at_ms, at_ms, why_not="users were not served before it began")
+            return ScenarioTiming(
+                at_ms, at_ms, at_ms, why_not="users were not served before it began"
+            )
         began_ms = now_ms()
         well = None
         async with self._undone(scene):
@@ -105,12 +121,12 @@ class Player:
                 ran = await shell.run(scene.begin, self._folder, scene.lasts_s)
                 if not ran.objection:
                     await self._until_answered(scene, began_ms)
-                    well = await users.served_within(LOOK_EVERY_S) if users.asked else None
+                    well = await users.served_within(CHECK_INTERVAL_S) if users.asked else None
             finally:
                 looking.cancel()
                 await asyncio.wait([looking])
             ended_ms = now_ms()
-        if not await users.served_within(WELL_WITHIN_S):
+        if not await users.served_within(HEALTHY_TIMEOUT_S):
             # Stop, because all later scenarios would run on a broken fleet.
             raise CommandError(
                 f"{scene.name} was ended, and users are still not served: mend that, then give the same "
@@ -118,15 +134,17 @@ class Player:
             )
         await self._calm()
         hurt_ms = users.hurt_ms if users.asked else None
-        return Played(began_ms, ended_ms, now_ms(), hurt_ms, well, ran.objection)
+        return ScenarioTiming(began_ms, ended_ms, now_ms(), hurt_ms, well, ran.objection)
 
-    async def _until_answered(self, scene: OwnScene, began_ms: int) -> None:
+    async def _until_answered(self, scene: CustomSoakScenario, began_ms: int) -> None:
         """Wait until the swarm's response is clear, for at most the scenario's ``lasts_s``."""
         since_ms: list[int] = []
 
         def is_answered() -> bool:
             at_ms = now_ms()
-            found = judge(scene, Played(began_ms, at_ms, at_ms + 1), self._watched.alarms)
+            found = score_scenario(
+                scene, ScenarioTiming(began_ms, at_ms, at_ms + 1), self._watched.alarms
+            )
             if found.noticed_s is None or found.answer not in _ANSWERED:
                 since_ms.clear()
                 return False
@@ -136,17 +154,17 @@ class Player:
         await self._watched.until(is_answered, scene.lasts_s)
 
     @asynccontextmanager
-    async def _undone(self, scene: OwnScene) -> AsyncGenerator[None]:
+    async def _undone(self, scene: CustomSoakScenario) -> AsyncGenerator[None]:
         """Run the scenario's ``end`` command after the block, even if this process or machine crashes."""
         self._kept.stand(scene.end)
-        async with shell.guarding(scene.end, self._folder):
+        async with shell.run_if_killed(scene.end, self._folder):
             try:
                 yield
             finally:
                 await self._undo(scene.end)
 
     async def _undo(self, line: str) -> None:
-        ran = await shell.run(line, self._folder, END_WITHIN_S) if line else None
+        ran = await shell.run(line, self._folder, UNDO_TIMEOUT_S) if line else None
         if ran is not None and ran.objection and (ran.said or ran.code is None):
             # Often harmless: the swarm may already have started the service.
             self._say(f"  at its end {ran.objection}")
@@ -159,14 +177,14 @@ class Player:
         def is_calm() -> bool:
             return not self._watched.open and now_ms() - ended_ms >= 1_000 * self._day.after_s
 
-        if not await self._watched.until(is_calm, CALM_WITHIN_S):
+        if not await self._watched.until(is_calm, QUIET_TIMEOUT_S):
             names = ", ".join(it.key for it in self._watched.open)
-            self._say(f"  still open after {CALM_WITHIN_S:.0f} s, ended as people would: {names}")
+            self._say(f"  still open after {QUIET_TIMEOUT_S:.0f} s, ended as people would: {names}")
             for why in await self._watched.end_open():
                 self._say(f"  {why}")
 
 
-class Users:
+class UserImpactCheck:
     """A check of whether users are served, using the soak test's ``works`` command."""
 
     def __init__(self, works: str, folder: Path) -> None:
@@ -181,7 +199,7 @@ class Users:
 
     async def served(self) -> bool:
         """Check whether users are served now."""
-        ran = await shell.run(self._works, self._folder, LOOK_WITHIN_S)
+        ran = await shell.run(self._works, self._folder, CHECK_TIMEOUT_S)
         return ran.code == 0
 
     async def served_within(self, within_s: float) -> bool:
@@ -190,7 +208,7 @@ class Users:
         while self.asked and not await self.served():
             if asyncio.get_running_loop().time() >= deadline:
                 return False
-            await asyncio.sleep(LOOK_EVERY_S)
+            await asyncio.sleep(CHECK_INTERVAL_S)
         return True
 
     async def until_hurt(self, served_ms: int) -> None:
@@ -201,4 +219,4 @@ class Users:
                 self.hurt_ms = served_ms
                 return
             served_ms = looked_ms
-            await asyncio.sleep(LOOK_EVERY_S)
+            await asyncio.sleep(CHECK_INTERVAL_S)

@@ -6,13 +6,13 @@ from typing import Annotated
 
 import msgspec
 
-from engine.config.loader import Settings
+from engine.config.loader import EngineSettings
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.codec import Malformed
-from engine.core.io.toml_files import parsed
-from engine.core.types import Knob
+from engine.core.io.toml_files import parse_toml
+from engine.core.types import RuntimeParameterKind
 from engine.remediation.resources.bindings import on_this_machine
-from engine.telemetry.adapters.synthetic_probe import entry_of
+from engine.telemetry.adapters.synthetic_probe import entry_service
 
 Name = Annotated[str, msgspec.Meta(pattern=r"^[a-z0-9][a-z0-9_-]{0,39}\Z")]
 Seconds = Annotated[float, msgspec.Meta(gt=0, le=3_600)]
@@ -21,11 +21,13 @@ LASTS_S = 120.0
 AFTER_S = 20.0
 """Default wait for late reports after a scenario. Health checks run every few seconds."""
 PEOPLE, ITSELF, RESTART = "people", "itself", "restart"
-REPAIRS = frozenset({"restart-service", "roll-back", "end-session", "flush-cache", *map(str, Knob)})
+REPAIRS = frozenset(
+    {"restart-service", "roll-back", "end-session", "flush-cache", *map(str, RuntimeParameterKind)}
+)
 """Repair names as in the action catalog. A file may shorten ``restart-service`` to ``restart``."""
 
 
-class Scene(msgspec.Struct, frozen=True, kw_only=True):
+class SoakScenario(msgspec.Struct, frozen=True, kw_only=True):
     """A soak test scenario and the response that is expected from the swarm."""
 
     name: Name
@@ -62,7 +64,7 @@ class Scene(msgspec.Struct, frozen=True, kw_only=True):
         return action in named and service in self.blamed
 
 
-class OwnScene(Scene, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class CustomSoakScenario(SoakScenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A user-defined scenario with the shell commands that start and end it."""
 
     begin: Line
@@ -88,7 +90,7 @@ class OwnScene(Scene, frozen=True, kw_only=True, forbid_unknown_fields=True):
             )
 
 
-class Usual(StrEnum):
+class BuiltinScenarioKind(StrEnum):
     """The kinds of built-in scenarios, which apply to any monitored fleet."""
 
     RESTART = "restart"
@@ -101,17 +103,17 @@ class Usual(StrEnum):
     """The engine restarts, together with all agents."""
 
 
-class UsualScene(Scene, frozen=True, kw_only=True):
+class BuiltinSoakScenario(SoakScenario, frozen=True, kw_only=True):
     """A built-in scenario that needs no configuration."""
 
-    usual: Usual
+    usual: BuiltinScenarioKind
     service: str = ""
 
 
-class Day(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class SoakTestConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The contents of a soak test file."""
 
-    scene: tuple[OwnScene, ...] = ()
+    scene: tuple[CustomSoakScenario, ...] = ()
     works: Line = ""
     """A command that exits with 0 while users are served. It detects the start and end of impact."""
     requests: Line = ""
@@ -122,72 +124,85 @@ class Day(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Minimum time to wait for late incident reports after each scenario."""
 
 
-def read_day(text: str) -> Day:
+def read_soak_config(text: str) -> SoakTestConfig:
     """Parse the text of a soak test file.
 
     Raises:
         Malformed: The file is invalid. The message gives the location and the fix.
     """
     try:
-        return msgspec.convert(parsed(text), Day)
+        return msgspec.convert(parse_toml(text), SoakTestConfig)
     except msgspec.ValidationError as error:
         raise Malformed(f"{error}; see docs/drills.md for the form") from None
 
 
-def usual_scenes(manifest: Manifest, settings: Settings) -> list[UsualScene]:
+def builtin_scenarios(manifest: Manifest, settings: EngineSettings) -> list[BuiltinSoakScenario]:
     """Return the built-in scenarios for a fleet with these ``settings``."""
     local = on_this_machine(settings.resources)
     names = [it.name for it in manifest.service if it.name in local]
     found = [
-        UsualScene(
+        BuiltinSoakScenario(
             name=f"restart-{name}", about=f"{name} is restarted by hand", quiet=True,
-            usual=Usual.RESTART, service=name,
+            usual=BuiltinScenarioKind.RESTART, service=name,
         )
         for name in names
     ]  # fmt: skip
     # Do maintenance on the least critical service: avoid the entry service and stateful ones.
     spared: set[str] = {it.name for it in manifest.service if it.stateful}
-    spared.add(settings.promise.service if settings.promise is not None else entry_of(manifest))
+    spared.add(
+        settings.promise.service if settings.promise is not None else entry_service(manifest)
+    )
     by_cost = sorted(names, key=lambda it: (it in spared, len(manifest.callers_of(it))))
     for name in by_cost[:1]:
         about = f"{name} is paused, and restarted twice"
         found.append(
-            UsualScene(
-                name="planned-work", about=about, planned=True, usual=Usual.WORK, service=name
+            BuiltinSoakScenario(
+                name="planned-work",
+                about=about,
+                planned=True,
+                usual=BuiltinScenarioKind.WORK,
+                service=name,
             )
         )
     return [
         *found,
-        UsualScene(name="agent-restarts", about="an agent is ended", quiet=True, usual=Usual.AGENT),
-        UsualScene(
+        BuiltinSoakScenario(
+            name="agent-restarts",
+            about="an agent is ended",
+            quiet=True,
+            usual=BuiltinScenarioKind.AGENT,
+        ),
+        BuiltinSoakScenario(
             name="engine-restarts",
             about="engine and agents start anew",
             quiet=True,
-            usual=Usual.ENGINE,
+            usual=BuiltinScenarioKind.ENGINE,
         ),
     ]
 
 
-def scenes_of(day: Day, manifest: Manifest, settings: Settings) -> list[OwnScene | UsualScene]:
+def soak_scenarios(
+    day: SoakTestConfig, manifest: Manifest, settings: EngineSettings
+) -> list[CustomSoakScenario | BuiltinSoakScenario]:
     """Return all scenarios of a soak test, with faults and fault-free scenarios interleaved.
 
     Raises:
         Malformed: Two scenarios have the same name, or a service is not in the fleet.
     """
-    usual = usual_scenes(manifest, settings)
+    usual = builtin_scenarios(manifest, settings)
     _check(day, manifest, [it.name for it in usual])
     kept = [it for it in usual if it.name not in day.without]
     faults = [it for it in day.scene if not (it.quiet or it.planned)]
-    quiet: list[OwnScene | UsualScene] = [
+    quiet: list[CustomSoakScenario | BuiltinSoakScenario] = [
         *kept,
         *(it for it in day.scene if it.quiet or it.planned),
     ]
-    return _in_turns(quiet, faults)
+    return _interleave(quiet, faults)
 
 
-def _in_turns(
-    quiet: Sequence[OwnScene | UsualScene], faults: Sequence[OwnScene]
-) -> list[OwnScene | UsualScene]:
+def _interleave(
+    quiet: Sequence[CustomSoakScenario | BuiltinSoakScenario], faults: Sequence[CustomSoakScenario]
+) -> list[CustomSoakScenario | BuiltinSoakScenario]:
     """Merge both lists evenly, keeping the order of each. On a tie, the fault-free one is first."""
     placed = [((at + 0.5) / len(quiet), 0, it) for at, it in enumerate(quiet)]
     placed += [((at + 0.5) / len(faults), 1, it) for at, it in enumerate(faults)]
@@ -195,7 +210,7 @@ def _in_turns(
     return [it for _, _, it in ordered]
 
 
-def _check(day: Day, manifest: Manifest, usual: Sequence[str]) -> None:
+def _check(day: SoakTestConfig, manifest: Manifest, usual: Sequence[str]) -> None:
     names = [*usual, *(it.name for it in day.scene)]
     twice = next((it for it in names if names.count(it) > 1), None)
     if twice is not None:

@@ -10,13 +10,13 @@ from enum import StrEnum
 
 import msgspec
 
-from chaos.drill.response import needless
+from chaos.drill.response import count_needless_actions
 from engine.consensus.state_machine import IncidentStatus
-from lab.soak.incident_history import Alarm
-from lab.soak.scenarios import ITSELF, PEOPLE, Scene
+from lab.soak.incident_history import TrackedIncident
+from lab.soak.scenarios import ITSELF, PEOPLE, SoakScenario
 
 
-class Answer(StrEnum):
+class SoakOutcome(StrEnum):
     """The outcome of a soak test scenario."""
 
     PEACE = "left in peace"
@@ -31,7 +31,7 @@ class Answer(StrEnum):
     NOT_KNOWN = "not known"
 
 
-class Played(msgspec.Struct, frozen=True):
+class ScenarioTiming(msgspec.Struct, frozen=True):
     """The timing of one executed scenario, in Unix milliseconds."""
 
     began_ms: int
@@ -47,11 +47,11 @@ class Played(msgspec.Struct, frozen=True):
     """Why the scenario did not run as intended. If set, the scenario cannot be scored."""
 
 
-class Judged(msgspec.Struct, frozen=True):
+class SoakVerdict(msgspec.Struct, frozen=True):
     """The score of one scenario. Times count from first user impact, or else from its start."""
 
     scene: str
-    answer: Answer
+    answer: SoakOutcome
     right: bool | None
     """Whether the response was correct, or None if that is unknown."""
     quiet: bool
@@ -68,11 +68,13 @@ class Judged(msgspec.Struct, frozen=True):
     why: str = ""
 
 
-def judge(scene: Scene, played: Played, alarms: Sequence[Alarm]) -> Judged:
+def score_scenario(
+    scene: SoakScenario, played: ScenarioTiming, alarms: Sequence[TrackedIncident]
+) -> SoakVerdict:
     """Score the swarm's response to ``scene``. ``alarms`` may cover the whole soak test."""
     is_quiet = scene.quiet or scene.planned
     if played.why_not:
-        return Judged(scene.name, Answer.NOT_KNOWN, None, is_quiet, why=played.why_not)
+        return SoakVerdict(scene.name, SoakOutcome.NOT_KNOWN, None, is_quiet, why=played.why_not)
     own = [it for it in alarms if played.began_ms <= it.opened_ms < played.until_ms]
     # Actions for older incidents during this scenario count too.
     deeds = [
@@ -84,42 +86,45 @@ def judge(scene: Scene, played: Played, alarms: Sequence[Alarm]) -> Judged:
     done = tuple(it.words for it in deeds)
     taken = [it.taken for it in deeds]
     if not is_quiet:
-        found = _of_fault(scene, played, alarms, own)
+        found = _score_fault(scene, played, alarms, own)
         return msgspec.structs.replace(
             found,
             done=done,
-            needless=(extra := needless(taken, scene)),
+            needless=(extra := count_needless_actions(taken, scene)),
             right=found.right and not extra if found.right is not None else None,
         )
     in_vain = 0 if scene.planned else len(own)
-    acted = needless(taken, None)
+    acted = count_needless_actions(taken, None)
     is_right = not in_vain and not acted
-    return Judged(
+    return SoakVerdict(
         scene.name,
-        Answer.PEACE if is_right else Answer.VAIN,
+        SoakOutcome.PEACE if is_right else SoakOutcome.VAIN,
         is_right,
         quiet=True,
-        blamed=_each(it.blamed_by(played.until_ms) for it in own),
+        blamed=_unique_names(it.blamed_by(played.until_ms) for it in own),
         done=done,
         needless=acted,
         in_vain=in_vain,
     )
 
 
-def _of_fault(
-    scene: Scene, played: Played, alarms: Sequence[Alarm], own: Sequence[Alarm]
-) -> Judged:
+def _score_fault(
+    scene: SoakScenario,
+    played: ScenarioTiming,
+    alarms: Sequence[TrackedIncident],
+    own: Sequence[TrackedIncident],
+) -> SoakVerdict:
     """Score detection and diagnosis for a fault scenario. The caller scores the actions."""
     in_time = [it for it in own if it.opened_ms <= played.ended_ms]
     late = [it for it in own if it.opened_ms > played.ended_ms]
     strange = [it for it in late if it.blamed_by(played.until_ms) not in ("", *scene.blamed)]
     if not in_time:
         return _unnoticed(scene, played, alarms, len(strange))
-    answer, mended_ms = _came_of(scene, played, in_time)
-    blamed = _each(it.blamed_by(played.ended_ms) for it in in_time)
+    answer, mended_ms = _fault_outcome(scene, played, in_time)
+    blamed = _unique_names(it.blamed_by(played.ended_ms) for it in in_time)
     wrongly = tuple(it for it in blamed if it not in scene.blamed)
     from_ms = played.broke_ms or played.began_ms
-    return Judged(
+    return SoakVerdict(
         scene.name,
         answer,
         answer in _expected(scene) and bool(blamed) and not wrongly and not strange,
@@ -132,19 +137,23 @@ def _of_fault(
     )
 
 
-def _unnoticed(scene: Scene, played: Played, alarms: Sequence[Alarm], in_vain: int) -> Judged:
+def _unnoticed(
+    scene: SoakScenario, played: ScenarioTiming, alarms: Sequence[TrackedIncident], in_vain: int
+) -> SoakVerdict:
     older = next((it.key for it in alarms if it.is_open(played.began_ms)), "")
     why = f"{older} was still open" if older else ""
     if ITSELF in scene.remedies and played.well is not False:
-        answer, is_right = Answer.OVER, not in_vain
+        answer, is_right = SoakOutcome.OVER, not in_vain
     elif played.broke_ms == 0:
-        answer, is_right, why = Answer.NOT_KNOWN, None, "users were served all the time"
+        answer, is_right, why = SoakOutcome.NOT_KNOWN, None, "users were served all the time"
     else:
-        answer, is_right = Answer.MISSED, False
-    return Judged(scene.name, answer, is_right, quiet=False, in_vain=in_vain, why=why)
+        answer, is_right = SoakOutcome.MISSED, False
+    return SoakVerdict(scene.name, answer, is_right, quiet=False, in_vain=in_vain, why=why)
 
 
-def _came_of(scene: Scene, played: Played, in_time: Sequence[Alarm]) -> tuple[Answer, int]:
+def _fault_outcome(
+    scene: SoakScenario, played: ScenarioTiming, in_time: Sequence[TrackedIncident]
+) -> tuple[SoakOutcome, int]:
     """Return the outcome of a detected fault, and the time of recovery if the swarm fixed it."""
     helped = [
         alarm.closed_ms
@@ -154,36 +163,36 @@ def _came_of(scene: Scene, played: Played, in_time: Sequence[Alarm]) -> tuple[An
         and any(scene.mended_by(it.taken.action, it.taken.service) for it in alarm.deeds)
     ]
     if helped and played.well is not False:
-        return Answer.MENDED, min(helped)
+        return SoakOutcome.MENDED, min(helped)
 
     def turned(name: str) -> bool:
         return any(0 < getattr(it, name) <= played.ended_ms for it in in_time)
 
     if turned("handed_over_ms"):
-        return Answer.HANDED_OVER, 0
+        return SoakOutcome.HANDED_OVER, 0
     if turned("asked_ms"):
-        return Answer.ASKED, 0
+        return SoakOutcome.ASKED, 0
     if turned("observed_ms"):
-        return Answer.OBSERVED, 0
+        return SoakOutcome.OBSERVED, 0
     is_over = not any(it.is_open(played.ended_ms) for it in in_time)
     if is_over and ITSELF in scene.remedies and played.well is not False:
-        return Answer.OVER, 0
-    return Answer.NOT_MENDED, 0
+        return SoakOutcome.OVER, 0
+    return SoakOutcome.NOT_MENDED, 0
 
 
-def _expected(scene: Scene) -> set[Answer]:
+def _expected(scene: SoakScenario) -> set[SoakOutcome]:
     """Return the outcomes that count as correct, given the scenario's remedies."""
-    found = set[Answer]()
+    found = set[SoakOutcome]()
     if PEOPLE in scene.remedies:
-        found |= {Answer.HANDED_OVER}
+        found |= {SoakOutcome.HANDED_OVER}
     if ITSELF in scene.remedies:
-        found |= {Answer.OVER}
+        found |= {SoakOutcome.OVER}
     if set(scene.remedies) - {PEOPLE, ITSELF}:
         # The policy may forbid the swarm to repair without approval.
-        found |= {Answer.MENDED, Answer.ASKED, Answer.OBSERVED}
+        found |= {SoakOutcome.MENDED, SoakOutcome.ASKED, SoakOutcome.OBSERVED}
     return found
 
 
-def _each(names: Iterable[str]) -> tuple[str, ...]:
+def _unique_names(names: Iterable[str]) -> tuple[str, ...]:
     """Return the distinct non-empty names in their original order."""
     return tuple(dict.fromkeys(filter(None, names)))

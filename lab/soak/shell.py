@@ -9,11 +9,11 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
-MAX_SAID = 200
+MAX_OUTPUT_CHARS = 200
 """Maximum number of characters shown of a command's last output line."""
 
 
-class Ran(NamedTuple):
+class SoakCommandResult(NamedTuple):
     """The result of a shell command."""
 
     code: int | None
@@ -30,7 +30,7 @@ class Ran(NamedTuple):
 
 
 @asynccontextmanager
-async def guarding(line: str, folder: Path) -> AsyncGenerator[None]:
+async def run_if_killed(line: str, folder: Path) -> AsyncGenerator[None]:
     """Run ``line`` in ``folder`` if this process dies for any reason before the block ends."""
     guard = await asyncio.create_subprocess_exec(
         *("/bin/sh", "-c", 'read -r over || exec /bin/sh -c "$1"', "sh", line),
@@ -49,7 +49,7 @@ async def guarding(line: str, folder: Path) -> AsyncGenerator[None]:
         await guard.communicate()
 
 
-async def run(line: str, folder: Path, within_s: float) -> Ran:
+async def run(line: str, folder: Path, within_s: float) -> SoakCommandResult:
     """Run the shell command ``line`` in ``folder``. Its background processes keep running.
 
     On timeout or cancellation, its whole process group is killed.
@@ -78,4 +78,4 @@ async def run(line: str, folder: Path, within_s: float) -> Ran:
         output.seek(0)
         lines = output.read().decode(errors="replace").strip().splitlines()
     last = "".join(it if it.isprintable() else " " for it in lines[-1]) if lines else ""
-    return Ran(code, last[:MAX_SAID])
+    return SoakCommandResult(code, last[:MAX_OUTPUT_CHARS])

@@ -7,15 +7,15 @@ import msgspec
 import pytest
 
 from engine.core.signing import Ed25519Signer
-from engine.stream.saved_engines import Engines
+from engine.stream.saved_engines import SavedEngines
 from infra.app import synthesise
-from infra.environments import Environment, Owner, environment
+from infra.environments import AccountSettings, Environment, load_environment
 
 SEED = b"s" * 32
 """Of the key of who commands these environments."""
 OPERATORS = {"ana": Ed25519Signer.from_seed(SEED).public_key.hex()}
 OWNERS = {
-    name: Owner(
+    name: AccountSettings(
         account="111122223333",
         region="us-west-2",
         repository="example/incident-commander",
@@ -29,14 +29,14 @@ BUILD = "0123abcd"
 
 @pytest.fixture(scope="session")
 def local() -> Environment:
-    place = environment("local")
+    place = load_environment("local")
     return replace(place, owner=msgspec.structs.replace(place.owner, operators=OPERATORS))
 
 
 @pytest.fixture(scope="session")
-def engines(tmp_path_factory: pytest.TempPathFactory) -> Engines:
+def engines(tmp_path_factory: pytest.TempPathFactory) -> SavedEngines:
     """What the machine of that person remembers."""
-    found = Engines(tmp_path_factory.mktemp("configuration"))
+    found = SavedEngines(tmp_path_factory.mktemp("configuration"))
     for name in ("ic-local", "ic-prod"):
         found.key_file(name).touch(0o600)
         found.key_file(name).write_bytes(SEED)
@@ -45,7 +45,7 @@ def engines(tmp_path_factory: pytest.TempPathFactory) -> Engines:
 
 @pytest.fixture(scope="session")
 def prod() -> Environment:
-    return environment("prod", OWNERS)
+    return load_environment("prod", OWNERS)
 
 
 @pytest.fixture(scope="session")

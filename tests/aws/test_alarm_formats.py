@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engine.telemetry.adapters.cloudwatch import alarm_in
-from engine.telemetry.records import Alert
-from infra.functions.alarm_formats import Unreadable, alarms_in
+from engine.telemetry.records import AlertRecord
+from infra.functions.alarm_formats import InvalidAlarmPayload, parse_alarms
 
 NOON, LATER = datetime(2026, 1, 31, 12, tzinfo=UTC), datetime(2026, 1, 31, 12, 5, tzinfo=UTC)
 FIRING: dict[str, Any] = {
@@ -29,9 +29,9 @@ CLOUDWATCH = {
 }
 
 
-def heard(posted: dict[str, Any]) -> list[Alert | None]:
+def heard(posted: dict[str, Any]) -> list[AlertRecord | None]:
     """What the engine makes of what the webhook sends on."""
-    alarms, _ = alarms_in(posted)
+    alarms, _ = parse_alarms(posted)
     return [alarm_in(json.dumps(alarm), {}, "ServiceName") for alarm in alarms]
 
 
@@ -40,8 +40,8 @@ def test_alerts_of_prometheus_and_grafana_begin_and_end() -> None:
 
     first, second = heard({"version": "4", "alerts": [FIRING, resolved]})
 
-    assert first == Alert(NOON.timestamp() + 0.123456, "orders", "Slow", True, "f1")
-    assert second == Alert(LATER.timestamp(), "orders", "Slow", False, "f1")
+    assert first == AlertRecord(NOON.timestamp() + 0.123456, "orders", "Slow", True, "f1")
+    assert second == AlertRecord(LATER.timestamp(), "orders", "Slow", False, "f1")
 
 
 @pytest.mark.parametrize(
@@ -55,7 +55,7 @@ def test_alerts_of_prometheus_and_grafana_begin_and_end() -> None:
     ids=["bare", "of a topic", "by hand"],
 )
 def test_alarms_of_cloudwatch_pass(posted: dict[str, Any]) -> None:
-    assert heard(posted) == [Alert(NOON.timestamp(), "orders", "slow", False, "slow")]
+    assert heard(posted) == [AlertRecord(NOON.timestamp(), "orders", "slow", False, "slow")]
 
 
 @pytest.mark.parametrize(
@@ -71,12 +71,12 @@ def test_alarms_of_cloudwatch_pass(posted: dict[str, Any]) -> None:
     ],
 )  # fmt: skip
 def test_what_is_no_alarm_is_refused_with_what_is_wrong(posted: dict[str, Any], why: str) -> None:
-    with pytest.raises(Unreadable, match=why):
-        alarms_in(posted)
+    with pytest.raises(InvalidAlarmPayload, match=why):
+        parse_alarms(posted)
 
 
 def test_one_bad_alert_does_not_stop_the_others() -> None:
-    alarms, wrong = alarms_in({"alerts": [{"status": "firing"}, FIRING]})
+    alarms, wrong = parse_alarms({"alerts": [{"status": "firing"}, FIRING]})
 
     assert [alarm["Service"] for alarm in alarms] == ["orders"]
     assert wrong == ["alerts[0]: has no labels"]
@@ -103,8 +103,8 @@ ANYTHING = st.recursive(
 @given(posted=st.dictionaries(st.sampled_from(KEYS), ANYTHING))
 def test_whatever_is_posted_is_an_alarm_or_refused(posted: dict[str, Any]) -> None:
     try:
-        alarms, _ = alarms_in(posted)
-    except Unreadable:
+        alarms, _ = parse_alarms(posted)
+    except InvalidAlarmPayload:
         return
     for alarm in alarms:
         alarm_in(json.dumps(alarm), {}, "ServiceName")

@@ -27,24 +27,24 @@ import pytest_asyncio
 
 from chaos.drill.observation import LedgerTail
 from engine.consensus.ledger.sqlite import open_ledger
-from engine.consensus.state_machine import Council, IncidentStatus
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.clock import SystemClock
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.types import OutcomeKind
 from engine.stream.commands import Operator
-from engine.stream.connection import LinkEvent, Received
-from engine.stream.remote import afar_named
-from engine.stream.saved_engines import Engines
-from infra.deploy.cloud import Cloud
-from infra.deploy.health.swarm import run_in, swarm_in_tasks
-from infra.environments import LOCAL_ACCOUNT, Environment, environment
+from engine.stream.connection import LinkEvent, StateReceived
+from engine.stream.remote import find_remote_engine
+from engine.stream.saved_engines import SavedEngines
+from infra.deploy.cloud import AwsAccountClient
+from infra.deploy.health.swarm import check_emulated_swarm, find_engine_instance
+from infra.environments import LOCAL_ACCOUNT, Environment, load_environment
 from infra.functions import secret
-from infra.localaws import LocalAws, Running
-from infra.localaws.auth import HEADER
+from infra.localaws import LocalAws, RunningEmulator
+from infra.localaws.auth import TOKEN_HEADER
 from infra.localaws.local import REGION
-from infra.names import Names
-from infra.screens.identity import acquaint, hear
-from infra.screens.tunnel import tunnel
+from infra.names import ResourceNames
+from infra.screens.identity import read_engine_identity, register_engine
+from infra.screens.tunnel import open_tunnel
 from infra.tools import cdk_command
 from lab.aws_emulator.task_processes import task_pids
 from tests.aws.conftest import BUILD
@@ -59,7 +59,7 @@ pytestmark = [
 QUIET = ("--no-color", "--ci", "--no-notices")
 ACTUATOR = "main.py\0actuator"
 WATCHED = "lab.aws_emulator.watched_service"
-NAMES = Names(environment("local"))
+NAMES = ResourceNames(load_environment("local"))
 REPOSITORY = Path(__file__).resolve().parents[2]
 
 
@@ -67,19 +67,19 @@ REPOSITORY = Path(__file__).resolve().parents[2]
 class Deployed:
     """An application that is up."""
 
-    aws: Running
+    aws: RunningEmulator
     outputs: dict[str, dict[str, str]]
     watch: LedgerTail
-    engines: Engines
+    engines: SavedEngines
     """What the machine of its one operator remembers: his key is nowhere else."""
 
     @property
-    def paths(self) -> RunPaths:
+    def paths(self) -> DataPaths:
         """The run as its engine sees it."""
-        return run_in(self.aws.folder, BUILD).paths
+        return find_engine_instance(self.aws.folder, BUILD).paths
 
     @property
-    def council(self) -> Council:
+    def council(self) -> IncidentStateMachine:
         """What the engine's verified copy of the ledger says by now."""
         self.watch.poll()
         assert self.watch.council is not None
@@ -106,7 +106,7 @@ class Deployed:
     def executed(self, agent: str) -> int:
         """How far an agent's own ledger goes."""
         [folder] = self.aws.folder.glob(f"volumes/*/own/{agent}")
-        ledger = open_ledger(RunPaths(folder, folder).agents / agent / "ledger.sqlite")
+        ledger = open_ledger(DataPaths(folder, folder).agents / agent / "ledger.sqlite")
         try:
             return max((entry.sequence_number for entry, _ in ledger.read_stamped()), default=0)
         finally:
@@ -167,7 +167,7 @@ class Deployed:
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def deployed(
-    local_assembly: Path, engines: Engines, tmp_path_factory: pytest.TempPathFactory
+    local_assembly: Path, engines: SavedEngines, tmp_path_factory: pytest.TempPathFactory
 ) -> AsyncGenerator[Deployed]:
     folder = tmp_path_factory.mktemp("application")
     async with LocalAws(folder / "aws") as aws:
@@ -180,12 +180,12 @@ async def deployed(
             *("--concurrency", "4", "--outputs-file", str(outputs)),
         )
         # The health check of a deployment: all agents are well, and a quorum is ready.
-        await asyncio.to_thread(swarm_in_tasks, aws.folder, BUILD)
-        watch = LedgerTail(run_in(aws.folder, BUILD).paths)
+        await asyncio.to_thread(check_emulated_swarm, aws.folder, BUILD)
+        watch = LedgerTail(find_engine_instance(aws.folder, BUILD).paths)
         yield Deployed(aws, json.loads(outputs.read_bytes()), watch, engines)
 
 
-async def cdk(aws: Running, folder: Path, *words: str) -> None:
+async def cdk(aws: RunningEmulator, folder: Path, *words: str) -> None:
     environment = {**os.environ, **aws.environment(), "HOME": str(folder)}
     ended = await asyncio.to_thread(
         subprocess.run,
@@ -199,9 +199,9 @@ async def cdk(aws: Running, folder: Path, *words: str) -> None:
     assert ended.returncode == 0, ended.stdout[-3000:] + ended.stderr[-3000:]
 
 
-def ask(aws: Running, api: str, path: str, **more: Any) -> tuple[int, dict[str, Any]]:
+def ask(aws: RunningEmulator, api: str, path: str, **more: Any) -> tuple[int, dict[str, Any]]:
     host = f"{api}.execute-api.localhost:{aws.port}"
-    headers = {"Host": host, HEADER: aws.token, **more.pop("headers", {})}
+    headers = {"Host": host, TOKEN_HEADER: aws.token, **more.pop("headers", {})}
     request = Request(f"{aws.endpoint}{path}", headers=headers, **more)
     try:
         with urlopen(request, timeout=30) as answer:
@@ -225,7 +225,7 @@ async def test_it_answers(deployed: Deployed) -> None:
     }
     body = json.dumps({"version": "4", "alerts": [alert]}).encode()
     now = int(time.time())
-    signed = secret.signature(shown["SecretString"].encode(), now, body)
+    signed = secret.request_signature(shown["SecretString"].encode(), now, body)
     status, answer = ask(
         aws,
         api["HttpApiId"],
@@ -255,18 +255,21 @@ async def test_its_operator_looks_and_freezes_through_the_tunnel_with_a_key_that
 ) -> None:
     for name, value in deployed.aws.environment().items():
         monkeypatch.setenv(name, value)
-    cloud, engines = Cloud(boto3.Session(), poll_s=0.05), deployed.engines
-    acquaint(local, hear(cloud, local), engines)
+    cloud, engines = AwsAccountClient(boto3.Session(), poll_s=0.05), deployed.engines
+    register_engine(local, read_engine_identity(cloud, local), engines)
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port = int(probe.getsockname()[1])
 
-    with tunnel(cloud, NAMES, port, tmp_path / "log", lambda _: None):
-        engine = afar_named(f"{NAMES.prefix}@wss://127.0.0.1:{port}", engines=engines)
+    with open_tunnel(cloud, NAMES, port, tmp_path / "log", lambda _: None):
+        engine = find_remote_engine(f"{NAMES.prefix}@wss://127.0.0.1:{port}", engines=engines)
         assert engine is not None
         frozen: list[bool] = []
 
         def seen(event: LinkEvent) -> None:
-            if isinstance(event, Received) and (swarm := event.snapshot.state.swarm) is not None:
+            if (
+                isinstance(event, StateReceived)
+                and (swarm := event.snapshot.state.swarm) is not None
+            ):
                 frozen.append(swarm.frozen)
 
         def is_shown(wanted: list[bool]) -> bool:

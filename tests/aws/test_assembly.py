@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from infra.findings import read_findings
+from infra.findings import read_rule_violations
 
 
 def templates(assembly: Path) -> dict[str, dict[str, Any]]:
@@ -25,7 +25,7 @@ def assembly(request: pytest.FixtureRequest) -> Path:
 
 
 def test_no_rule_has_an_open_objection(assembly: Path) -> None:
-    assert read_findings(assembly) == []
+    assert read_rule_violations(assembly) == []
 
 
 def test_nothing_of_it_has_to_be_looked_up_in_an_account(assembly: Path) -> None:

@@ -6,7 +6,7 @@ import aiohttp
 import pytest
 
 from engine.llm.converse_model import ConverseModel
-from engine.llm.model import NotWritten, Prompt
+from engine.llm.model import LlmCallError, Prompt
 from engine.llm.openai_model import OpenAiModel
 from infra.localaws import LocalAws
 from tests.little_model import CONTEXT_TOKENS, little_model
@@ -41,7 +41,7 @@ async def test_one_model_by_both_protocols(tmp_path: Path, monkeypatch: pytest.M
             assert 0 < reply.usage.output <= PROMPT.most_tokens
 
             long = Prompt("", "word " * (CONTEXT_TOKENS + 100), SCHEMA, ROOM)
-            with pytest.raises(NotWritten) as refused:
+            with pytest.raises(LlmCallError) as refused:
                 await model.write(long)
             assert refused.value.context_tokens == CONTEXT_TOKENS
 
@@ -61,5 +61,5 @@ async def test_one_model_by_both_protocols(tmp_path: Path, monkeypatch: pytest.M
                 WITHIN_S,
                 "nosuch:1",
             )
-            with pytest.raises(NotWritten, match="Bedrock says"):
+            with pytest.raises(LlmCallError, match="Bedrock says"):
                 await guarded.write(PROMPT)

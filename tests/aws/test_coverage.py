@@ -11,13 +11,13 @@ from urllib.parse import urlsplit
 import pytest
 from botocore.exceptions import ClientError
 
-from infra.localaws import LocalAws, Running
-from lab.aws_emulator.coverage import COVERAGE, Depth
+from infra.localaws import LocalAws, RunningEmulator
+from lab.aws_emulator.coverage import COVERAGE, EmulationDepth
 
 pytestmark = [pytest.mark.fleet, pytest.mark.timeout(300)]
 
 
-def dynamodb(aws: Running) -> bool:
+def dynamodb(aws: RunningEmulator) -> bool:
     client = aws.client("dynamodb")
     client.create_table(
         TableName="table",
@@ -34,7 +34,7 @@ def dynamodb(aws: Running) -> bool:
     return False
 
 
-def kinesis(aws: Running) -> bool:
+def kinesis(aws: RunningEmulator) -> bool:
     client = aws.client("kinesis")
     client.create_stream(StreamName="s", ShardCount=1)
     put = client.put_record(StreamName="s", Data=b"x", PartitionKey="p")
@@ -45,7 +45,7 @@ def kinesis(aws: Running) -> bool:
     return bool(record["SequenceNumber"] == put["SequenceNumber"])
 
 
-def sqs(aws: Running) -> bool:
+def sqs(aws: RunningEmulator) -> bool:
     client = aws.client("sqs")
     url = client.create_queue(QueueName="q")["QueueUrl"]
     client.send_message(QueueUrl=url, MessageBody="hello")
@@ -53,7 +53,7 @@ def sqs(aws: Running) -> bool:
     return bool(message["Body"] == "hello")
 
 
-def cloudwatch(aws: Running) -> bool:
+def cloudwatch(aws: RunningEmulator) -> bool:
     client = aws.client("cloudwatch")
     client.put_metric_alarm(
         AlarmName="a",
@@ -75,7 +75,7 @@ def cloudwatch(aws: Running) -> bool:
     return False
 
 
-def bedrock_agent(aws: Running) -> bool:
+def bedrock_agent(aws: RunningEmulator) -> bool:
     """Two questions that no model answers alike get the same canned words."""
     control, data = aws.client("bedrock-agent"), aws.client("bedrock-agent-runtime")
     agent = control.create_agent(agentName="a", instruction="x" * 40)["agent"]["agentId"]
@@ -91,7 +91,7 @@ def bedrock_agent(aws: Running) -> bool:
     return "mock" not in said("What is 2 + 2?").lower()
 
 
-def opensearchserverless(aws: Running) -> bool:
+def opensearchserverless(aws: RunningEmulator) -> bool:
     """Whether somebody answers at a collection's address."""
     client = aws.client("opensearchserverless")
     client.create_security_policy(
@@ -109,7 +109,7 @@ def opensearchserverless(aws: Running) -> bool:
     return bool(host) and addresses == {"127.0.0.1"}
 
 
-def autoscaling(aws: Running) -> bool:
+def autoscaling(aws: RunningEmulator) -> bool:
     """Whether an instance of a group is one that EC2 knows."""
     client = aws.client("autoscaling")
     client.create_launch_configuration(
@@ -132,7 +132,7 @@ def autoscaling(aws: Running) -> bool:
     return bool(found["Reservations"])
 
 
-def efs(aws: Running) -> bool:
+def efs(aws: RunningEmulator) -> bool:
     """Whether somebody serves files where a mount target says that it is."""
     client = aws.client("efs")
     system = client.create_file_system(CreationToken="t")["FileSystemId"]
@@ -145,15 +145,15 @@ def efs(aws: Running) -> bool:
         return probe.connect_ex(("127.0.0.1", 2049)) == 0
 
 
-def absent(service: str, operation: str, **arguments: object) -> Callable[[Running], bool]:
-    def probe(aws: Running) -> bool:
+def absent(service: str, operation: str, **arguments: object) -> Callable[[RunningEmulator], bool]:
+    def probe(aws: RunningEmulator) -> bool:
         getattr(aws.client(service), operation)(**arguments)
         return True
 
     return probe
 
 
-PROBES: dict[str, Callable[[Running], bool]] = {
+PROBES: dict[str, Callable[[RunningEmulator], bool]] = {
     "dynamodb": dynamodb,
     "kinesis": kinesis,
     "sqs": sqs,
@@ -177,7 +177,7 @@ ELSEWHERE = {
 
 
 @pytest.fixture
-async def aws(tmp_path: Path) -> AsyncIterator[Running]:
+async def aws(tmp_path: Path) -> AsyncIterator[RunningEmulator]:
     async with LocalAws(tmp_path / "aws") as running:
         yield running
 
@@ -188,14 +188,16 @@ def test_every_line_has_its_probe() -> None:
         assert Path(__file__).with_name(f"{module}.py").is_file()
 
 
-async def test_every_line_is_true(aws: Running) -> None:
+async def test_every_line_is_true(aws: RunningEmulator) -> None:
     def ask(service: str) -> tuple[str, Any]:
         probe = PROBES[service]
         try:
-            return service, Depth.REAL if probe(aws) else Depth.CONTROL_PLANE_ONLY
+            return service, EmulationDepth.REAL if probe(aws) else EmulationDepth.CONTROL_PLANE_ONLY
         except ClientError as error:
             # The emulator has no words for a service that it does not know: a bare status.
-            return service, Depth.ABSENT if error.response["Error"]["Code"] == "400" else error
+            return service, EmulationDepth.ABSENT if error.response["Error"][
+                "Code"
+            ] == "400" else error
 
     found = dict(await asyncio.gather(*(asyncio.to_thread(ask, name) for name in PROBES)))
 

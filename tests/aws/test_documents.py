@@ -7,15 +7,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from infra.stacks.documents import DOCUMENTS, UNIT
-from lab.aws_emulator.documents import BadParameters, read_content, script_of
+from infra.stacks.documents import DOCUMENTS, UNIT_PATTERN
+from lab.aws_emulator.documents import BadParameters, read_content, render_script
 
 
 def document(**changes: object) -> str:
     content = {
         "schemaVersion": "2.2",
         "parameters": {
-            "unit": {"type": "String", "allowedPattern": f"^{UNIT}$"},
+            "unit": {"type": "String", "allowedPattern": f"^{UNIT_PATTERN}$"},
             "mode": {"type": "String", "default": "slow", "allowedValues": ["slow", "fast"]},
         },
         "mainSteps": [
@@ -32,8 +32,8 @@ def document(**changes: object) -> str:
 def test_parameters_are_filled_in_and_defaults_taken() -> None:
     content = read_content(document())
 
-    assert script_of(content, {"unit": ["web"]}) == ["restart 'web' slow"]
-    assert script_of(content, {"unit": ["web"], "mode": ["fast"]}) == ["restart 'web' fast"]
+    assert render_script(content, {"unit": ["web"]}) == ["restart 'web' slow"]
+    assert render_script(content, {"unit": ["web"], "mode": ["fast"]}) == ["restart 'web' fast"]
 
 
 @pytest.mark.parametrize(
@@ -50,7 +50,7 @@ def test_parameters_that_are_not_right_are_refused(
     given_parameters: dict[str, list[str]], complaint: str
 ) -> None:
     with pytest.raises(BadParameters, match=complaint):
-        script_of(read_content(document()), given_parameters)
+        render_script(read_content(document()), given_parameters)
 
 
 @pytest.mark.parametrize(
@@ -84,15 +84,15 @@ def test_any_text_is_a_document_or_one_clear_error(text: str) -> None:
 
 @given(word=st.text(max_size=70))
 def test_no_word_that_passes_leaves_its_quotes(word: str) -> None:
-    pattern = f"^{UNIT}$"
+    pattern = f"^{UNIT_PATTERN}$"
     if re.fullmatch(pattern, word):
         assert not set(word) & set("'\"`$\\;&|<>(){} \n\t")
         assert not word.startswith("-")
-        script = script_of(read_content(document()), {"unit": [word]})
+        script = render_script(read_content(document()), {"unit": [word]})
         assert script == [f"restart '{word}' slow"]
     else:
         with pytest.raises(BadParameters):
-            script_of(read_content(document()), {"unit": [word]})
+            render_script(read_content(document()), {"unit": [word]})
 
 
 def test_our_own_documents_can_be_run() -> None:

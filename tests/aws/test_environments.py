@@ -12,20 +12,20 @@ from engine.core.codec import Malformed
 from infra.environments import (
     ACCOUNTS_FILE,
     NAMES,
-    Approval,
+    AccountSettings,
+    DataRemovalPolicy,
+    DeployApprovalPolicy,
     Environment,
-    Owner,
-    Removal,
-    Sizes,
-    environment,
-    read_owners,
+    ResourceSizes,
+    load_environment,
+    read_account_settings,
 )
 from tests.aws.conftest import OWNERS
 
 
 @pytest.mark.parametrize("name", NAMES)
 def test_every_environment_can_be_made(name: str) -> None:
-    place = environment(name, OWNERS)
+    place = load_environment(name, OWNERS)
 
     assert place.name == name
     assert place.emulated == (name == "local")
@@ -33,15 +33,15 @@ def test_every_environment_can_be_made(name: str) -> None:
 
 
 def test_prod_is_guarded(prod: Environment) -> None:
-    assert prod.approval is Approval.TYPED_NAME
+    assert prod.approval is DeployApprovalPolicy.TYPED_NAME
     assert prod.protected
-    assert prod.removal is Removal.RETAIN
+    assert prod.removal is DataRemovalPolicy.RETAIN
     assert prod.clean_tree_only
     assert prod.placement.survives_zone_loss
 
 
 def test_staging_is_as_large_as_prod() -> None:
-    staging, prod = environment("staging", OWNERS), environment("prod", OWNERS)
+    staging, prod = load_environment("staging", OWNERS), load_environment("prod", OWNERS)
 
     assert (staging.agents, staging.zone_letters, staging.sizes) == (
         prod.agents,
@@ -59,13 +59,13 @@ def test_an_environment_cannot_be_changed(local: Environment) -> None:
     ("changes", "complaint"),
     [
         ({"name": "Prod!"}, "small letters"),
-        ({"owner": Owner()}, "no account"),
-        ({"owner": Owner(account="123456789012")}, "only the emulator's"),
-        ({"owner": Owner(account="111122223333", region="Mars")}, "a region such as"),
+        ({"owner": AccountSettings()}, "no account"),
+        ({"owner": AccountSettings(account="123456789012")}, "only the emulator's"),
+        ({"owner": AccountSettings(account="111122223333", region="Mars")}, "a region such as"),
         ({"bake_s": -1}, "cannot bake"),
         ({"budget_usd_per_month": 0}, "at least one dollar"),
-        ({"removal": Removal.DESTROY}, "cannot be destroyed"),
-        ({"approval": Approval.NONE}, "without approval"),
+        ({"removal": DataRemovalPolicy.DESTROY}, "cannot be destroyed"),
+        ({"approval": DeployApprovalPolicy.NONE}, "without approval"),
         ({"zone_letters": "abc"}, "without the fullest zone"),
         ({"zone_letters": ""}, "name each zone once"),
     ],
@@ -83,14 +83,14 @@ def test_a_task_that_fargate_does_not_offer_is_refused(prod: Environment) -> Non
 
 
 def test_what_we_ship_belongs_to_nobody() -> None:
-    assert {owner.account for owner in read_owners(ACCOUNTS_FILE).values()} == {""}
+    assert {owner.account for owner in read_account_settings(ACCOUNTS_FILE).values()} == {""}
     with pytest.raises(Malformed, match=r"accounts.toml: \[prod\] account: whose is it"):
-        environment("prod")
+        load_environment("prod")
 
 
 def test_an_unknown_name_is_refused() -> None:
     with pytest.raises(Malformed, match="there are local, dev, staging, prod"):
-        environment("production")
+        load_environment("production")
 
 
 @pytest.mark.parametrize(
@@ -111,14 +111,14 @@ def test_a_wrong_file_gets_one_clear_error(tmp_path: Path, text: str, complaint:
     path.write_text(text)
 
     with pytest.raises(Malformed, match=complaint) as caught:
-        read_owners(path)
+        read_account_settings(path)
 
     assert str(path) in str(caught.value)
 
 
 def test_a_missing_file_says_where_to_get_it(tmp_path: Path) -> None:
     with pytest.raises(Malformed, match="put it back"):
-        read_owners(tmp_path / "accounts.toml")
+        read_account_settings(tmp_path / "accounts.toml")
 
 
 @given(content=st.binary(max_size=200))
@@ -129,10 +129,12 @@ def test_any_bytes_are_owners_or_one_clear_error(
     path.write_bytes(content)
     names: set[str] = set()
     with contextlib.suppress(Malformed):
-        names = set(read_owners(path))
+        names = set(read_account_settings(path))
 
     assert names <= set(NAMES) - {"local"}
 
 
 def test_sizes_are_values() -> None:
-    assert Sizes(512, 1024, 256, 512, 1, 1, 7) == Sizes(512, 1024, 256, 512, 1, 1, 7)
+    assert ResourceSizes(512, 1024, 256, 512, 1, 1, 7) == ResourceSizes(
+        512, 1024, 256, 512, 1, 1, 7
+    )

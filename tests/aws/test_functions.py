@@ -8,7 +8,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from infra.functions import screens, secret, webhook
-from infra.functions.event import body_of, header, reply
+from infra.functions.event import body_of, header_value, json_response
 
 SECRET = b"s3cret"
 JSON = st.recursive(
@@ -31,7 +31,7 @@ def alarm(body: str, *, sent_at: int, key: bytes = SECRET) -> dict[str, object]:
     return {
         "headers": {
             "X-Sent-At": str(sent_at),
-            "x-signature": secret.signature(key, sent_at, body.encode()),
+            "x-signature": secret.request_signature(key, sent_at, body.encode()),
         },
         "body": body,
     }
@@ -41,7 +41,7 @@ def alarm(body: str, *, sent_at: int, key: bytes = SECRET) -> dict[str, object]:
     ("event", "status"),
     [
         ({}, 413),
-        ({"body": "x" * (webhook.MAX_BODY + 1)}, 413),
+        ({"body": "x" * (webhook.MAX_BODY_BYTES + 1)}, 413),
         ({"body": "%%%", "isBase64Encoded": True}, 413),
         ({"body": "{}"}, 401),
         (alarm("{}", sent_at=0), 401),
@@ -67,15 +67,15 @@ def test_any_event_gets_an_answer(event: dict[str, object]) -> None:
 
 @pytest.mark.parametrize("sent_at", ["", "x", "-1", "1" * 13, "١٢٣", "1.5"])
 def test_a_time_that_is_none_signs_nothing(sent_at: str) -> None:
-    assert not secret.is_signed("", sent_at, b"", 0)
+    assert not secret.has_valid_signature("", sent_at, b"", 0)
 
 
 @pytest.mark.parametrize("age_s", [-301, 301])
 def test_a_recorded_request_is_refused(age_s: int) -> None:
-    shown = secret.signature(SECRET, 1000, b"{}")
+    shown = secret.request_signature(SECRET, 1000, b"{}")
 
-    assert secret.is_signed(shown, "1000", b"{}", 1000)
-    assert not secret.is_signed(shown, "1000", b"{}", 1000 + age_s)
+    assert secret.has_valid_signature(shown, "1000", b"{}", 1000)
+    assert not secret.has_valid_signature(shown, "1000", b"{}", 1000 + age_s)
 
 
 @pytest.mark.parametrize("shown", ["", "Bearer", "Bearer x", "Basic s3cret", "bearer s3cret"])
@@ -120,6 +120,6 @@ def test_a_body_is_whole_or_nothing(content: bytes, limit: int) -> None:
 
 
 def test_headers_come_in_any_case_and_shape() -> None:
-    assert header({"headers": {"X-A": "1"}}, "x-a") == "1"
-    assert header({"headers": None}, "x-a") == ""
-    assert reply(200, {"a": 1})["body"] == '{"a":1}'
+    assert header_value({"headers": {"X-A": "1"}}, "x-a") == "1"
+    assert header_value({"headers": None}, "x-a") == ""
+    assert json_response(200, {"a": 1})["body"] == '{"a":1}'

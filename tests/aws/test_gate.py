@@ -10,17 +10,17 @@ import boto3
 import pytest
 from botocore.exceptions import ClientError
 
-from infra.localaws import LocalAws, Running
-from infra.localaws.auth import HEADER, TOKEN_FILE, Asked, objection_to
+from infra.localaws import LocalAws, RunningEmulator
+from infra.localaws.auth import TOKEN_FILE, TOKEN_HEADER, EmulatorRequestInfo, rejection_reason
 from infra.localaws.local import REGION
 from tests.until import until
 
 TOKEN = "the-session's"
-KNOWN = {"host": ["127.0.0.1:4566"], HEADER: [TOKEN]}
+KNOWN = {"host": ["127.0.0.1:4566"], TOKEN_HEADER: [TOKEN]}
 
 
 def asked(headers, path="/", query="", method="POST"):
-    return objection_to(Asked(method, path, query, headers), TOKEN)
+    return rejection_reason(EmulatorRequestInfo(method, path, query, headers), TOKEN)
 
 
 def test_whoever_shows_the_token_is_answered():
@@ -38,10 +38,10 @@ def test_whoever_shows_the_token_is_answered():
         ({**KNOWN, "host": ["rebound.example:4566"]}, "host name"),
         ({**KNOWN, "host": ["localhost.example"]}, "host name"),
         ({**KNOWN, "host": ["127.0.0.1:4566", "rebound.example"]}, "host name"),
-        ({HEADER: [TOKEN]}, "host name"),
+        ({TOKEN_HEADER: [TOKEN]}, "host name"),
         ({**KNOWN, "origin": ["http://localhost:4566"]}, "web pages"),
         ({**KNOWN, "origin": ["null"]}, "web pages"),
-        ({**KNOWN, HEADER: ["guessed"]}, "AWS_SESSION_TOKEN"),
+        ({**KNOWN, TOKEN_HEADER: ["guessed"]}, "AWS_SESSION_TOKEN"),
         ({"host": KNOWN["host"]}, "AWS_SESSION_TOKEN"),
     ],
 )
@@ -50,7 +50,7 @@ def test_nobody_else_is(headers, why):
 
 
 def test_an_emulator_without_a_token_answers_nobody():
-    assert objection_to(Asked("POST", "/", "", {**KNOWN, HEADER: [""]}), "")
+    assert rejection_reason(EmulatorRequestInfo("POST", "/", "", {**KNOWN, TOKEN_HEADER: [""]}), "")
 
 
 def test_only_its_health_page_needs_no_token():
@@ -62,7 +62,7 @@ def test_only_its_health_page_needs_no_token():
     assert asked(stranger, "/_ministack/reset")
 
 
-def answered(running: Running, headers: dict[str, str]) -> int:
+def answered(running: RunningEmulator, headers: dict[str, str]) -> int:
     connection = HTTPConnection("127.0.0.1", running.port, timeout=10)
     target = {"X-Amz-Target": "AmazonSSM.DescribeInstanceInformation"}
     signed = {
@@ -79,8 +79,8 @@ def answered(running: Running, headers: dict[str, str]) -> int:
 async def test_the_running_emulator_knows_its_own(tmp_path: Path):
     async with LocalAws(tmp_path / "aws") as running:
         assert answered(running, {}) == HTTPStatus.FORBIDDEN
-        assert answered(running, {HEADER: running.token}) == HTTPStatus.OK
-        web_page = {HEADER: running.token, "Origin": "http://page.example"}
+        assert answered(running, {TOKEN_HEADER: running.token}) == HTTPStatus.OK
+        web_page = {TOKEN_HEADER: running.token, "Origin": "http://page.example"}
         assert answered(running, web_page) == HTTPStatus.FORBIDDEN
         stranger = boto3.Session().client(
             "sts",

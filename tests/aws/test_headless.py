@@ -17,11 +17,11 @@ import pytest_asyncio
 
 from chaos.drill.observation import LedgerTail
 from engine.consensus.state_machine import IncidentStatus
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.types import OutcomeKind
-from infra.localaws import LocalAws, Running
+from infra.localaws import LocalAws, RunningEmulator
 from lab.aws_emulator.task_processes import task_pids
-from lab.bench.aws.alarm import delay_s, prepare_engine, watched_s
+from lab.bench.aws.alarm import delay_s, monitored_s, prepare_engine
 from tests.until import until
 
 pytestmark = [pytest.mark.fleet, pytest.mark.timeout(300)]
@@ -30,16 +30,16 @@ REPOSITORY = Path(__file__).resolve().parents[2]
 
 
 @pytest_asyncio.fixture
-async def aws(tmp_path: Path) -> AsyncGenerator[Running]:
+async def aws(tmp_path: Path) -> AsyncGenerator[RunningEmulator]:
     async with LocalAws(tmp_path / "aws") as running:
         yield running
 
 
 async def test_an_alarm_is_mended_on_aws_and_the_copy_verifies(
-    aws: Running, tmp_path: Path
+    aws: RunningEmulator, tmp_path: Path
 ) -> None:
     queue, config = prepare_engine(aws, tmp_path)
-    paths = RunPaths(tmp_path / "run")
+    paths = DataPaths(tmp_path / "run")
     engine = await asyncio.create_subprocess_exec(
         sys.executable, "main.py", "--traceback", "engine", "--config", str(config), "--run-dir", str(paths.root),
         cwd=REPOSITORY, env={**os.environ, **aws.environment()}, stdin=asyncio.subprocess.PIPE,
@@ -48,7 +48,7 @@ async def test_an_alarm_is_mended_on_aws_and_the_copy_verifies(
         watch = LedgerTail(paths)
         await until(lambda: len(task_pids(aws)) == 1, 30)
         [sick] = task_pids(aws)
-        await until(lambda: watched_s(paths) > 15, 60)  # Nobody is judged in his first seconds.
+        await until(lambda: monitored_s(paths) > 15, 60)  # Nobody is judged in his first seconds.
         os.kill(sick, signal.SIGUSR1)
 
         def mended() -> bool:
@@ -78,7 +78,7 @@ async def test_an_alarm_is_mended_on_aws_and_the_copy_verifies(
         await asyncio.wait_for(engine.wait(), 30)
 
 
-async def _copy_verifies(aws: Running, paths: RunPaths) -> None:
+async def _copy_verifies(aws: RunningEmulator, paths: DataPaths) -> None:
     """The command accepts the copy once its end is sealed."""
     environment = {**os.environ, **aws.environment()}
     answer = b""

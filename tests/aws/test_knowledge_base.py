@@ -8,20 +8,20 @@ import pytest
 from botocore.exceptions import ClientError
 
 from engine.llm.knowledge_base import KnowledgeBase
-from engine.llm.model import NotWritten
+from engine.llm.model import LlmCallError
 from infra.deploy.cleanup import empty_buckets
-from infra.deploy.cloud import Cloud
-from infra.deploy.runbooks import KNOWN, Base, publish
-from infra.environments import environment
-from infra.localaws import LocalAws, Running
-from infra.names import RUNBOOKS, Names
+from infra.deploy.cloud import AwsAccountClient
+from infra.deploy.runbooks import INDEX_KEY, KnowledgeBaseTarget, sync_runbooks
+from infra.environments import load_environment
+from infra.localaws import LocalAws, RunningEmulator
+from infra.names import RUNBOOKS_PREFIX, ResourceNames
 
 pytestmark = [pytest.mark.fleet, pytest.mark.timeout(120)]
-BUCKET = Names(environment("local")).archive_bucket
-TOLD = Names(environment("local")).knowledge_base
+BUCKET = ResourceNames(load_environment("local")).archive_bucket
+TOLD = ResourceNames(load_environment("local")).knowledge_base
 
 
-def made(cloud: Cloud) -> Base:
+def made(cloud: AwsAccountClient) -> KnowledgeBaseTarget:
     """What the blueprint makes, made by hand: deployed as a whole it takes minutes."""
     agent = cloud.client("bedrock-agent")
     cloud.client("s3").create_bucket(Bucket=BUCKET)
@@ -42,17 +42,17 @@ def made(cloud: Cloud) -> Base:
             "type": "S3",
             "s3Configuration": {
                 "bucketArn": f"arn:aws:s3:::{BUCKET}",
-                "inclusionPrefixes": [RUNBOOKS],
+                "inclusionPrefixes": [RUNBOOKS_PREFIX],
             },
         },
     )["dataSource"]["dataSourceId"]
-    return Base(base, source, BUCKET)
+    return KnowledgeBaseTarget(base, source, BUCKET)
 
 
-def cloud_of(aws: Running, monkeypatch: pytest.MonkeyPatch) -> Cloud:
+def cloud_of(aws: RunningEmulator, monkeypatch: pytest.MonkeyPatch) -> AwsAccountClient:
     for name, value in aws.environment().items():
         monkeypatch.setenv(name, value)
-    return Cloud(boto3.Session())
+    return AwsAccountClient(boto3.Session())
 
 
 async def test_runbooks_are_brought_and_found(
@@ -67,35 +67,35 @@ async def test_runbooks_are_brought_and_found(
         base = made(cloud)
         s3 = cloud.client("s3")
 
-        assert publish(cloud, base, folder) == "2 runbooks, 2 of them new or changed, 0 gone"
-        assert publish(cloud, base, folder) == "2 runbooks, as before"
-        kept = s3.get_object(Bucket=BUCKET, Key=f"{RUNBOOKS}queue.md")["Body"].read()
+        assert sync_runbooks(cloud, base, folder) == "2 runbooks, 2 of them new or changed, 0 gone"
+        assert sync_runbooks(cloud, base, folder) == "2 runbooks, as before"
+        kept = s3.get_object(Bucket=BUCKET, Key=f"{RUNBOOKS_PREFIX}queue.md")["Body"].read()
         assert b"The queue grows" in kept
         assert b"ghp_" not in kept
 
         knowledge = KnowledgeBase(TOLD, aws.client)
-        with pytest.raises(NotWritten, match="no knowledge base was made yet"):
+        with pytest.raises(LlmCallError, match="no knowledge base was made yet"):
             await knowledge.passages("disk", 5)
         cloud.client("ssm").put_parameter(Name=TOLD, Value=base.name, Type="String")
         [best, *_] = await knowledge.passages("which journals fill the disk", 5)
-        assert best.place == f"s3://{BUCKET}/{RUNBOOKS}deep/disk.md"
+        assert best.place == f"s3://{BUCKET}/{RUNBOOKS_PREFIX}deep/disk.md"
         assert "Delete journals." in best.text
         nobody = KnowledgeBase("NOSUCHBASE", aws.client)
-        with pytest.raises(NotWritten, match="there is no such knowledge base"):
+        with pytest.raises(LlmCallError, match="there is no such knowledge base"):
             await nobody.passages("disk", 5)
 
         (folder / "queue.md").unlink()
-        assert publish(cloud, base, folder) == "1 runbooks, 0 of them new or changed, 1 gone"
+        assert sync_runbooks(cloud, base, folder) == "1 runbooks, 0 of them new or changed, 1 gone"
         with pytest.raises(ClientError, match="NoSuchKey"):
-            s3.get_object(Bucket=BUCKET, Key=f"{RUNBOOKS}queue.md")
+            s3.get_object(Bucket=BUCKET, Key=f"{RUNBOOKS_PREFIX}queue.md")
         # Damaged, the list is made anew.
-        s3.put_object(Bucket=BUCKET, Key=KNOWN, Body=b"{")
-        assert "1 of them new" in publish(cloud, base, folder)
-        assert set(json.loads(s3.get_object(Bucket=BUCKET, Key=KNOWN)["Body"].read())) == {
+        s3.put_object(Bucket=BUCKET, Key=INDEX_KEY, Body=b"{")
+        assert "1 of them new" in sync_runbooks(cloud, base, folder)
+        assert set(json.loads(s3.get_object(Bucket=BUCKET, Key=INDEX_KEY)["Body"].read())) == {
             "deep/disk.md"
         }
 
         told: list[str] = []
-        empty_buckets(cloud, Names(environment("local")), told.append)
+        empty_buckets(cloud, ResourceNames(load_environment("local")), told.append)
         assert told == [f"{BUCKET}: 2 objects deleted"]
         assert "Contents" not in s3.list_objects_v2(Bucket=BUCKET)

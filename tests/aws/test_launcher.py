@@ -4,24 +4,24 @@ from pathlib import Path
 
 import pytest
 
-from lab.aws_emulator.addresses import Addresses
+from lab.aws_emulator.addresses import TaskAddresses
 from lab.aws_emulator.launcher import (
+    DockerNotFound,
     Launcher,
-    NotFound,
     UnknownImage,
     Volumes,
-    program_of,
+    image_entrypoint,
 )
-from lab.aws_emulator.volumes import folder_of
+from lab.aws_emulator.volumes import volume_directory
 
 
 def test_an_image_is_known_by_its_repository_whatever_its_tag() -> None:
-    assert program_of("incident-commander:local") == program_of(
+    assert image_entrypoint("incident-commander:local") == image_entrypoint(
         "registry.example/team/incident-commander@sha256:0"
     )
-    assert program_of("shell") == ()
+    assert image_entrypoint("shell") == ()
     with pytest.raises(UnknownImage, match="here there are only"):
-        program_of("postgres:16")
+        image_entrypoint("postgres:16")
 
 
 def test_a_mount_point_gives_way_to_its_folder_and_the_more_exact_one_wins(tmp_path: Path) -> None:
@@ -37,14 +37,17 @@ def test_a_mount_point_gives_way_to_its_folder_and_the_more_exact_one_wins(tmp_p
 
 @pytest.mark.parametrize("system", ["..", "a/b", "a:b", "."])
 def test_a_volume_cannot_name_its_way_out(tmp_path: Path, system: str) -> None:
-    assert folder_of({"efsVolumeConfiguration": {"fileSystemId": system}}, tmp_path, str) is None
+    assert (
+        volume_directory({"efsVolumeConfiguration": {"fileSystemId": system}}, tmp_path, str)
+        is None
+    )
 
 
 def test_a_root_directory_cannot_climb(tmp_path: Path) -> None:
     volume = {"EFSVolumeConfiguration": {"FilesystemId": "fs-1", "RootDirectory": "/a/../../b"}}
 
-    assert folder_of(volume, tmp_path, str) is None
-    assert folder_of({"name": "scratch"}, tmp_path, str) is None
+    assert volume_directory(volume, tmp_path, str) is None
+    assert volume_directory({"name": "scratch"}, tmp_path, str) is None
 
 
 def test_two_access_points_with_one_path_are_two_doors_to_one_folder(tmp_path: Path) -> None:
@@ -52,7 +55,7 @@ def test_two_access_points_with_one_path_are_two_doors_to_one_folder(tmp_path: P
 
     def folder(point: str) -> Path | None:
         settings = {"fileSystemId": "fs-1", "authorizationConfig": {"accessPointId": point}}
-        return folder_of({"efsVolumeConfiguration": settings}, tmp_path, paths.__getitem__)
+        return volume_directory({"efsVolumeConfiguration": settings}, tmp_path, paths.__getitem__)
 
     assert folder("fsap-1") == folder("fsap-2") == tmp_path / "fs-1" / "run"
     assert folder("fsap-3") == tmp_path / "fs-1" / "own" / "engine"
@@ -60,7 +63,7 @@ def test_two_access_points_with_one_path_are_two_doors_to_one_folder(tmp_path: P
 
 
 def test_a_task_has_an_address_of_loopback_and_names_lead_to_those_of_others() -> None:
-    net, other = Addresses(40_001), Addresses(40_002)
+    net, other = TaskAddresses(40_001), TaskAddresses(40_002)
 
     own = net.here("0.0.0.0:4222", "bus-1")
     named = net.here(
@@ -76,7 +79,7 @@ def test_a_task_has_an_address_of_loopback_and_names_lead_to_those_of_others() -
 
 
 def test_a_process_ends_with_its_code_and_its_words_are_kept(tmp_path: Path) -> None:
-    container = Launcher(tmp_path, Addresses(4566)).run(
+    container = Launcher(tmp_path, TaskAddresses(4566)).run(
         "shell", ["sh", "-c", "echo one; echo two; exit 3"]
     )
 
@@ -89,7 +92,7 @@ def test_a_process_ends_with_its_code_and_its_words_are_kept(tmp_path: Path) -> 
 
 
 def test_a_killed_process_counts_as_docker_counts_it(tmp_path: Path) -> None:
-    container = Launcher(tmp_path, Addresses(4566)).run("shell", ["sleep", "600"])
+    container = Launcher(tmp_path, TaskAddresses(4566)).run("shell", ["sleep", "600"])
 
     container.stop(timeout=5)
 
@@ -97,7 +100,7 @@ def test_a_killed_process_counts_as_docker_counts_it(tmp_path: Path) -> None:
 
 
 def test_what_runs_is_not_removed_unless_it_must(tmp_path: Path) -> None:
-    launcher = Launcher(tmp_path, Addresses(4566))
+    launcher = Launcher(tmp_path, TaskAddresses(4566))
     container = launcher.run("shell", ["sleep", "600"], name="one")
 
     with pytest.raises(RuntimeError, match="one is running"):
@@ -105,15 +108,15 @@ def test_what_runs_is_not_removed_unless_it_must(tmp_path: Path) -> None:
     assert launcher.get("one") is launcher.get(container.id)
     container.remove(force=True)
 
-    with pytest.raises(NotFound):
+    with pytest.raises(DockerNotFound):
         launcher.get("one")
     assert container.status == "exited"
 
 
 def test_a_crash_loop_fills_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     kept = 3
-    monkeypatch.setattr("lab.aws_emulator.launcher.KEPT_AFTER_END", kept)
-    launcher = Launcher(tmp_path, Addresses(4566))
+    monkeypatch.setattr("lab.aws_emulator.launcher.MAX_EXITED_CONTAINERS", kept)
+    launcher = Launcher(tmp_path, TaskAddresses(4566))
     for _ in range(kept + 3):
         launcher.run("shell", ["true"]).wait()
     launcher.run("shell", ["true"]).wait()
@@ -123,4 +126,4 @@ def test_a_crash_loop_fills_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPa
 
 def test_a_program_that_is_not_there_is_an_error(tmp_path: Path) -> None:
     with pytest.raises(OSError, match="no-such-program"):
-        Launcher(tmp_path, Addresses(4566)).run("shell", ["no-such-program"])
+        Launcher(tmp_path, TaskAddresses(4566)).run("shell", ["no-such-program"])

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from infra.localaws import LocalAws, Running
+from infra.localaws import LocalAws, RunningEmulator
 from infra.target import AwsClient
 from lab.aws_emulator.task_processes import task_pids
 from tests.until import until
@@ -30,12 +30,12 @@ RESTART = {
 
 
 @pytest.fixture
-async def aws(tmp_path: Path) -> AsyncIterator[Running]:
+async def aws(tmp_path: Path) -> AsyncIterator[RunningEmulator]:
     async with LocalAws(tmp_path / "aws") as running:
         yield running
 
 
-def define(aws: Running, command: list[str], image: str = "shell", **more: object) -> str:
+def define(aws: RunningEmulator, command: list[str], image: str = "shell", **more: object) -> str:
     answer = aws.client("ecs").register_task_definition(
         family="work",
         requiresCompatibilities=["FARGATE"],
@@ -57,7 +57,7 @@ def define(aws: Running, command: list[str], image: str = "shell", **more: objec
     return str(answer["taskDefinition"]["taskDefinitionArn"])
 
 
-def service_of_one(aws: Running) -> AwsClient:
+def service_of_one(aws: RunningEmulator) -> AwsClient:
     """A service ``s`` in the cluster ``c`` that keeps one sleeping task running; returns the client."""
     ecs = aws.client("ecs")
     ecs.create_cluster(clusterName="c")
@@ -72,7 +72,7 @@ def service_of_one(aws: Running) -> AwsClient:
     return ecs
 
 
-async def test_a_service_keeps_its_process_running_and_ends_it(aws: Running) -> None:
+async def test_a_service_keeps_its_process_running_and_ends_it(aws: RunningEmulator) -> None:
     ecs = service_of_one(aws)
     await until(lambda: len(task_pids(aws)) == 1)
     [first] = task_pids(aws)
@@ -85,7 +85,7 @@ async def test_a_service_keeps_its_process_running_and_ends_it(aws: Running) -> 
     await until(lambda: not task_pids(aws), 60)
 
 
-async def test_a_stopped_task_is_replaced_by_its_service(aws: Running) -> None:
+async def test_a_stopped_task_is_replaced_by_its_service(aws: RunningEmulator) -> None:
     ecs = service_of_one(aws)
     await until(lambda: len(task_pids(aws)) == 1)
     [first] = task_pids(aws)
@@ -97,7 +97,7 @@ async def test_a_stopped_task_is_replaced_by_its_service(aws: Running) -> None:
     assert ecs.list_tasks(cluster="c", serviceName="s")["taskArns"] != [task]
 
 
-async def test_a_stopped_task_of_a_steady_service_is_replaced_too(aws: Running) -> None:
+async def test_a_stopped_task_of_a_steady_service_is_replaced_too(aws: RunningEmulator) -> None:
     ecs = service_of_one(aws)
 
     def rollout() -> str:
@@ -114,7 +114,7 @@ async def test_a_stopped_task_of_a_steady_service_is_replaced_too(aws: Running) 
 
 
 async def test_a_task_runs_our_program_with_its_volume_and_leaves_its_exit_code(
-    aws: Running, tmp_path: Path
+    aws: RunningEmulator, tmp_path: Path
 ) -> None:
     ecs = aws.client("ecs")
     ecs.create_cluster(clusterName="c")
@@ -140,7 +140,7 @@ async def test_a_task_runs_our_program_with_its_volume_and_leaves_its_exit_code(
     assert f"{folder}/none.sqlite" in log.read_text()
 
 
-async def test_an_image_that_is_none_of_ours_does_not_run(aws: Running) -> None:
+async def test_an_image_that_is_none_of_ours_does_not_run(aws: RunningEmulator) -> None:
     ecs = aws.client("ecs")
     ecs.create_cluster(clusterName="c")
     definition = define(aws, ["x"], image="docker.example/other:1")
@@ -155,7 +155,7 @@ async def test_an_image_that_is_none_of_ours_does_not_run(aws: Running) -> None:
     assert "here there are only incident-commander, watched-service, tunnel, shell" in reason()
 
 
-async def test_a_document_of_ours_runs_in_an_instance(aws: Running) -> None:
+async def test_a_document_of_ours_runs_in_an_instance(aws: RunningEmulator) -> None:
     ec2, ssm = aws.client("ec2"), aws.client("ssm")
     image = ec2.register_image(Name="host", ImageLocation="shell")["ImageId"]
     [instance] = ec2.run_instances(ImageId=image, MinCount=1, MaxCount=1)["Instances"]
@@ -177,7 +177,7 @@ async def test_a_document_of_ours_runs_in_an_instance(aws: Running) -> None:
     assert told.read_text() == "hello\n"
 
 
-async def test_a_parameter_that_would_reach_the_shell_is_refused(aws: Running) -> None:
+async def test_a_parameter_that_would_reach_the_shell_is_refused(aws: RunningEmulator) -> None:
     ssm = aws.client("ssm")
     ssm.create_document(Name="tell", Content=json.dumps(RESTART), DocumentType="Command")
 

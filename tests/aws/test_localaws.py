@@ -9,8 +9,14 @@ from pathlib import Path
 import pytest
 
 from infra.environments import Environment
-from infra.localaws import LocalAws, LocalAwsFailed, end_local_aws, find_local_aws, start_local_aws
-from infra.localaws import launch as birth
+from infra.localaws import (
+    LocalAws,
+    LocalAwsFailed,
+    find_local_aws,
+    launch,
+    start_local_aws,
+    stop_local_aws,
+)
 from infra.target import confirm_target
 from tests.until import until
 
@@ -70,7 +76,7 @@ async def test_it_dies_with_the_process_that_started_it(tmp_path: Path) -> None:
         [sys.executable, "-c", program, str(tmp_path / "aws")],
         capture_output=True,
         text=True,
-        cwd=birth.REPOSITORY,
+        cwd=launch.REPOSITORY,
         check=False,
     )
     pid = int(ended.stdout)
@@ -86,17 +92,17 @@ def test_a_kept_one_is_found_again_until_it_is_ended(tmp_path: Path) -> None:
         assert find_local_aws(tmp_path) == started
         assert started.client("sts").get_caller_identity()["Account"] == "123456789012"
     finally:
-        assert end_local_aws(tmp_path)
+        assert stop_local_aws(tmp_path)
     assert find_local_aws(tmp_path) is None
-    assert not end_local_aws(tmp_path)
+    assert not stop_local_aws(tmp_path)
 
 
 def test_a_start_that_fails_says_why(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     taken = start_local_aws(tmp_path / "first")
     try:
-        monkeypatch.setattr(birth, "_free_port", lambda: taken.port)
+        monkeypatch.setattr(launch, "_free_port", lambda: taken.port)
 
         with pytest.raises(LocalAwsFailed, match="Or use a different port"):
             start_local_aws(tmp_path / "second")
     finally:
-        end_local_aws(tmp_path / "first")
+        stop_local_aws(tmp_path / "first")

@@ -13,15 +13,15 @@ from botocore.stub import Stubber
 from engine.core.aws.metrics_publisher import (
     CERTIFICATE,
     CLUSTER,
-    STARTING_S,
-    Home,
+    STARTUP_GRACE_S,
+    AwsEnvironment,
     MetricsPublisher,
-    home_in,
+    aws_environment_from,
 )
 from infra.functions import heartbeat
 from tests.until import until
 
-HOME = Home("prod", "ic-prod-state", "0123abcd")
+HOME = AwsEnvironment("prod", "ic-prod-state", "0123abcd")
 
 
 class Noon:
@@ -133,7 +133,7 @@ async def test_a_swarm_that_never_gets_a_quorum_is_told_of_too(stubbed: Stubbed)
     telling = MetricsPublisher(
         HOME, lambda name: stubbed[name][0], lambda: False, clock, random.Random(1)
     )
-    clock.at_s += STARTING_S
+    clock.at_s += STARTUP_GRACE_S
     expect_metrics(stubbed, Heartbeat=1.0, QuorumMissing=1.0)
 
     assert await telling.measure()
@@ -168,5 +168,5 @@ async def test_it_tells_both_at_once_and_ends_when_it_is_told_to(stubbed: Stubbe
 def test_only_a_task_of_ours_has_a_home() -> None:
     task = {"IC_ENVIRONMENT": "prod", "IC_STATE_TABLE": "ic-prod-state", "IC_BUILD": "0123abcd"}
 
-    assert home_in(task) == HOME
-    assert home_in({"HOME": "/root"}) is None
+    assert aws_environment_from(task) == HOME
+    assert aws_environment_from({"HOME": "/root"}) is None

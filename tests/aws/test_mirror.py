@@ -13,26 +13,26 @@ import pytest
 import pytest_asyncio
 from botocore.exceptions import ClientError, EndpointConnectionError
 
-from engine.consensus.ledger.dynamodb import Mirror, clusters_in, read_mirror
+from engine.consensus.ledger.dynamodb import DynamoDbMirror, clusters_in, read_mirror
 from engine.consensus.ledger.mirroring import (
-    Diverged,
-    Row,
+    MirrorDiverged,
+    MirrorRow,
     append_transaction,
     chunk,
     entry_key,
     first_transaction,
     partition,
 )
-from engine.consensus.ledger.mirroring import Head as MirrorHead
+from engine.consensus.ledger.mirroring import MirrorHead as MirrorHead
 from engine.consensus.ledger.sqlite import SqliteLedger, open_ledger
 from engine.consensus.ledger.verify import verify_ledger
-from engine.core.aws.circuit import TRIES, State
+from engine.core.aws.circuit import FAILURE_THRESHOLD, CircuitState
 from engine.core.aws.clients import Client
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed, encode
 from engine.core.signing import Ed25519Verifier
-from engine.core.types import Entry
-from infra.localaws import LocalAws, Running
+from engine.core.types import LedgerEntry
+from infra.localaws import LocalAws, RunningEmulator
 from lab.bench.aws import make_ledger_table
 from tests.court import Court, restart
 from tests.unit.consensus.ledger.notary import Notary
@@ -43,12 +43,12 @@ MANY = 1_000
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def aws(tmp_path_factory: pytest.TempPathFactory) -> AsyncGenerator[Running]:
+async def aws(tmp_path_factory: pytest.TempPathFactory) -> AsyncGenerator[RunningEmulator]:
     async with LocalAws(tmp_path_factory.mktemp("aws")) as running:
         yield running
 
 
-def table_for_ledger(aws: Running, name: str) -> Client:
+def table_for_ledger(aws: RunningEmulator, name: str) -> Client:
     """A table with the ledger's keys; returns the client."""
     client = aws.client("dynamodb")
     make_ledger_table(client, name)
@@ -66,17 +66,17 @@ def _mended(folder: Path, extra: int = 0) -> tuple[Notary, Path]:
     return notary, notary.database()
 
 
-def _mirror(client: Client, table: str, ledger: SqliteLedger) -> Mirror:
-    return Mirror(client, table, ledger, SystemClock(), random.Random(1))
+def _mirror(client: Client, table: str, ledger: SqliteLedger) -> DynamoDbMirror:
+    return DynamoDbMirror(client, table, ledger, SystemClock(), random.Random(1))
 
 
-async def _whole(mirror: Mirror) -> None:
+async def _whole(mirror: DynamoDbMirror) -> None:
     while await mirror.step() or mirror.lag:
         pass
     await mirror.step()
 
 
-async def test_the_copy_verifies_like_the_ledger(aws: Running, tmp_path: Path) -> None:
+async def test_the_copy_verifies_like_the_ledger(aws: RunningEmulator, tmp_path: Path) -> None:
     notary, path = _mended(tmp_path / "run")
     client = table_for_ledger(aws, "verifies")
     await _whole(_mirror(client, "verifies", open_ledger(path)))
@@ -89,7 +89,7 @@ async def test_the_copy_verifies_like_the_ledger(aws: Running, tmp_path: Path) -
 
 
 async def test_ten_kills_at_random_steps_lose_and_double_nothing(
-    aws: Running, tmp_path: Path
+    aws: RunningEmulator, tmp_path: Path
 ) -> None:
     notary, path = _mended(tmp_path / "run", MANY)
     client = table_for_ledger(aws, "killed")
@@ -141,7 +141,7 @@ class Treacherous:
 
 @pytest.mark.parametrize("seed", range(3))
 async def test_calls_that_fail_before_or_after_their_effect_lose_nothing(
-    aws: Running, tmp_path: Path, seed: int
+    aws: RunningEmulator, tmp_path: Path, seed: int
 ) -> None:
     notary, path = _mended(tmp_path / "run", 500)
     client = table_for_ledger(aws, f"treacherous-{seed}")
@@ -153,14 +153,16 @@ async def test_calls_that_fail_before_or_after_their_effect_lose_nothing(
     assert treacherous.failures > 0
 
 
-async def test_two_writers_at_once_write_one_history(aws: Running, tmp_path: Path) -> None:
+async def test_two_writers_at_once_write_one_history(aws: RunningEmulator, tmp_path: Path) -> None:
     notary, path = _mended(tmp_path / "run", 500)
     client = table_for_ledger(aws, "two")
     await asyncio.gather(*(_whole(_mirror(client, "two", open_ledger(path))) for _ in range(2)))
     assert list(read_mirror(client, "two", notary.genesis.cluster).entries) == notary.entries
 
 
-async def test_another_history_in_the_table_is_refused(aws: Running, tmp_path: Path) -> None:
+async def test_another_history_in_the_table_is_refused(
+    aws: RunningEmulator, tmp_path: Path
+) -> None:
     notary, path = _mended(tmp_path / "run", 10)
     client = table_for_ledger(aws, "forged")
     await _whole(_mirror(client, "forged", open_ledger(path)))
@@ -170,11 +172,11 @@ async def test_another_history_in_the_table_is_refused(aws: Running, tmp_path: P
         UpdateExpression="SET chain = :c",
         ExpressionAttributeValues={":c": {"B": bytes(32)}},
     )
-    with pytest.raises(Diverged, match="another cluster's history, or a forged one"):
+    with pytest.raises(MirrorDiverged, match="another cluster's history, or a forged one"):
         await _mirror(client, "forged", open_ledger(path)).step()
 
 
-async def test_a_missing_entry_is_found_out(aws: Running, tmp_path: Path) -> None:
+async def test_a_missing_entry_is_found_out(aws: RunningEmulator, tmp_path: Path) -> None:
     notary, path = _mended(tmp_path / "run")
     client = table_for_ledger(aws, "missing")
     await _whole(_mirror(client, "missing", open_ledger(path)))
@@ -187,43 +189,44 @@ async def test_a_missing_entry_is_found_out(aws: Running, tmp_path: Path) -> Non
 
 
 async def test_an_outage_opens_the_circuit_and_costs_nothing_but_lag(
-    aws: Running, tmp_path: Path
+    aws: RunningEmulator, tmp_path: Path
 ) -> None:
     notary, path = _mended(tmp_path / "run")
     mirror = _mirror(aws.client("dynamodb"), "not-there-yet", open_ledger(path))
-    for _ in range(TRIES):
+    for _ in range(FAILURE_THRESHOLD):
         assert not await mirror.step()
     assert "ResourceNotFound" in mirror.circuit.why
-    assert mirror.circuit.state(0.0) is State.OPEN
+    assert mirror.circuit.state(0.0) is CircuitState.OPEN
     assert mirror.lag == len(notary.entries)
     client = table_for_ledger(aws, "not-there-yet")
     await _whole(mirror)
-    assert mirror.circuit.state(time.monotonic()) is State.CLOSED
+    assert mirror.circuit.state(time.monotonic()) is CircuitState.CLOSED
     assert len(read_mirror(client, "not-there-yet", notary.genesis.cluster).entries) > 0
 
 
-async def test_no_mirror_is_one_clear_error(aws: Running) -> None:
+async def test_no_mirror_is_one_clear_error(aws: RunningEmulator) -> None:
     client = table_for_ledger(aws, "empty")
     with pytest.raises(Malformed, match="no genesis"):
         read_mirror(client, "empty", bytes(32))
 
 
 def test_a_transaction_takes_what_fits_and_no_gap() -> None:
-    rows = [Row(n, bytes(100_000), bytes(32), 0) for n in range(1, 60)]
+    rows = [MirrorRow(n, bytes(100_000), bytes(32), 0) for n in range(1, 60)]
     taken = chunk(rows, MirrorHead(0, bytes(32)))
     assert len(taken) == (3 << 20) // 100_200
-    with pytest.raises(Diverged, match="entry 2 stands where 1 is due"):
+    with pytest.raises(MirrorDiverged, match="entry 2 stands where 1 is due"):
         chunk(rows[1:], MirrorHead(0, bytes(32)))
-    long = [Row(n, bytes(900_000), bytes(32), 0) for n in range(1, 9)]
+    long = [MirrorRow(n, bytes(900_000), bytes(32), 0) for n in range(1, 9)]
     assert len(chunk(long, MirrorHead(0, bytes(32)))) == 3
 
 
-async def test_an_entry_longer_than_an_item_comes_back_whole(aws: Running) -> None:
+async def test_an_entry_longer_than_an_item_comes_back_whole(aws: RunningEmulator) -> None:
     genesis = Court().genesis
     client = table_for_ledger(aws, "long")
-    entries = [Entry(number, 0, (bytes([number]) * 700_000,), ()) for number in (1, 2, 3)]
+    entries = [LedgerEntry(number, 0, (bytes([number]) * 700_000,), ()) for number in (1, 2, 3)]
     rows = [
-        Row(it.sequence_number, encode(it), bytes([it.sequence_number] * 32), 0) for it in entries
+        MirrorRow(it.sequence_number, encode(it), bytes([it.sequence_number] * 32), 0)
+        for it in entries
     ]
     head = MirrorHead(0, bytes(genesis.cluster))
     client.transact_write_items(TransactItems=first_transaction("long", genesis))

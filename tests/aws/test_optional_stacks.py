@@ -12,18 +12,18 @@ import msgspec
 import pytest
 from botocore.stub import Stubber
 
-from engine.llm.settings import GUARDRAIL, KNOWLEDGE_BASE, Models, with_deployed
+from engine.llm.settings import GUARDRAIL, KNOWLEDGE_BASE, LlmConfig, with_deployment_defaults
 from infra.app import synthesise
-from infra.deploy.formatting import bill_lines
+from infra.deploy.formatting import cost_lines
 from infra.deploy.hazards import cost_of
-from infra.deploy.preflight import models_objection
-from infra.environments import Environment, Owner, environment
-from infra.llm_access import access_to
+from infra.deploy.preflight import llm_settings_problem
+from infra.environments import AccountSettings, Environment, load_environment
+from infra.llm_access import required_model_access
 from infra.models import EMBEDDING_DIMENSIONS
-from infra.stacks.account_wide import GITHUB, account_objection, once_objection
-from infra.stacks.context import Part
+from infra.stacks.account_wide import GITHUB, account_settings_problem, singleton_problem
+from infra.stacks.context import StackContext
 from infra.stacks.converse import build_converse
-from infra.stacks.deploy_role import subjects
+from infra.stacks.deploy_role import oidc_subjects
 from infra.stacks.security import build_security
 from tests.aws.conftest import BUILD, OWNERS
 from tests.aws.test_templates import one, resources, statements, template
@@ -39,9 +39,12 @@ def with_owner(place: Environment, **changes: Any) -> Environment:
 def dev_assembly(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The first environment of its account, with all of Bedrock that costs by use alone."""
     place = with_owner(
-        environment("dev", OWNERS), bedrock_agents=True, guardrail=True, knowledge_base="s3-vectors"
+        load_environment("dev", OWNERS),
+        bedrock_agents=True,
+        guardrail=True,
+        knowledge_base="s3-vectors",
     )
-    place = replace(place, scribe=Models(bedrock=True, strong="anthropic.claude-opus-5-5"))
+    place = replace(place, scribe=LlmConfig(bedrock=True, strong="anthropic.claude-opus-5-5"))
     return synthesise(place, BUILD, tmp_path_factory.mktemp("dev"))
 
 
@@ -50,7 +53,7 @@ def dev_assembly(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def test_a_blueprint_of_ones_own_can_have_a_guardrail_of_its_own(tmp_path: Path) -> None:
     app = cdk.App(outdir=str(tmp_path))
-    part = Part(app, environment("dev", OWNERS), BUILD, tmp_path, tmp_path)
+    part = StackContext(app, load_environment("dev", OWNERS), BUILD, tmp_path, tmp_path)
     build_converse(part, build_security(part))
 
     assembly = Path(app.synth().directory)
@@ -99,7 +102,7 @@ def test_a_changed_guardrail_gets_a_new_version(tmp_path: Path) -> None:
     import aws_cdk as cdk
     from aws_cdk import aws_bedrock as bedrock
 
-    from infra.stacks.guardrail import build_version
+    from infra.stacks.guardrail import build_guardrail_version
 
     def described(message: str) -> str:
         stack = cdk.Stack(cdk.App(outdir=str(tmp_path)), "S")
@@ -110,7 +113,7 @@ def test_a_changed_guardrail_gets_a_new_version(tmp_path: Path) -> None:
             blocked_input_messaging=message,
             blocked_outputs_messaging="no",
         )
-        return str(build_version(stack, guardrail).description)
+        return str(build_guardrail_version(stack, guardrail).description)
 
     assert described("no") == described("no")
     assert described("no") != described("never")
@@ -162,18 +165,20 @@ def test_what_was_made_reaches_the_scribe_by_itself(dev_assembly: Path) -> None:
         it for name, it in statements(dev_assembly) if name == "ic-dev-engine" and "ssm" in str(it)
     ]
     assert [it["Resource"].endswith(f":parameter{told[KNOWLEDGE_BASE]}") for it in reads] == [True]
-    made = with_deployed(
-        Models(bedrock=True), {GUARDRAIL: "abc123:4", KNOWLEDGE_BASE: "KB12345678"}
+    made = with_deployment_defaults(
+        LlmConfig(bedrock=True), {GUARDRAIL: "abc123:4", KNOWLEDGE_BASE: "KB12345678"}
     )
     assert (made.guardrail, made.knowledge_base) == ("abc123:4", "KB12345678")
-    own = with_deployed(Models(bedrock=True, guardrail="own:1"), {GUARDRAIL: "abc123:4"})
+    own = with_deployment_defaults(
+        LlmConfig(bedrock=True, guardrail="own:1"), {GUARDRAIL: "abc123:4"}
+    )
     assert own.guardrail == "own:1"
 
 
 def test_the_plan_says_what_costs_by_use(dev_assembly: Path) -> None:
     templates = [json.loads(it.read_bytes()) for it in sorted(dev_assembly.glob("*.template.json"))]
     cost = cost_of({str(place): ({}, it) for place, it in enumerate(templates)}, 400.0)
-    told = "\n".join(bill_lines(cost))
+    told = "\n".join(cost_lines(cost))
 
     assert "us.anthropic.claude-haiku-5-5: 0.11 and 0.55 USD a million tokens" in told
     assert "at most 50 USD a month" in told
@@ -184,20 +189,20 @@ def test_the_plan_says_what_costs_by_use(dev_assembly: Path) -> None:
 @pytest.mark.parametrize(
     ("models", "region", "said"),
     [
-        (Models(bedrock=True), "us-east-1", ""),
-        (Models(bedrock=True), "eu-west-1", ""),
-        (Models(bedrock=True, model="us.a.b"), "eu-west-1", "us.a.b cannot be called"),
-        (Models(bedrock=True, model="eu.a.b", strong="global.a.c"), "eu-west-1", ""),
-        (Models(url="http://127.0.0.1:1/v1"), "eu-west-1", "write bedrock = true in [models]"),
+        (LlmConfig(bedrock=True), "us-east-1", ""),
+        (LlmConfig(bedrock=True), "eu-west-1", ""),
+        (LlmConfig(bedrock=True, model="us.a.b"), "eu-west-1", "us.a.b cannot be called"),
+        (LlmConfig(bedrock=True, model="eu.a.b", strong="global.a.c"), "eu-west-1", ""),
+        (LlmConfig(url="http://127.0.0.1:1/v1"), "eu-west-1", "write bedrock = true in [models]"),
         (None, "us-east-1", "write bedrock = true in [models]"),
     ],
 )
 def test_what_could_not_be_used_is_refused_before_it_is_made(
-    models: Models | None, region: str, said: str
+    models: LlmConfig | None, region: str, said: str
 ) -> None:
-    place = with_owner(environment("dev", OWNERS), guardrail=True, region=region)
+    place = with_owner(load_environment("dev", OWNERS), guardrail=True, region=region)
 
-    objection = models_objection(place, models)
+    objection = llm_settings_problem(place, models)
 
     assert said in objection
     assert bool(said) == bool(objection)
@@ -206,7 +211,7 @@ def test_what_could_not_be_used_is_refused_before_it_is_made(
 def test_a_profile_of_ones_own_is_let_through_and_nothing_beside_it() -> None:
     arn = "arn:aws:bedrock:us-west-2:111122223333:application-inference-profile/abc"
 
-    access = access_to([arn], environment("dev", OWNERS))
+    access = required_model_access([arn], load_environment("dev", OWNERS))
 
     assert access.called == access.profiles == (arn,)
     assert access.behind == ("arn:aws:bedrock:*::foundation-model/*",)
@@ -248,8 +253,8 @@ def test_a_websocket_api_logs_only_once_the_account_lets_it(dev_assembly: Path) 
 def test_who_makes_what_an_account_has_once() -> None:
     elsewhere = msgspec.structs.replace(DEV, account="444455556666")
 
-    def makes(name: str, owners: dict[str, Owner]) -> tuple[bool | None, bool | None]:
-        owner = environment(name, owners).owner
+    def makes(name: str, owners: dict[str, AccountSettings]) -> tuple[bool | None, bool | None]:
+        owner = load_environment(name, owners).owner
         return owner.github_provider, owner.api_log_role
 
     assert makes("dev", OWNERS) == (True, True)
@@ -276,7 +281,7 @@ def test_who_makes_what_an_account_has_once() -> None:
 def test_an_account_that_does_not_fit_is_told_with_the_remedy(
     wanted: bool, there: bool, ours: bool, said: str
 ) -> None:
-    objection = once_objection("x", "it", wanted=wanted, there=there, ours=ours)
+    objection = singleton_problem("x", "it", wanted=wanted, there=there, ours=ours)
 
     assert said in objection
     assert bool(objection) == bool(said)
@@ -292,17 +297,17 @@ def test_the_account_is_asked_before_anything_is_deployed() -> None:
         )
         formation.add_client_error("list_stack_resources", "ValidationError")
 
-        objection = account_objection(environment("dev", OWNERS), clients.__getitem__)
+        objection = account_settings_problem(load_environment("dev", OWNERS), clients.__getitem__)
 
         iam.assert_no_pending_responses()
     assert "write [dev] github_provider = false" in objection
 
 
 def test_a_repository_with_its_numbers_is_meant_exactly() -> None:
-    assert subjects("example@17/shop@4711", "environment:dev") == [
+    assert oidc_subjects("example@17/shop@4711", "environment:dev") == [
         "repo:example/shop:environment:dev",
         "repo:example@17/shop@4711:environment:dev",
     ]
-    numbered = Owner(account="111122223333", repository="example@17/shop@4711")
+    numbered = AccountSettings(account="111122223333", repository="example@17/shop@4711")
     assert numbered.objection() == ""
-    assert "is not owner/name" in Owner(repository="example@17/shop").objection()
+    assert "is not owner/name" in AccountSettings(repository="example@17/shop").objection()

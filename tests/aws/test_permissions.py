@@ -12,7 +12,7 @@ from typing import Any
 import botocore.session
 from botocore import xform_name
 
-from infra.stacks.calls import CALLS, Calls
+from infra.stacks.calls import CALLS, AwsCallGroup
 from tests.deploy.client_calls import actions_of_role, needed_actions
 
 REPOSITORY = Path(__file__).resolve().parents[2]
@@ -114,7 +114,7 @@ def test_the_table_has_every_call_and_no_other() -> None:
     assert callers() == table
 
 
-def rows() -> Iterator[tuple[str, Calls]]:
+def rows() -> Iterator[tuple[str, AwsCallGroup]]:
     for calls in CALLS:
         for part in calls.by:
             if part != "operator":

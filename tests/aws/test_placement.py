@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.consensus.cluster.bootstrap import swarm_of
+from engine.consensus.cluster.bootstrap import agent_roster
 from engine.consensus.cluster.quorum import quorum_of
-from infra.placement import place, zones_to_survive
+from infra.placement import place_agents, zones_to_survive
 
 LETTERS = "abcdef"
 SIZES = st.sampled_from([5, 10, 15, 20])
@@ -22,10 +22,10 @@ def zones(count: int) -> tuple[str, ...]:
 def test_every_agent_lies_in_one_zone_and_no_zone_holds_more_than_it_must(
     agents: int, count: int
 ) -> None:
-    placement = place(agents, (agents - 1) // 3, zones(count))
+    placement = place_agents(agents, (agents - 1) // 3, zones(count))
 
     held = [len(placement.agents_in(zone)) for zone in zones(count)]
-    assert set(placement.zone_of) == {agent for agent, _ in swarm_of(agents)}
+    assert set(placement.zone_of) == {agent for agent, _ in agent_roster(agents)}
     assert sum(held) == agents
     assert max(held) - min(held) <= 1
 
@@ -33,7 +33,7 @@ def test_every_agent_lies_in_one_zone_and_no_zone_holds_more_than_it_must(
 @given(agents=SIZES, count=st.integers(1, 6))
 def test_survival_is_what_counting_the_rest_says(agents: int, count: int) -> None:
     traitors = (agents - 1) // 3
-    placement = place(agents, traitors, zones(count))
+    placement = place_agents(agents, traitors, zones(count))
 
     left = min(agents - len(placement.agents_in(zone)) for zone in zones(count))
     assert placement.survives_zone_loss == (left >= quorum_of(agents, traitors))
@@ -45,7 +45,9 @@ def test_zones_to_survive_is_the_least_number(agents: int) -> None:
     traitors = (agents - 1) // 3
     needed = zones_to_survive(agents, traitors)
 
-    verdicts = [place(agents, traitors, zones(count)).survives_zone_loss for count in range(1, 7)]
+    verdicts = [
+        place_agents(agents, traitors, zones(count)).survives_zone_loss for count in range(1, 7)
+    ]
     assert verdicts == [count >= needed for count in range(1, 7)]
 
 
@@ -56,11 +58,11 @@ def test_zones_to_survive_is_the_least_number(agents: int) -> None:
 def test_the_sizes_that_are_deployed(
     agents: int, traitors: int, count: int, survives: bool
 ) -> None:
-    assert place(agents, traitors, zones(count)).survives_zone_loss is survives
+    assert place_agents(agents, traitors, zones(count)).survives_zone_loss is survives
 
 
 def test_two_quorums_still_share_an_honest_agent_when_any_zone_is_lost() -> None:
-    placement = place(10, 3, zones(4))
+    placement = place_agents(10, 3, zones(4))
     for zone in zones(4):
         left = [agent for agent in placement.zone_of if placement.zone_of[agent] != zone]
         for one, other in itertools.combinations(itertools.combinations(left, placement.quorum), 2):
@@ -70,4 +72,4 @@ def test_two_quorums_still_share_an_honest_agent_when_any_zone_is_lost() -> None
 @pytest.mark.parametrize("given_zones", [(), ("a", "a")])
 def test_zones_that_are_none_are_refused(given_zones: tuple[str, ...]) -> None:
     with pytest.raises(ValueError, match="name each zone once"):
-        place(5, 1, given_zones)
+        place_agents(5, 1, given_zones)

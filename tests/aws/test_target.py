@@ -7,19 +7,25 @@ import boto3
 import pytest
 from botocore.exceptions import ClientError
 
-from infra.deploy.context import reach
-from infra.deploy.journal import Shelf
+from infra.deploy.context import connect_to_account
+from infra.deploy.journal import DeployRunStore
 from infra.environments import Environment
-from infra.target import WrongTarget, banner, check_account, check_addresses, confirm_target
+from infra.target import (
+    WrongTarget,
+    check_account,
+    check_region_and_endpoints,
+    confirm_target,
+    describe_target,
+)
 
 AMAZON = {"s3": "https://s3.us-west-2.amazonaws.com", "sts": "https://sts.us-west-2.amazonaws.com"}
 LOOPBACK = {"s3": "http://127.0.0.1:4566", "sts": "http://localhost:4566"}
 
 
 def test_the_right_target_passes(prod: Environment, local: Environment) -> None:
-    check_addresses(prod, "us-west-2", AMAZON)
+    check_region_and_endpoints(prod, "us-west-2", AMAZON)
     check_account(prod, "111122223333")
-    check_addresses(local, "us-east-1", LOOPBACK)
+    check_region_and_endpoints(local, "us-east-1", LOOPBACK)
     check_account(local, "123456789012")
 
 
@@ -35,7 +41,7 @@ def test_the_right_target_passes(prod: Environment, local: Environment) -> None:
 )
 def test_the_cloud_is_not_reached_through_another_address(prod: Environment, endpoint: str) -> None:
     with pytest.raises(WrongTarget, match="unset AWS_ENDPOINT_URL"):
-        check_addresses(prod, "us-west-2", AMAZON | {"s3": endpoint})
+        check_region_and_endpoints(prod, "us-west-2", AMAZON | {"s3": endpoint})
 
 
 @pytest.mark.parametrize(
@@ -50,13 +56,13 @@ def test_the_cloud_is_not_reached_through_another_address(prod: Environment, end
 )
 def test_local_never_leaves_the_machine(local: Environment, endpoint: str) -> None:
     with pytest.raises(WrongTarget, match="lives on loopback"):
-        check_addresses(local, "us-east-1", LOOPBACK | {"s3": endpoint})
+        check_region_and_endpoints(local, "us-east-1", LOOPBACK | {"s3": endpoint})
 
 
 @pytest.mark.parametrize("region", ["", "us-east-1", "eu-west-2"])
 def test_another_region_is_refused(prod: Environment, region: str) -> None:
     with pytest.raises(WrongTarget, match="AWS_REGION=us-west-2"):
-        check_addresses(prod, region, AMAZON)
+        check_region_and_endpoints(prod, region, AMAZON)
 
 
 def test_another_account_is_refused(prod: Environment) -> None:
@@ -89,8 +95,8 @@ def test_a_session_without_a_region_is_refused(
 
 
 def test_the_banner_names_the_target(prod: Environment, local: Environment) -> None:
-    assert banner(prod) == "prod: AWS, account 111122223333, us-west-2"
-    assert banner(local) == "local: emulator on loopback, account 123456789012, us-east-1"
+    assert describe_target(prod) == "prod: AWS, account 111122223333, us-west-2"
+    assert describe_target(local) == "local: emulator on loopback, account 123456789012, us-east-1"
 
 
 def test_credentials_that_have_expired_are_said_with_the_way_to_new_ones(
@@ -102,4 +108,4 @@ def test_credentials_that_have_expired_are_said_with_the_way_to_new_ones(
     monkeypatch.setattr("infra.deploy.context.confirm_target", Mock(side_effect=expired))
 
     with pytest.raises(WrongTarget, match=r"ExpiredToken.*aws sso login"):
-        reach(prod, Shelf(tmp_path, "prod"))
+        connect_to_account(prod, DeployRunStore(tmp_path, "prod"))

@@ -14,18 +14,18 @@ import pytest
 
 from engine.core.aws import metrics_publisher
 from infra.app import synthesise
-from infra.deploy.preflight import watched_objection
-from infra.environments import Environment, environment
+from infra.deploy.preflight import swarm_settings_problem
+from infra.environments import Environment, load_environment
 from infra.models import EMBEDDING_DIMENSIONS
-from infra.names import Names
+from infra.names import ResourceNames
 from infra.stacks.documents import DOCUMENTS
-from infra.stacks.monitoring import UNHEALTHY, watches
-from infra.stacks.replica_files import OWN_FOLDER, RUN_FOLDER
+from infra.stacks.monitoring import UNHEALTHY, alarm_rules
+from infra.stacks.replica_files import PRIVATE_DIR, SHARED_DIR
 from main import make_parser
 from tests.aws.conftest import BUILD, OWNERS
 
 Resource = dict[str, Any]
-NAMES = Names(environment("prod", OWNERS))
+NAMES = ResourceNames(load_environment("prod", OWNERS))
 
 
 def template(assembly: Path, part: str) -> dict[str, Any]:
@@ -366,9 +366,9 @@ def test_a_tasks_command_is_one_that_our_program_takes(
         args = make_parser(words[0]).parse_args(words)
 
         said.add((container["Name"], words[0]))
-        assert (str(args.run_dir), str(args.private_dir)) == (RUN_FOLDER, OWN_FOLDER)
+        assert (str(args.run_dir), str(args.private_dir)) == (SHARED_DIR, PRIVATE_DIR)
         mounts = {mount["ContainerPath"] for mount in container["MountPoints"]}
-        assert {RUN_FOLDER, OWN_FOLDER} <= mounts
+        assert {SHARED_DIR, PRIVATE_DIR} <= mounts
         if words[0] != "bus":
             assert [urlsplit(server).hostname for server in args.bus] == [
                 f"bus-{number}.ic-prod.internal" for number in (1, 2, 3)
@@ -413,7 +413,7 @@ def test_the_emulators_swarm_has_the_shape_of_an_accounts(
 
 
 def test_what_the_emulators_swarm_watches_fits_its_environment(local: Environment) -> None:
-    assert watched_objection(local) == ""
+    assert swarm_settings_problem(local) == ""
 
 
 def test_a_task_can_write_nothing_but_its_folders(prod_assembly: Path) -> None:
@@ -466,7 +466,7 @@ def test_one_alarm_sums_up_all_others(prod_assembly: Path) -> None:
     }
     [bad] = resources(prod_assembly, "AWS::CloudWatch::CompositeAlarm")
 
-    assert names == {f"ic-prod-{watch.name}" for watch in watches(NAMES)}
+    assert names == {f"ic-prod-{watch.name}" for watch in alarm_rules(NAMES)}
     assert set(re.findall(r'ALARM\("([^"]+)"\)', bad["Properties"]["AlarmRule"])) == names
 
 
@@ -499,9 +499,9 @@ def test_the_engine_is_told_where_to_write_that_it_lives(prod_assembly: Path) ->
     health = one(prod_assembly, "AWS::Lambda::Function", FunctionName="ic-prod-health")
     silent = one(prod_assembly, "AWS::CloudWatch::Alarm", AlarmName="ic-prod-engine-silent")
 
-    home = metrics_publisher.home_in(variables)
+    home = metrics_publisher.aws_environment_from(variables)
 
-    assert home == metrics_publisher.Home("prod", "ic-prod-state", BUILD)
+    assert home == metrics_publisher.AwsEnvironment("prod", "ic-prod-state", BUILD)
     assert health["Properties"]["Environment"]["Variables"]["STATE_TABLE"] == home.table
     # Silence is told to people, and rolls nothing back: before the first engine there is nothing to hear.
     assert silent["Properties"]["TreatMissingData"] == "missing"

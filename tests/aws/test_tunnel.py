@@ -22,59 +22,65 @@ from botocore.exceptions import ClientError
 from engine.cli import CommandError
 from engine.core.codec import Malformed
 from engine.core.types import Digest
-from engine.stream.saved_engines import Engines
+from engine.stream.saved_engines import SavedEngines
 from infra.cli import add_arguments, screens
-from infra.cli.screens import steps_by_hand
-from infra.deploy.cleanup import end_tunnels
-from infra.deploy.cloud import Cloud, CloudFailed
-from infra.deploy.journal import Shelf
-from infra.deploy.preflight import CHECKS, Ground
-from infra.deploy.run import Verdict
-from infra.deploy.source import Source
+from infra.cli.screens import manual_steps
+from infra.deploy.cleanup import stop_tunnels
+from infra.deploy.cloud import AwsAccountClient, CloudFailed
+from infra.deploy.journal import DeployRunStore
+from infra.deploy.preflight import CHECKS, PreflightContext
+from infra.deploy.run import DeployCheckVerdict
+from infra.deploy.source import SourceRevision
 from infra.environments import Environment
-from infra.names import Names
-from infra.screens.identity import Heard, NotThere, acquaint, before_founding, hear
+from infra.names import ResourceNames
+from infra.screens.identity import (
+    DeployedEngineIdentity,
+    EngineNotDeployed,
+    operator_setup_hint,
+    read_engine_identity,
+    register_engine,
+)
 from infra.screens.tunnel import (
     PLUGIN,
-    Forwarding,
-    Way,
+    PortForwardingSession,
+    TunnelNetwork,
+    open_tunnel,
     require_plugin,
-    session_through,
-    tunnel,
+    start_session_request,
 )
 from tests.until import wait_until
 
 pytestmark = pytest.mark.timeout(300)
-HEARD = Heard(Digest(b"c" * 32), "-----BEGIN CERTIFICATE-----")
-WAY = Way("subnet-1", "sg-1")
+HEARD = DeployedEngineIdentity(Digest(b"c" * 32), "-----BEGIN CERTIFICATE-----")
+WAY = TunnelNetwork("subnet-1", "sg-1")
 
 
 # --- who comes, and whom he trusts -----------------------------------------------------------------------
 
 
 def test_a_person_is_known_by_the_key_that_stood_in_the_accounts_at_the_founding(
-    prod: Environment, engines: Engines
+    prod: Environment, engines: SavedEngines
 ) -> None:
-    acquaint(prod, HEARD, engines)
+    register_engine(prod, HEARD, engines)
 
     known = engines.read("ic-prod")
     assert (known.person, known.cluster, known.certificate) == ("ana", *HEARD)
     assert known.url == "wss://127.0.0.1:8713"
-    assert before_founding(prod, engines) == ""
+    assert operator_setup_hint(prod, engines) == ""
 
 
 def test_a_stranger_is_told_how_he_gets_in(prod: Environment, tmp_path: Path) -> None:
-    strangers = Engines(tmp_path)
+    strangers = SavedEngines(tmp_path)
 
     with pytest.raises(Malformed, match="--do operator invite"):
-        acquaint(prod, HEARD, strangers)
-    told = before_founding(prod, strangers)
+        register_engine(prod, HEARD, strangers)
+    told = operator_setup_hint(prod, strangers)
     line = told.partition("operators = ")[2]
     # What he is told to write is what the file takes.
     [(name, key)] = msgspec.toml.decode(f"operators = {line}")["operators"].items()
     owner = msgspec.structs.replace(prod.owner, operators={name: key})
     assert owner.objection() == ""
-    acquaint(replace(prod, owner=owner), HEARD, strangers)
+    register_engine(replace(prod, owner=owner), HEARD, strangers)
     assert strangers.read("ic-prod").person == name
 
 
@@ -83,13 +89,15 @@ def test_an_environment_that_stands_and_names_nobody_still_deploys_and_is_warned
 ) -> None:
     unnamed = replace(prod, owner=msgspec.structs.replace(prod.owner, operators={}))
 
-    def verdict(status: str) -> Verdict:
+    def verdict(status: str) -> DeployCheckVerdict:
         cloud = SimpleNamespace(fact=lambda _: SimpleNamespace(status=status))
-        source = Source("b", (), versioned=True)
-        return CHECKS["operators"](Ground(unnamed, cast("Cloud", cloud), source, tmp_path, 1))[0]
+        source = SourceRevision("b", (), versioned=True)
+        return CHECKS["operators"](
+            PreflightContext(unnamed, cast("AwsAccountClient", cloud), source, tmp_path, 1)
+        )[0]
 
-    assert verdict("") is Verdict.FAILED
-    assert verdict("UPDATE_COMPLETE") is Verdict.DEGRADED
+    assert verdict("") is DeployCheckVerdict.FAILED
+    assert verdict("UPDATE_COMPLETE") is DeployCheckVerdict.DEGRADED
 
 
 def test_where_nobody_was_named_at_the_founding_it_is_said_that_nobody_can_invite(
@@ -100,25 +108,25 @@ def test_where_nobody_was_named_at_the_founding_it_is_said_that_nobody_can_invit
     with pytest.raises(
         Malformed, match=r"names no operators: .* deploy apply prod; .* --do operator enrol"
     ):
-        acquaint(unnamed, HEARD, Engines(tmp_path))
+        register_engine(unnamed, HEARD, SavedEngines(tmp_path))
 
 
-def heard_from(item: dict[str, Any] | None) -> Cloud:
+def heard_from(item: dict[str, Any] | None) -> AwsAccountClient:
     table = SimpleNamespace(get_item=lambda **_: {} if item is None else {"Item": item})
-    return cast("Cloud", SimpleNamespace(client=lambda _: table))
+    return cast("AwsAccountClient", SimpleNamespace(client=lambda _: table))
 
 
 def test_an_engine_that_is_not_there_is_silent_or_older_is_told_apart(prod: Environment) -> None:
     now = {"at_ms": {"N": str(int(time.time() * 1000))}}
-    with pytest.raises(NotThere, match="deploy health prod"):
-        hear(heard_from(None), prod)
+    with pytest.raises(EngineNotDeployed, match="deploy health prod"):
+        read_engine_identity(heard_from(None), prod)
     with pytest.raises(CloudFailed, match=r"after a pause: .* deploy resume prod"):
-        hear(heard_from({"at_ms": {"N": "1000"}}), prod)
+        read_engine_identity(heard_from({"at_ms": {"N": "1000"}}), prod)
     with pytest.raises(CloudFailed, match="deploy apply prod"):
-        hear(heard_from(now), prod)
+        read_engine_identity(heard_from(now), prod)
 
     said = {"cluster": {"S": HEARD.cluster.hex()}, "certificate": {"S": HEARD.certificate}}
-    assert hear(heard_from(now | said), prod) == HEARD
+    assert read_engine_identity(heard_from(now | said), prod) == HEARD
 
 
 # --- through Systems Manager --------------------------------------------------------------------------------
@@ -203,15 +211,17 @@ def test_a_port_leads_through_the_task_until_the_screen_is_closed(
     plugin.write_text(STAND_IN.format(python=sys.executable))
     plugin.chmod(0o700)
     monkeypatch.setenv("PATH", str(tmp_path))
-    account, names, port = Account(), Names(prod), free_port()
+    account, names, port = Account(), ResourceNames(prod), free_port()
 
-    with tunnel(cast("Cloud", account), names, port, tmp_path / "log", lambda _: None):
+    with open_tunnel(
+        cast("AwsAccountClient", account), names, port, tmp_path / "log", lambda _: None
+    ):
         socket.create_connection(("127.0.0.1", port)).close()
 
     assert [what for what, _ in account.asked] == ["run", "session", "stop"]
     assert account.looks > 2  # A task runs before its agent does.
     session = account.asked[1][1]
-    assert session == session_through("t1", "t1-9", names, port)
+    assert session == start_session_request("t1", "t1-9", names, port)
     assert session["Target"] == "ecs:ic-prod-tunnel_t1_t1-9"
     assert session["Parameters"]["host"] == ["engine.ic-prod.internal"]
     with pytest.raises(ConnectionRefusedError):
@@ -225,12 +235,18 @@ def test_a_session_that_never_begins_says_what_the_plugin_said(
     plugin.write_text("#!/bin/sh\necho 'TargetNotConnected: t1 is not connected'; exit 255\n")
     plugin.chmod(0o700)
     monkeypatch.setenv("PATH", str(tmp_path))
-    monkeypatch.setattr("infra.screens.tunnel.AGAIN_S", 0.01)
+    monkeypatch.setattr("infra.screens.tunnel.RECONNECT_DELAY_S", 0.01)
     account = Account()
 
     with (
         pytest.raises(CloudFailed, match="TargetNotConnected: t1 is not connected"),
-        tunnel(cast("Cloud", account), Names(prod), free_port(), tmp_path / "log", lambda _: None),
+        open_tunnel(
+            cast("AwsAccountClient", account),
+            ResourceNames(prod),
+            free_port(),
+            tmp_path / "log",
+            lambda _: None,
+        ),
     ):
         pytest.fail("there is no way")
 
@@ -250,7 +266,13 @@ def test_ctrl_c_while_the_task_is_asked_for_ends_it_once_its_name_is_known(
 
     with (
         pytest.raises(KeyboardInterrupt),
-        tunnel(cast("Cloud", account), Names(prod), free_port(), tmp_path / "log", lambda _: None),
+        open_tunnel(
+            cast("AwsAccountClient", account),
+            ResourceNames(prod),
+            free_port(),
+            tmp_path / "log",
+            lambda _: None,
+        ),
     ):
         pytest.fail("it was not wanted any more")
 
@@ -268,14 +290,32 @@ def test_a_task_that_could_not_be_ended_is_ended_by_the_next_who_looks(
     with socket.create_server(("127.0.0.1", 0)) as engine:
         port = engine.getsockname()[1]
         # The emulator's task forwards by itself: here somebody listens already.
-        with tunnel(cast("Cloud", Expired()), Names(local), port, tmp_path / "log", told.append):
+        with open_tunnel(
+            cast("AwsAccountClient", Expired()),
+            ResourceNames(local),
+            port,
+            tmp_path / "log",
+            told.append,
+        ):
             pass
         assert "could not be ended" in told[-1]
         with (
-            tunnel(cast("Cloud", account), Names(local), port, tmp_path / "log", told.append),
+            open_tunnel(
+                cast("AwsAccountClient", account),
+                ResourceNames(local),
+                port,
+                tmp_path / "log",
+                told.append,
+            ),
             # Who comes now must not take this one for a forgotten one.
             pytest.raises(CloudFailed, match="another terminal"),
-            tunnel(cast("Cloud", Account()), Names(local), port, tmp_path / "log", print),
+            open_tunnel(
+                cast("AwsAccountClient", Account()),
+                ResourceNames(local),
+                port,
+                tmp_path / "log",
+                print,
+            ),
         ):
             pytest.fail("there are two")
 
@@ -294,13 +334,17 @@ def test_whoever_looks_does_not_keep_what_he_looks_through_from_being_taken_away
         get_waiter=lambda _: SimpleNamespace(wait=lambda **it: asked.append(("gone", it["tasks"]))),
     )
 
-    end_tunnels(cast("Cloud", SimpleNamespace(client=lambda _: ecs)), Names(prod), lambda _: None)
+    stop_tunnels(
+        cast("AwsAccountClient", SimpleNamespace(client=lambda _: ecs)),
+        ResourceNames(prod),
+        lambda _: None,
+    )
 
     assert asked == [("stop", "t1"), ("gone", ["t1"]), ("stop", "t2"), ("gone", ["t2"])]
 
 
 def test_the_steps_by_hand_are_those_of_the_command(prod: Environment) -> None:
-    steps = [shlex.split(it) for it in steps_by_hand(Names(prod), WAY, 8713) if it[0] != "#"]
+    steps = [shlex.split(it) for it in manual_steps(ResourceNames(prod), WAY, 8713) if it[0] != "#"]
 
     assert [step[:3] for step in steps] == [
         ["aws", "ecs", "run-task"],
@@ -317,7 +361,7 @@ def test_the_steps_by_hand_are_those_of_the_command(prod: Environment) -> None:
 
 @pytest.fixture
 def ran(
-    prod: Environment, engines: Engines, monkeypatch: pytest.MonkeyPatch
+    prod: Environment, engines: SavedEngines, monkeypatch: pytest.MonkeyPatch
 ) -> Callable[..., list[tuple[str, ...]]]:
     """Has ``main.py deploy screens prod`` run; gives what was started while the way was open."""
     started: list[tuple[str, ...]] = []
@@ -342,7 +386,9 @@ def ran(
         add_arguments(parser)
         args = parser.parse_args(["screens", "prod", *options])
         started.clear()
-        assert screens.look(args, prod, Shelf(engines.folder, "prod")) == 0
+        assert (
+            screens.connect_to_deployment(args, prod, DeployRunStore(engines.folder, "prod")) == 0
+        )
         return started
 
     return run
@@ -378,7 +424,7 @@ def test_the_way_is_taken_away_when_the_command_is_killed_or_its_terminal_closed
 ) -> None:
     before = {it: signal.getsignal(it) for it in (signal.SIGTERM, signal.SIGHUP)}
     try:
-        screens._unwind_when_told_to_end()
+        screens._exit_on_signal()
         with pytest.raises(SystemExit):
             os.kill(os.getpid(), number)
     finally:
@@ -395,7 +441,7 @@ def test_ctrl_c_is_answered_by_the_screen(monkeypatch: pytest.MonkeyPatch, tmp_p
     )
     monkeypatch.setattr(screens, "REPOSITORY", tmp_path)
 
-    assert screens._main("console") == 3
+    assert screens._run_command("console") == 3
 
 
 def test_a_session_that_stops_forwarding_is_replaced(
@@ -409,10 +455,10 @@ def test_a_session_that_stops_forwarding_is_replaced(
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setattr("infra.screens.tunnel.PROBE_EVERY_S", 0.2)
     monkeypatch.setattr("infra.screens.tunnel.PROBE_TIMEOUT_S", 0.05)
-    monkeypatch.setattr("infra.screens.tunnel.AGAIN_S", 0.5)
-    account, names = Account(), Names(prod)
-    session = session_through("t1", "t1-9", names, free_port())
-    forwarding = Forwarding(cast("Cloud", account), session, tmp_path / "log")
+    monkeypatch.setattr("infra.screens.tunnel.RECONNECT_DELAY_S", 0.5)
+    account, names = Account(), ResourceNames(prod)
+    session = start_session_request("t1", "t1-9", names, free_port())
+    forwarding = PortForwardingSession(cast("AwsAccountClient", account), session, tmp_path / "log")
 
     with forwarding.kept():
         wait_until(lambda: len(account.asked) >= 2)

@@ -6,7 +6,7 @@ from datetime import UTC
 from pathlib import Path
 
 from controlroom.console.app import ConsoleApp
-from engine.incidents.ask.flow import answers
+from engine.incidents.ask.flow import generate_answers
 from tests import story
 from tests.console.test_console import Stage, press, whole_screen
 from tests.unit.incidents.postmortem.clerk import mended, write_down
@@ -17,7 +17,7 @@ async def test_a_question_is_answered_and_the_answer_gets_better(tmp_path: Path)
     ledger, goes_on = write_down(mended(), tmp_path / "past"), threading.Event()
 
     def answer(text: str, width: int) -> Iterator[str]:
-        yield from answers(ledger, text, width)
+        yield from generate_answers(ledger, text, width)
         goes_on.wait(60)
         yield "a model's words"
 
@@ -61,7 +61,7 @@ async def test_what_cannot_be_answered_says_why(tmp_path: Path) -> None:
         app = ConsoleApp(
             stage.place,
             zone=UTC,
-            answer=lambda text, width: answers(tmp_path / "none", text, width),
+            answer=lambda text, width: generate_answers(tmp_path / "none", text, width),
         )
         async with app.run_test(size=(140, 45)) as pilot:
             await until(lambda: app.store.live == story.calm())

@@ -12,35 +12,35 @@ import pytest
 from msgspec.structs import replace
 from textual import events
 
-from controlroom.console.app import ConsoleApp, Leave
-from controlroom.console.modals import Details, NoteInput, Question
+from controlroom.console.app import ConsoleApp, ExitChoice
+from controlroom.console.modals import ChoiceDialog, Details, NoteInput
 from controlroom.console.panel import Panel
-from controlroom.shared.recording_player import Replayed
+from controlroom.shared.recording_player import RecordingSource
 from engine.consensus.cluster import genesis as constitution
-from engine.consensus.cluster.genesis import Genesis, Member
+from engine.consensus.cluster.genesis import AgentMember, Genesis
 from engine.core.codec import NO_DIGEST, decode
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import Domain, Ed25519Signer, Ed25519Verifier
 from engine.core.types import (
-    Acknowledged,
     AgentId,
-    Approved,
+    AgentRole,
     AuthorId,
-    Frozen,
-    Noted,
+    AutomationFrozen,
+    AutomationUnfrozen,
+    IncidentAcknowledged,
+    IncidentTakenOver,
+    NoteAdded,
     Operation,
-    Refused,
-    Role,
+    PlanApproved,
+    PlanRejected,
     Signed,
     Submission,
-    TakenOver,
-    Thawed,
 )
 from engine.stream.hub import Hub, open_hub
-from engine.stream.local_instances import Place
-from engine.stream.recording import Frame, Recording
+from engine.stream.local_instances import EngineLocator
+from engine.stream.recording import RecordedState, StreamRecording
 from engine.stream.state import ScreenState
-from engine.stream.wire import Command, Reply
+from engine.stream.wire import CommandReply, SignedCommand
 from tests import story
 from tests.until import until
 
@@ -60,28 +60,28 @@ class Stage:
     """A run with a hub that plays the engine's part, and a console in front of it."""
 
     def __init__(self, folder: Path) -> None:
-        self.paths = RunPaths(folder / "run").make()
+        self.paths = DataPaths(folder / "run").make()
         self.key = Ed25519Signer.load_or_create(self.paths.operator_key)
         members = tuple(
-            Member(AgentId(AuthorId(name)), Role(role), bytes([place]) * 32)
+            AgentMember(AgentId(AuthorId(name)), AgentRole(role), bytes([place]) * 32)
             for place, (name, role) in enumerate(story.AGENTS.items())
         )
         operators = {AuthorId("anna"): self.key.public_key}
         digests = (NO_DIGEST, NO_DIGEST, NO_DIGEST)
         genesis = Genesis("shop", b"n" * 32, 1, 5, 1, members, operators, b"a" * 32, b"", *digests)
         constitution.write(genesis, self.paths.genesis)
-        self.place = Place(root=self.paths.root)
+        self.place = EngineLocator(root=self.paths.root)
         self.commands: list[Operation] = []
         self.refuse_with = ""
 
-    async def take(self, command: Command) -> Reply:
+    async def take(self, command: SignedCommand) -> CommandReply:
         """Check a command as the council would."""
         signed = decode(command.payload, Signed)
         assert Ed25519Verifier().verify(
             self.key.public_key, Domain.SUBMISSION, signed.payload, signed.signature
         )
         self.commands += decode(signed.payload, Submission).operations
-        return Reply(command.id, not self.refuse_with, self.refuse_with)
+        return CommandReply(command.id, not self.refuse_with, self.refuse_with)
 
     @asynccontextmanager
     async def engine(self, state: ScreenState) -> AsyncGenerator[Hub]:
@@ -93,7 +93,7 @@ class Stage:
     @asynccontextmanager
     async def console(
         self, size: tuple[int, int] = (140, 45), *, started_by_up: bool = False
-    ) -> AsyncGenerator[tuple[ConsoleApp, "Pilot[Leave]"]]:
+    ) -> AsyncGenerator[tuple[ConsoleApp, "Pilot[ExitChoice]"]]:
         """The console, alone."""
         app = ConsoleApp(self.place, zone=UTC, started_by_up=started_by_up)
         async with app.run_test(size=size) as pilot:
@@ -103,7 +103,7 @@ class Stage:
     @asynccontextmanager
     async def both(
         self, state: ScreenState, size: tuple[int, int] = (140, 45)
-    ) -> AsyncGenerator[tuple[Hub, ConsoleApp, "Pilot[Leave]"]]:
+    ) -> AsyncGenerator[tuple[Hub, ConsoleApp, "Pilot[ExitChoice]"]]:
         """Engine and console, once the console shows ``state``."""
         async with self.engine(state) as hub, self.console(size) as (app, pilot):
             await until(lambda: app.store.live == state)
@@ -129,7 +129,7 @@ def whole_screen(app: ConsoleApp) -> str:
     return "\n".join(strip.text.rstrip() for strip in app.screen._compositor.render_strips())
 
 
-async def press(pilot: "Pilot[Leave]", *keys: str) -> None:
+async def press(pilot: "Pilot[ExitChoice]", *keys: str) -> None:
     await pilot.press(*keys)
     await pilot.pause()
 
@@ -138,8 +138,8 @@ async def press(pilot: "Pilot[Leave]", *keys: str) -> None:
 
 
 async def test_a_replay_is_called_one_and_takes_no_orders() -> None:
-    frames = tuple(Frame(0, state) for state in story.story())
-    place = Replayed(Recording("ledger.sqlite", frames), time.monotonic_ns)
+    frames = tuple(RecordedState(0, state) for state in story.story())
+    place = RecordingSource(StreamRecording("ledger.sqlite", frames), time.monotonic_ns)
     app = ConsoleApp(place, zone=UTC)
     async with app.run_test(size=(140, 45)) as pilot:
         await until(lambda: app.store.live is frames[-1].state)
@@ -255,7 +255,7 @@ async def test_each_open_incident_has_its_own_plan_to_approve(stage: Stage) -> N
         await until(lambda: stage.commands)
 
         (approved,) = stage.commands
-        assert isinstance(approved, Approved)
+        assert isinstance(approved, PlanApproved)
         assert (approved.incident, approved.plan.hex()) == (other.key, other.plan_digest)
         await press(pilot, "m")
         await until(lambda: "stock hang" not in text_of(app, "top"))
@@ -275,7 +275,7 @@ async def test_the_plan_that_waits_is_shown_and_asked_about_though_another_incid
         await until(lambda: stage.commands)
 
         (approved,) = stage.commands
-        assert isinstance(approved, Approved)
+        assert isinstance(approved, PlanApproved)
         assert (approved.incident, approved.plan.hex()) == (waits.key, waits.plan_digest)
         assert "stock hang" in text_of(app, "top")
 
@@ -285,12 +285,12 @@ async def test_an_approval_names_exactly_what_was_shown(stage: Stage) -> None:
     assert state.incident is not None
     async with stage.both(state) as (_, app, pilot):
         await press(pilot, "a")
-        assert isinstance(app.screen, Question)
+        assert isinstance(app.screen, ChoiceDialog)
         await press(pilot, "y")
         await until(lambda: stage.commands)
 
         (approved,) = stage.commands
-        assert isinstance(approved, Approved)
+        assert isinstance(approved, PlanApproved)
         assert approved.incident == state.incident.key
         assert approved.version == state.incident.version
         assert approved.plan.hex() == state.incident.plan_digest
@@ -300,10 +300,10 @@ async def test_an_approval_names_exactly_what_was_shown(stage: Stage) -> None:
 async def test_no_is_the_answer_unless_somebody_says_yes(stage: Stage, key: str) -> None:
     async with stage.both(waiting_plan()) as (_, app, pilot):
         await press(pilot, "a", key)
-        if isinstance(app.screen, Question):
+        if isinstance(app.screen, ChoiceDialog):
             await press(pilot, "escape")
 
-        assert not isinstance(app.screen, Question)
+        assert not isinstance(app.screen, ChoiceDialog)
         assert stage.commands == []
 
 
@@ -313,7 +313,7 @@ async def test_a_confirm_is_void_once_the_incident_moved_on(stage: Stage) -> Non
     async with stage.both(state) as (hub, app, pilot):
         await press(pilot, "a")
         question = app.screen
-        assert isinstance(question, Question)
+        assert isinstance(question, ChoiceDialog)
         taken = replace(state.incident, version=9, status="taken over")
         hub.publish(replace(state, incident=taken))
         await until(lambda: question.void_reason)
@@ -335,7 +335,7 @@ async def test_an_approval_of_a_paused_and_outdated_plan_is_void(stage: Stage) -
         await until(lambda: app.store.live == moved)
         await press(pilot, "a")
         question = app.screen
-        assert isinstance(question, Question)
+        assert isinstance(question, ChoiceDialog)
         await until(lambda: question.void_reason)
         await press(pilot, "y")
 
@@ -348,7 +348,7 @@ async def test_who_looks_after_an_incident_says_so_with_one_key(stage: Stage) ->
         await until(lambda: stage.commands)
 
         (said,) = stage.commands
-        assert isinstance(said, Acknowledged)
+        assert isinstance(said, IncidentAcknowledged)
         assert said.person == ""
 
 
@@ -364,9 +364,9 @@ async def test_refuse_take_over_and_note_are_signed_and_sent(stage: Stage) -> No
         await until(lambda: len(stage.commands) == 3)
 
         refused, taken, noted = stage.commands
-        assert isinstance(refused, Refused)
-        assert isinstance(taken, TakenOver)
-        assert isinstance(noted, Noted)
+        assert isinstance(refused, PlanRejected)
+        assert isinstance(taken, IncidentTakenOver)
+        assert isinstance(noted, NoteAdded)
         assert noted.text == "hi"
 
 
@@ -378,13 +378,13 @@ async def test_space_freezes_after_one_question_and_thaws_likewise(stage: Stage)
         assert stage.commands == []
         await press(pilot, "space", "y")
         await until(lambda: stage.commands)
-        assert isinstance(stage.commands[0], Frozen)
+        assert isinstance(stage.commands[0], AutomationFrozen)
 
         hub.publish(replace(state, swarm=replace(state.swarm, frozen=True)))
         await until(lambda: "FROZEN" in text_of(app, "banners"))
         await press(pilot, "space", "y")
         await until(lambda: len(stage.commands) == 2)
-        assert isinstance(stage.commands[1], Thawed)
+        assert isinstance(stage.commands[1], AutomationUnfrozen)
 
 
 async def test_a_refused_command_is_told(stage: Stage) -> None:
@@ -406,7 +406,7 @@ async def test_keys_that_mean_nothing_now_do_nothing(stage: Stage) -> None:
     async with stage.both(story.calm()) as (_, app, pilot):
         for key in ("a", "r", "t", "u", "n"):
             await press(pilot, key)
-            assert not isinstance(app.screen, Question | NoteInput)
+            assert not isinstance(app.screen, ChoiceDialog | NoteInput)
 
 
 async def test_pause_holds_the_screen_while_the_engine_goes_on(stage: Stage) -> None:
@@ -454,23 +454,23 @@ async def test_the_keys_are_listed_from_the_bindings(stage: Stage) -> None:
 async def test_q_leaves_and_asks_first_when_it_was_started_by_up(stage: Stage) -> None:
     async with stage.console() as (app, pilot):
         await press(pilot, "q")
-        assert app.return_value is Leave.ALONE
+        assert app.return_value is ExitChoice.ALONE
     async with stage.console(started_by_up=True) as (app, pilot):
         await press(pilot, "q", "enter")
         assert app.return_value is None
         await press(pilot, "q", "s")
-        assert app.return_value is Leave.STOP
+        assert app.return_value is ExitChoice.STOP
 
 
 async def test_ctrl_c_leaves_and_a_second_one_stops_what_up_started(stage: Stage) -> None:
     async with stage.console() as (app, pilot):
         await press(pilot, "ctrl+c")
-        assert app.return_value is Leave.ALONE
+        assert app.return_value is ExitChoice.ALONE
     async with stage.console(started_by_up=True) as (app, pilot):
         await press(pilot, "ctrl+c")
         assert app.return_value is None
         await press(pilot, "ctrl+c")
-        assert app.return_value is Leave.STOP
+        assert app.return_value is ExitChoice.STOP
 
 
 async def test_keys_can_be_remapped(stage: Stage) -> None:
@@ -479,7 +479,7 @@ async def test_keys_can_be_remapped(stage: Stage) -> None:
         await press(pilot, "q")
         assert app.return_value is None
         await press(pilot, "x")
-        assert app.return_value is Leave.ALONE
+        assert app.return_value is ExitChoice.ALONE
 
 
 def strike(app: ConsoleApp, key: str) -> None:

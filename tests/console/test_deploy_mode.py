@@ -9,17 +9,17 @@ from msgspec.structs import replace
 from textual.widgets import Input
 
 from controlroom.console.deploy_screen import DeployScreen
-from controlroom.console.modals import NameInput, Question
+from controlroom.console.modals import ChoiceDialog, NameInput
 from controlroom.console.panel import Panel
-from controlroom.shared.deploys import why_not, why_void
+from controlroom.shared.deploys import deploy_blocker, deploy_stale_reason
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.genesis import read as read_genesis
 from engine.core.codec import Malformed
 from engine.core.signing import Ed25519Verifier
-from engine.stream.deploy_commands import DeployOrder, DeployVerb
-from engine.stream.direct_commands import OrderIntake
+from engine.stream.deploy_commands import DeployCommand, DeployVerb
+from engine.stream.direct_commands import DirectCommandVerifier
 from engine.stream.state import DeployRow, Health, ScreenState
-from engine.stream.wire import Command, Reply
+from engine.stream.wire import CommandReply, SignedCommand
 from tests import story
 from tests.console.test_console import Stage, press, whole_screen
 from tests.until import until
@@ -62,21 +62,21 @@ class DeployStage:
     """A stage whose engine takes deploy orders, as the real one does."""
 
     stage: Stage
-    orders: list[DeployOrder] = field(default_factory=list)
-    desk: OrderIntake | None = None
+    orders: list[DeployCommand] = field(default_factory=list)
+    desk: DirectCommandVerifier | None = None
 
-    async def take(self, command: Command) -> Reply:
+    async def take(self, command: SignedCommand) -> CommandReply:
         assert command.about == "deploy"
-        self.desk = self.desk or OrderIntake(
+        self.desk = self.desk or DirectCommandVerifier(
             read_genesis(self.stage.paths.genesis), Ed25519Verifier()
         )
 
         try:
             order = self.desk.take(command.payload, command.seen, time.time_ns() // 1_000_000)
         except Malformed as error:
-            return Reply(command.id, False, str(error))
+            return CommandReply(command.id, False, str(error))
         self.orders.append(order)
-        return Reply(command.id, True)
+        return CommandReply(command.id, True)
 
 
 @pytest.fixture
@@ -189,14 +189,14 @@ async def test_local_is_rolled_back_after_a_yes(deploys: DeployStage) -> None:
         await press(pilot, "d")
         await until(lambda: "local" in whole_screen(app))
         await press(pilot, "b")
-        await until(lambda: isinstance(app.screen, Question))
+        await until(lambda: isinstance(app.screen, ChoiceDialog))
         assert "back to    run 2" in whole_screen(app)
         await press(pilot, "escape")
         await until(lambda: isinstance(app.screen, DeployScreen))
         assert deploys.orders == []
 
         await press(pilot, "b")
-        await until(lambda: isinstance(app.screen, Question))
+        await until(lambda: isinstance(app.screen, ChoiceDialog))
         await press(pilot, "y")
         await until(lambda: bool(deploys.orders))
         assert [order.verb for order in deploys.orders] == [DeployVerb.ROLLBACK]
@@ -209,10 +209,12 @@ async def test_an_approval_of_a_plan_that_was_replaced_is_void(deploys: DeploySt
         await until(lambda: "dev" in whole_screen(app))
         app.screen.query_one("#environments", Panel).chosen = "dev"
         await press(pilot, "a")
-        await until(lambda: isinstance(app.screen, Question))
+        await until(lambda: isinstance(app.screen, ChoiceDialog))
         hub.publish(with_deploys(replace(waiting, plan="cd" * 32, run=4)))
         await until(
-            lambda: isinstance(app.screen, Question) and "taken the place" in app.screen.void_reason
+            lambda: (
+                isinstance(app.screen, ChoiceDialog) and "taken the place" in app.screen.void_reason
+            )
         )
         await press(pilot, "y")
 
@@ -231,14 +233,14 @@ async def test_keys_about_incidents_mean_nothing_in_the_deploy_mode(deploys: Dep
 
 
 def test_what_may_be_ordered_follows_from_the_row() -> None:
-    assert why_not(None, DeployVerb.APPLY)
-    assert why_not(row(busy=True), DeployVerb.APPLY)
-    assert not why_not(row(busy=True), DeployVerb.HEALTH)
-    assert why_not(row(), DeployVerb.APPROVE)
-    assert why_not(row(good=0), DeployVerb.ROLLBACK)
-    assert not why_not(row(good=0), DeployVerb.APPLY)
-    assert why_void(row(), DeployVerb.APPLY, with_deploys(row(run=4)))
-    assert not why_void(row(), DeployVerb.APPLY, with_deploys(row()))
+    assert deploy_blocker(None, DeployVerb.APPLY)
+    assert deploy_blocker(row(busy=True), DeployVerb.APPLY)
+    assert not deploy_blocker(row(busy=True), DeployVerb.HEALTH)
+    assert deploy_blocker(row(), DeployVerb.APPROVE)
+    assert deploy_blocker(row(good=0), DeployVerb.ROLLBACK)
+    assert not deploy_blocker(row(good=0), DeployVerb.APPLY)
+    assert deploy_stale_reason(row(), DeployVerb.APPLY, with_deploys(row(run=4)))
+    assert not deploy_stale_reason(row(), DeployVerb.APPLY, with_deploys(row()))
 
 
 # --- the engine's side -----------------------------------------------------------------------------
@@ -248,7 +250,7 @@ def test_an_order_happens_once_for_a_minute_and_for_what_was_seen(tmp_path: Path
     stage = Stage(tmp_path)
     genesis = read_genesis(stage.paths.genesis)
     operator = stage.place.operator()
-    desk = OrderIntake(genesis, Ed25519Verifier())
+    desk = DirectCommandVerifier(genesis, Ed25519Verifier())
     now_ms = 1_790_000_000_000
     command = operator.deploy(DeployVerb.APPROVE, "dev", now_ms, plan=PLAN)
 
@@ -265,11 +267,11 @@ def test_a_submission_to_the_log_is_no_order_and_the_other_way_round(tmp_path: P
     stage = Stage(tmp_path)
     genesis = read_genesis(stage.paths.genesis)
     operator = stage.place.operator()
-    desk = OrderIntake(genesis, Ed25519Verifier())
+    desk = DirectCommandVerifier(genesis, Ed25519Verifier())
 
     with pytest.raises(Malformed):
         desk.take(operator.freeze(1).payload, "", 1)
-    stranger = OrderIntake(replace_operators(genesis), Ed25519Verifier())
+    stranger = DirectCommandVerifier(replace_operators(genesis), Ed25519Verifier())
     with pytest.raises(Malformed, match="not signed by an operator"):
         stranger.take(operator.deploy(DeployVerb.PLAN, "dev", 1).payload, "", 1)
 

@@ -6,20 +6,20 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from controlroom.console.modals import Question
+from controlroom.console.modals import ChoiceDialog
 from controlroom.shared.drills import (
-    news,
-    offers,
+    available_drills,
+    drill_blocker,
+    finished_drill,
     seed_of,
-    why_not,
 )
 from engine.consensus.cluster.genesis import read as read_genesis
 from engine.core.codec import Malformed
 from engine.core.signing import Ed25519Verifier
-from engine.stream.direct_commands import OrderIntake
-from engine.stream.drill_commands import DrillOrder
+from engine.stream.direct_commands import DirectCommandVerifier
+from engine.stream.drill_commands import DrillCommand
 from engine.stream.state import DrillRow, ScreenState
-from engine.stream.wire import Command, Reply
+from engine.stream.wire import CommandReply, SignedCommand
 from tests import story
 from tests.console.test_console import Stage, press
 from tests.until import until
@@ -30,29 +30,29 @@ RUNNING = replace(IDLE, drill=DrillRow(running=True, text="against this fleet", 
 
 
 @pytest.fixture
-def ordered(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> tuple[Stage, list[DrillOrder]]:
+def ordered(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> tuple[Stage, list[DrillCommand]]:
     """A stage whose engine takes drill orders, as the real one does, and what it took."""
     stage = Stage(tmp_path)
-    desk = OrderIntake(read_genesis(stage.paths.genesis), Ed25519Verifier())
-    taken: list[DrillOrder] = []
+    desk = DirectCommandVerifier(read_genesis(stage.paths.genesis), Ed25519Verifier())
+    taken: list[DrillCommand] = []
 
-    async def take(command: Command) -> Reply:
+    async def take(command: SignedCommand) -> CommandReply:
         assert command.about == "drill"
         taken.append(desk.take_drill(command.payload, time.time_ns() // 1_000_000))
-        return Reply(command.id, True)
+        return CommandReply(command.id, True)
 
     monkeypatch.setattr(stage, "take", take)
     return stage, taken
 
 
 async def test_a_drill_is_chosen_confirmed_and_signed(
-    ordered: tuple[Stage, list[DrillOrder]],
+    ordered: tuple[Stage, list[DrillCommand]],
 ) -> None:
     stage, taken = ordered
     async with stage.both(IDLE) as (_, app, pilot):
         await press(pilot, "b", "1")
         question = app.screen
-        assert isinstance(question, Question)
+        assert isinstance(question, ChoiceDialog)
         assert "killed" in "\n".join(question._about)
         await press(pilot, "y")
         await until(lambda: len(taken) == 1)
@@ -62,26 +62,26 @@ async def test_a_drill_is_chosen_confirmed_and_signed(
 
 
 async def test_enter_at_either_question_starts_nothing(
-    ordered: tuple[Stage, list[DrillOrder]],
+    ordered: tuple[Stage, list[DrillCommand]],
 ) -> None:
     stage, taken = ordered
     async with stage.both(IDLE) as (_, app, pilot):
         await press(pilot, "b", "enter")
-        assert not isinstance(app.screen, Question)
+        assert not isinstance(app.screen, ChoiceDialog)
         await press(pilot, "b", "2", "enter")
-        assert not isinstance(app.screen, Question)
+        assert not isinstance(app.screen, ChoiceDialog)
 
     assert taken == []
 
 
 async def test_a_question_is_void_once_somebody_else_has_begun(
-    ordered: tuple[Stage, list[DrillOrder]],
+    ordered: tuple[Stage, list[DrillCommand]],
 ) -> None:
     stage, taken = ordered
     async with stage.both(IDLE) as (hub, app, pilot):
         await press(pilot, "b", "1")
         question = app.screen
-        assert isinstance(question, Question)
+        assert isinstance(question, ChoiceDialog)
         hub.publish(RUNNING)
         await until(lambda: bool(question.void_reason))
         await press(pilot, "y")
@@ -89,7 +89,7 @@ async def test_a_question_is_void_once_somebody_else_has_begun(
     assert taken == []
 
 
-async def test_what_came_of_it_is_told_once(ordered: tuple[Stage, list[DrillOrder]]) -> None:
+async def test_what_came_of_it_is_told_once(ordered: tuple[Stage, list[DrillCommand]]) -> None:
     stage, _ = ordered
     over = replace(IDLE, drill=DrillRow(running=False, offers=OFFERS, last="✓ passed"))
     async with stage.both(RUNNING) as (hub, app, _):
@@ -99,13 +99,13 @@ async def test_what_came_of_it_is_told_once(ordered: tuple[Stage, list[DrillOrde
 
 
 def test_what_may_be_ordered_follows_from_the_state() -> None:
-    assert [offer.name for offer in offers(IDLE)] == ["kill-payments", "quiet"]
-    assert offers(IDLE)[1].summary == "nothing is broken"
-    assert why_not(IDLE) == ""
-    assert "may not be drilled" in why_not(story.calm())
-    assert "runs already" in why_not(RUNNING)
-    assert "is open" in why_not(story.opened(story.failing(IDLE)))
-    assert news(ScreenState(), IDLE) is None
+    assert [offer.name for offer in available_drills(IDLE)] == ["kill-payments", "quiet"]
+    assert available_drills(IDLE)[1].summary == "nothing is broken"
+    assert drill_blocker(IDLE) == ""
+    assert "may not be drilled" in drill_blocker(story.calm())
+    assert "runs already" in drill_blocker(RUNNING)
+    assert "is open" in drill_blocker(story.opened(story.failing(IDLE)))
+    assert finished_drill(ScreenState(), IDLE) is None
     assert 0 <= seed_of(story.START_MS) < 10_000
 
 
@@ -113,7 +113,7 @@ def test_an_order_happens_once_for_a_minute_and_for_an_operator_only(tmp_path: P
     stage = Stage(tmp_path)
     genesis = read_genesis(stage.paths.genesis)
     operator = stage.place.operator()
-    desk = OrderIntake(genesis, Ed25519Verifier())
+    desk = DirectCommandVerifier(genesis, Ed25519Verifier())
     now_ms = story.START_MS
     command = operator.drill("quiet", 7, now_ms)
 
@@ -128,6 +128,6 @@ def test_an_order_happens_once_for_a_minute_and_for_an_operator_only(tmp_path: P
         desk.take_drill(operator.freeze(now_ms).payload, now_ms)
     others = replace(genesis, operators=dict.fromkeys(genesis.operators, b"x" * 32))
     with pytest.raises(Malformed, match="not signed by an operator"):
-        OrderIntake(others, Ed25519Verifier()).take_drill(
+        DirectCommandVerifier(others, Ed25519Verifier()).take_drill(
             operator.drill("quiet", 8, now_ms).payload, now_ms
         )

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from controlroom.console.app import Leave, Sight
+from controlroom.console.app import ConsoleTarget, ExitChoice
 from controlroom.console.fleets_app import FleetsApp
 from controlroom.console.fleets_screen import FleetScreen, FleetsScreen
 from controlroom.console.panel import Panel
-from controlroom.shared.fleet_poller import Fleet, FleetPoller
+from controlroom.shared.fleet_poller import FleetEndpoint, FleetPoller
 from tests import story
 from tests.console.test_console import Stage, press, waiting_plan
 from tests.until import until
@@ -27,15 +27,17 @@ class Two:
     def __init__(self, folder: Path) -> None:
         self.stages = {name: Stage(folder / name) for name in ("books", "shop")}
 
-    def known(self) -> list[Fleet]:
+    def known(self) -> list[FleetEndpoint]:
         """Both, whether they are up or not."""
-        return [Fleet(name, name, stage.place) for name, stage in self.stages.items()]
+        return [FleetEndpoint(name, name, stage.place) for name, stage in self.stages.items()]
 
     @asynccontextmanager
-    async def console(self) -> AsyncGenerator[tuple[FleetsApp, "Pilot[Leave]"]]:
+    async def console(self) -> AsyncGenerator[tuple[FleetsApp, "Pilot[ExitChoice]"]]:
         """The console, with its list in front."""
         watch = FleetPoller(self.known, lambda: story.START_MS)
-        app = FleetsApp(watch, lambda it: Sight(it.place), zone=UTC, unix_ms=lambda: story.START_MS)
+        app = FleetsApp(
+            watch, lambda it: ConsoleTarget(it.place), zone=UTC, unix_ms=lambda: story.START_MS
+        )
         async with app.run_test(size=(140, 30)) as pilot:
             await pilot.pause()
             yield app, pilot

@@ -12,8 +12,8 @@ from controlroom.console.app import ConsoleApp
 from controlroom.console.history_screen import HistoryScreen
 from controlroom.console.replay_screen import PastScreen
 from controlroom.shared.playback import Playback
-from engine.incidents.postmortem.history import Past
-from engine.stream.recording import Frame, Recording
+from engine.incidents.postmortem.history import IncidentHistory
+from engine.stream.recording import RecordedState, StreamRecording
 from engine.stream.state import ScreenState
 from tests import story
 from tests.console.test_console import Stage, press, whole_screen
@@ -36,7 +36,9 @@ async def history(tmp_path: Path, ledger: Path, state: ScreenState, size=(140, 4
     """A live console with the history of ``ledger``, at its list."""
     stage = Stage(tmp_path)
     async with stage.engine(state):
-        app = ConsoleApp(stage.place, zone=UTC, past=lambda: Past(ledger, tmp_path / "cache"))
+        app = ConsoleApp(
+            stage.place, zone=UTC, past=lambda: IncidentHistory(ledger, tmp_path / "cache")
+        )
         async with app.run_test(size=size) as pilot:
             await until(lambda: app.store.live == state)
             await press(pilot, "h")
@@ -101,7 +103,9 @@ async def test_whoever_looks_at_the_past_sees_what_breaks_now(tmp_path: Path, le
 async def test_what_cannot_be_read_is_said(tmp_path: Path) -> None:
     stage = Stage(tmp_path)
     async with stage.engine(story.calm()):
-        app = ConsoleApp(stage.place, zone=UTC, past=lambda: Past(tmp_path / "none", tmp_path))
+        app = ConsoleApp(
+            stage.place, zone=UTC, past=lambda: IncidentHistory(tmp_path / "none", tmp_path)
+        )
         async with app.run_test(size=(140, 45)) as pilot:
             await press(pilot, "h")
             await until(lambda: "there is no ledger here" in whole_screen(app))
@@ -114,10 +118,10 @@ def playback(*lengths: int) -> Playback:
     """A frame a second; each has a timeline of that length."""
     rows = story.story()[-1].timeline
     frames = (
-        Frame(place * SECOND, ScreenState(at_ms=1_000 * place, timeline=rows[:length]))
+        RecordedState(place * SECOND, ScreenState(at_ms=1_000 * place, timeline=rows[:length]))
         for place, length in enumerate(lengths)
     )
-    return Playback(Recording("ledger.sqlite", tuple(frames)))
+    return Playback(StreamRecording("ledger.sqlite", tuple(frames)))
 
 
 def test_a_playback_begins_with_the_first_thing_that_happened() -> None:
@@ -131,9 +135,9 @@ def test_a_playback_begins_with_its_own_incident_where_another_one_ends_before()
     [shown, *_] = [it for it in story.story() if it.incident is not None]
     former = replace(shown.incident, key="shop/cart#1")
     states = (ScreenState(incident=it) for it in (former, former, shown.incident, shown.incident))
-    frames = tuple(Frame(place * SECOND, state) for place, state in enumerate(states))
+    frames = tuple(RecordedState(place * SECOND, state) for place, state in enumerate(states))
 
-    assert Playback(Recording("ledger.sqlite", frames), shown.incident.key).place == 2
+    assert Playback(StreamRecording("ledger.sqlite", frames), shown.incident.key).place == 2
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from textual.widgets._toast import Toast
 
 from controlroom.console.app import ConsoleApp
 from controlroom.console.literal import literal
-from controlroom.console.modals import Choice, Question
+from controlroom.console.modals import ChoiceDialog, DialogChoice
 from controlroom.console.panel import Panel
 from engine.stream.state import DrillRow
 from tests import story
@@ -36,8 +36,8 @@ async def test_a_notice_shows_brackets_and_the_console_goes_on(tmp_path: Path):
 
 async def test_a_question_shows_what_it_is_about_as_it_is(tmp_path: Path):
     async with Stage(tmp_path).both(story.calm()) as (_, app, pilot):
-        question = Question(
-            HOSTILE, [HOSTILE], [Choice("y", "yes", "yes")], "no", lambda _: HOSTILE
+        question = ChoiceDialog(
+            HOSTILE, [HOSTILE], [DialogChoice("y", "yes", "yes")], "no", lambda _: HOSTILE
         )
         app.push_screen(question)
         await until(lambda: bool(question.void_reason))

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from controlroom.console.app import ConsoleApp, Leave
-from controlroom.console.modals import Question
-from controlroom.console.plain_text import lines
+from controlroom.console.app import ConsoleApp, ExitChoice
+from controlroom.console.modals import ChoiceDialog
+from controlroom.console.plain_text import describe_changes
 from engine.stream.hub import Hub
 from engine.stream.state import QuestionRow, ScreenState
 from tests import story
@@ -38,14 +38,14 @@ OPEN = QuestionRow(
 class Asked:
     """A console that is asked about names, and what it has answered."""
 
-    def __init__(self, hub: Hub, app: ConsoleApp, pilot: "Pilot[Leave]") -> None:
+    def __init__(self, hub: Hub, app: ConsoleApp, pilot: "Pilot[ExitChoice]") -> None:
         self.hub, self.app, self.pilot = hub, app, pilot
 
     async def press(self, key: str, wanted: str) -> None:
         """Press ``key`` again and again until ``wanted`` has settled on the screen and it counts."""
         before = list(self.answers)
         await until(lambda: wanted in text_of(self.app, "banners"))
-        while self.answers == before and not isinstance(self.app.screen, Question):
+        while self.answers == before and not isinstance(self.app.screen, ChoiceDialog):
             await press(self.pilot, key)
 
     answers: list[tuple[str, str]]
@@ -130,7 +130,7 @@ def test_the_plain_console_asks_once_with_the_command_to_paste() -> None:
     first = ScreenState(questions={LIKELY.name: LIKELY})
     later = ScreenState(questions={LIKELY.name: replace(LIKELY, text="4,000 spans")})
 
-    (line,) = lines(ScreenState(), first)
+    (line,) = describe_changes(ScreenState(), first)
 
     assert line.endswith(f"{LIKELY.text}  {LIKELY.order}")
-    assert not lines(first, later)
+    assert not describe_changes(first, later)

@@ -11,17 +11,24 @@ from typing import Any
 import boto3
 from botocore.exceptions import ClientError
 
-from infra.deploy.cdk import Cdk
-from infra.deploy.cloud import Cloud
-from infra.deploy.journal import Progress, Shelf
-from infra.deploy.known_good import Good
-from infra.deploy.plan import Plan
-from infra.deploy.run import Approved, Finding, Kind, Run, Stopped, Verdict
-from infra.deploy.runner import Conductor, Desired
-from infra.deploy.source import Source
-from infra.deploy.steps import Script, Steps
-from infra.environments import Environment, environment
-from infra.localaws import Running
+from infra.deploy.cdk import CdkRunner
+from infra.deploy.cloud import AwsAccountClient
+from infra.deploy.journal import DeployProgress, DeployRunStore
+from infra.deploy.known_good import KnownGoodStore
+from infra.deploy.plan import DeployPlan
+from infra.deploy.run import (
+    DeployApproved,
+    DeployCheckResult,
+    DeployCheckVerdict,
+    DeployKind,
+    DeployRunState,
+    DeployStopped,
+)
+from infra.deploy.runner import DeploymentRequest, DeploymentRunner
+from infra.deploy.source import SourceRevision
+from infra.deploy.steps import DeploymentSpec, DeployStepExecutor
+from infra.environments import Environment, load_environment
+from infra.localaws import RunningEmulator
 
 __all__ = ["Small", "queue", "small_assembly"]
 
@@ -86,19 +93,19 @@ def small_assembly(folder: Path, stack: str, template: dict[str, Any]) -> Path:
 class Small:
     """Deploys one stack called ``name`` from ``root``."""
 
-    def __init__(self, running: Running, root: Path, name: str) -> None:
+    def __init__(self, running: RunningEmulator, root: Path, name: str) -> None:
         self.build = "build-1"
         self.emulator = running.folder
         self.root = root
         self.name = name
-        self.shelf = Shelf(root, "local").make()
+        self.shelf = DeployRunStore(root, "local").make()
         self.variables = running.environment()
         self.said: list[str] = []
-        self.make_cloud: Callable[[boto3.Session], Cloud] = lambda session: Cloud(
-            session, poll_s=0.1
+        self.make_cloud: Callable[[boto3.Session], AwsAccountClient] = lambda session: (
+            AwsAccountClient(session, poll_s=0.1)
         )
-        self.make_cdk: Callable[[Path], Cdk] = lambda log: Cdk(self.variables, log)
-        self.place: Environment = replace(environment("local"), bake_s=0)
+        self.make_cdk: Callable[[Path], CdkRunner] = lambda log: CdkRunner(self.variables, log)
+        self.place: Environment = replace(load_environment("local"), bake_s=0)
         self.cloud = self.make_cloud(boto3.Session(region_name="us-east-1"))
 
     def template(self, template: dict[str, Any]) -> Path:
@@ -108,35 +115,37 @@ class Small:
 
     def conduct(
         self,
-        kind: Kind,
+        kind: DeployKind,
         assembly: Path | None = None,
         *,
         well: Callable[[], bool] = lambda: True,
-        answer: Callable[[str], Approved | Stopped | None] = lambda _: None,
+        answer: Callable[[str], DeployApproved | DeployStopped | None] = lambda _: None,
         given_up: Sequence[str] = (),
         **desired: str,
-    ) -> Run:
+    ) -> DeployRunState:
         """Do one command."""
         cloud = self.make_cloud(boto3.Session(region_name="us-east-1"))
 
-        def health(asked: Cloud, _assembly: Path, _build: str) -> tuple[Finding, ...]:
+        def health(
+            asked: AwsAccountClient, _assembly: Path, _build: str
+        ) -> tuple[DeployCheckResult, ...]:
             try:
                 asked.client("sqs").get_queue_url(QueueName=self.name)
             except ClientError as error:
-                return (Finding("queue", Verdict.FAILED, str(error)),)
-            verdict = Verdict.OK if well() else Verdict.FAILED
-            return (Finding("queue", verdict, "it is there"),)
+                return (DeployCheckResult("queue", DeployCheckVerdict.FAILED, str(error)),)
+            verdict = DeployCheckVerdict.OK if well() else DeployCheckVerdict.FAILED
+            return (DeployCheckResult("queue", verdict, "it is there"),)
 
-        script = Script(
+        script = DeploymentSpec(
             application=lambda _name, _build: [sys.executable, "-c", "raise SystemExit(1)"],
             health=health,
             assembly=assembly,
             orphans={self.name: given_up},
         )
-        source = Source(self.build, (), versioned=True)
+        source = SourceRevision(self.build, (), versioned=True)
 
-        def steps(progressed: Callable[[Progress], None]) -> Steps:
-            return Steps(
+        def steps(progressed: Callable[[DeployProgress], None]) -> DeployStepExecutor:
+            return DeployStepExecutor(
                 self.place,
                 self.shelf,
                 cloud,
@@ -147,17 +156,19 @@ class Small:
                 progressed,
             )
 
-        def ask(_plan: Plan, digest: str) -> Approved | Stopped | None:
+        def ask(_plan: DeployPlan, digest: str) -> DeployApproved | DeployStopped | None:
             return answer(digest)
 
-        conductor = Conductor(self.place, self.shelf, cloud, source, steps, self.said.append, ask)
-        return conductor.conduct(Desired(kind, **desired))  # type: ignore[arg-type]
+        conductor = DeploymentRunner(
+            self.place, self.shelf, cloud, source, steps, self.said.append, ask
+        )
+        return conductor.conduct(DeploymentRequest(kind, **desired))  # type: ignore[arg-type]
 
     def clean(self) -> None:
         """Leave neither a stack nor a good assembly in the account: the next test begins anew."""
         self.cloud.client("cloudformation").delete_stack(StackName=self.name)
         self.cloud.settle([self.name])
-        Good(self.cloud, self.shelf).forget()
+        KnownGoodStore(self.cloud, self.shelf).forget()
 
     def status(self) -> str:
         """The stack's status; empty when there is none."""

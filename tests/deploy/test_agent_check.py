@@ -8,11 +8,11 @@ from typing import Any, cast
 import pytest
 
 from infra.deploy.cost import SERVICE
-from infra.deploy.health.agents import agent_smoke
-from infra.deploy.health.suite import Sight, Unwell
-from infra.environments import Owner, environment
+from infra.deploy.health.agents import check_agents
+from infra.deploy.health.suite import DeployCheckContext, DeployCheckFailed
+from infra.environments import AccountSettings, load_environment
 
-DEV = environment("dev", {"dev": Owner(account="111122223333", region="us-west-2")})
+DEV = load_environment("dev", {"dev": AccountSettings(account="111122223333", region="us-west-2")})
 
 
 class Account:
@@ -51,16 +51,16 @@ class Account:
         return {"Item": {"at_ms": {"N": str(at_ms)}}}
 
 
-def sight(account: Account) -> Sight:
-    return Sight(DEV, cast("Any", account), {}, "b1", frozenset({SERVICE}), Path())
+def sight(account: Account) -> DeployCheckContext:
+    return DeployCheckContext(DEV, cast("Any", account), {}, "b1", frozenset({SERVICE}), Path())
 
 
 def test_an_engine_that_has_just_come_back_is_given_time_to_speak_up() -> None:
-    seen = agent_smoke(sight(Account(1, [7200.0, 7200.0, 1.0])))
+    seen = check_agents(sight(Account(1, [7200.0, 7200.0, 1.0])))
 
     assert "all tasks run, services: 1; engine heard of 1 s ago" in seen.evidence
 
 
 def test_a_missing_task_is_a_failure_and_no_pause() -> None:
-    with pytest.raises(Unwell, match="tasks are missing: engine 0/1"):
-        agent_smoke(sight(Account(0, [])))
+    with pytest.raises(DeployCheckFailed, match="tasks are missing: engine 0/1"):
+        check_agents(sight(Account(0, [])))

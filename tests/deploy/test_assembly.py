@@ -13,17 +13,17 @@ from hypothesis import strategies as st
 
 from engine.core.codec import Malformed
 from infra.deploy.assembly import (
-    GoodRecord,
+    KnownGoodRecord,
+    assembly_digest,
     build_of,
-    digest_of_folder,
-    fetch_good,
-    send_good,
+    download_known_good,
     stacks_of,
     template_of,
+    upload_known_good,
 )
-from infra.deploy.health.latency import compared
-from infra.deploy.health.suite import Unwell
-from infra.deploy.run import Verdict
+from infra.deploy.health.latency import compare_latencies
+from infra.deploy.health.suite import DeployCheckFailed
+from infra.deploy.run import DeployCheckVerdict
 from infra.deploy.source import source_of
 from tests.deploy.small import queue, small_assembly
 
@@ -88,12 +88,12 @@ def test_whatever_a_manifest_holds_it_is_read_or_refused(artifacts: object) -> N
 def test_the_digest_is_over_all_files_but_what_the_cdk_leaves_behind(tmp_path: Path) -> None:
     one = small_assembly(tmp_path / "one", "S", queue("q"))
     two = small_assembly(tmp_path / "two", "S", queue("q"))
-    assert digest_of_folder(one) == digest_of_folder(two)
+    assert assembly_digest(one) == assembly_digest(two)
 
     (two / "validation-report.json").write_text("{}")
-    assert digest_of_folder(one) == digest_of_folder(two)
+    assert assembly_digest(one) == assembly_digest(two)
     (two / "more").write_text("")
-    assert digest_of_folder(one) != digest_of_folder(two)
+    assert assembly_digest(one) != assembly_digest(two)
     assert template_of(stacks_of(one)[0]) == queue("q")
 
 
@@ -110,10 +110,10 @@ def test_the_last_good_one_comes_back_from_the_account_as_it_was(tmp_path: Path)
     script.parent.mkdir(parents=True)
     script.write_text("#!/bin/sh")
     script.chmod(0o755)
-    bucket, good = Bucket(), GoodRecord(1, digest_of_folder(tmp_path / "sent"), "b", 0)
-    send_good(bucket, "cdk", "prod", tmp_path / "sent", good)
+    bucket, good = Bucket(), KnownGoodRecord(1, assembly_digest(tmp_path / "sent"), "b", 0)
+    upload_known_good(bucket, "cdk", "prod", tmp_path / "sent", good)
 
-    fetch_good(bucket, "cdk", "prod", good, tmp_path / "back")
+    download_known_good(bucket, "cdk", "prod", good, tmp_path / "back")
 
     back = tmp_path / "back" / "asset.1" / "start"
     assert (back.read_text(), back.stat().st_mode) == ("#!/bin/sh", script.stat().st_mode)
@@ -130,7 +130,9 @@ def test_what_the_account_keeps_reaches_no_other_folder(
     bucket = Bucket({"prod/a.tar.gz": packed.getvalue()})
 
     with pytest.raises(Malformed, match=f"s3://cdk/prod/a.tar.gz: '{name}'"):
-        fetch_good(bucket, "cdk", "prod", GoodRecord(1, "a", "b", 0), tmp_path / "back")
+        download_known_good(
+            bucket, "cdk", "prod", KnownGoodRecord(1, "a", "b", 0), tmp_path / "back"
+        )
 
     assert not any(tmp_path.iterdir())
 
@@ -177,10 +179,14 @@ def test_a_build_names_the_commit_and_whatever_differs_from_it(tmp_path: Path) -
 
 
 def test_slower_is_degraded_and_much_slower_is_not_well() -> None:
-    assert compared({"http": 150.0}, {}).verdict is Verdict.OK
-    assert compared({"http": 190.0}, {"http": 95.0}).verdict is Verdict.OK, "less than 100 ms"
-    assert compared({"http": 500.0}, {"http": 100.0}).verdict is Verdict.DEGRADED
-    with pytest.raises(Unwell, match="much slower"):
-        compared({"http": 1700.0}, {"http": 100.0})
-    with pytest.raises(Unwell, match="nothing may take so long"):
-        compared({"http": 5001.0}, {})
+    assert compare_latencies({"http": 150.0}, {}).verdict is DeployCheckVerdict.OK
+    assert compare_latencies({"http": 190.0}, {"http": 95.0}).verdict is DeployCheckVerdict.OK, (
+        "less than 100 ms"
+    )
+    assert (
+        compare_latencies({"http": 500.0}, {"http": 100.0}).verdict is DeployCheckVerdict.DEGRADED
+    )
+    with pytest.raises(DeployCheckFailed, match="much slower"):
+        compare_latencies({"http": 1700.0}, {"http": 100.0})
+    with pytest.raises(DeployCheckFailed, match="nothing may take so long"):
+        compare_latencies({"http": 5001.0}, {})

@@ -4,7 +4,7 @@ A new call to AWS fails here until its permission stands in the table, and with 
 (``infra/stacks/deploy_role.py``).
 """
 
-from infra.deploy.cloud import Cloud
+from infra.deploy.cloud import AwsAccountClient
 from tests.deploy.client_calls import actions_of_role, needed_actions, operations_called
 
 DEPLOYS = {
@@ -63,7 +63,9 @@ def test_calls_are_found_through_clients_paginators_and_attributes() -> None:
     found = operations_called()
 
     assert "infra/deploy/health/tasks.py" in found["ecs.ListServices"], "asked for by its pages"
-    assert f"{Cloud.__module__.replace('.', '/')}.py" in found["cloudformation.GetTemplate"]
+    assert (
+        f"{AwsAccountClient.__module__.replace('.', '/')}.py" in found["cloudformation.GetTemplate"]
+    )
     assert "infra/deploy/account_lock.py" in found["s3.PutObject"], "on a client that was handed in"
 
 

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from infra.deploy.plan import Change
+from infra.deploy.plan import PlannedResourceChange
 from infra.deploy.template_diff import changes_between
 
 TABLE = "AWS::DynamoDB::Table"
@@ -22,9 +22,9 @@ def test_what_comes_goes_and_changes_is_found() -> None:
     )
 
     assert changes_between(old, new) == (
-        Change("Gone", TABLE, "Remove", policy="Retain"),
-        Change("Kept", TABLE, "Modify", "Conditional", properties=("TableName",)),
-        Change("Made", TABLE, "Add"),
+        PlannedResourceChange("Gone", TABLE, "Remove", policy="Retain"),
+        PlannedResourceChange("Kept", TABLE, "Modify", "Conditional", properties=("TableName",)),
+        PlannedResourceChange("Made", TABLE, "Add"),
     )
 
 

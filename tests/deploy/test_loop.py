@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from infra.deploy.journal import Shelf
-from infra.deploy.run import Finding, Phase, Verdict
+from infra.deploy.journal import DeployRunStore
+from infra.deploy.run import DeployCheckResult, DeployCheckVerdict, DeployPhase
 from infra.localaws import find_local_aws
-from lab.bench.aws.deploy_cycle import run_loop
+from lab.bench.aws.deploy_cycle import run_deploy_cycle
 
 pytestmark = [pytest.mark.fleet, pytest.mark.timeout(900)]
 
@@ -30,7 +30,7 @@ PROVES_NOTHING = {"opensearch"}
 """The emulator has no search behind its collection."""
 
 
-def verdicts(findings: tuple[Finding, ...]) -> dict[str, Verdict]:
+def verdicts(findings: tuple[DeployCheckResult, ...]) -> dict[str, DeployCheckVerdict]:
     return {finding.name: finding.verdict for finding in findings}
 
 
@@ -46,21 +46,25 @@ def processes_in(folder: Path) -> list[str]:
 def test_a_bad_update_is_rolled_back_and_what_was_good_is_well_again() -> None:
     with tempfile.TemporaryDirectory(prefix="deploy-") as name:
         root = Path(name)
-        loop = run_loop(root, print)
+        loop = run_deploy_cycle(root, print)
 
         for report in (loop.deployed, loop.returned):
             found = verdicts(report.findings)
             assert list(found) == EIGHT
             for check, verdict in found.items():
-                expected = {Verdict.CONTROL_PLANE_ONLY} if check in PROVES_NOTHING else {Verdict.OK}
+                expected = (
+                    {DeployCheckVerdict.CONTROL_PLANE_ONLY}
+                    if check in PROVES_NOTHING
+                    else {DeployCheckVerdict.OK}
+                )
                 # A machine that is busy may need a second try; that is said, and does no harm.
-                assert verdict in expected | {Verdict.DEGRADED}, (check, report)
+                assert verdict in expected | {DeployCheckVerdict.DEGRADED}, (check, report)
             assert report.drifted == ()
         assert loop.returned.build == loop.deployed.build
-        assert loop.bad.phase is Phase.ROLLED_BACK
+        assert loop.bad.phase is DeployPhase.ROLLED_BACK
         assert "http: it answers 503" in loop.bad.reason
-        shelf = Shelf(root, "local")
+        shelf = DeployRunStore(root, "local")
         assert find_local_aws(shelf.emulator) is None, "destroy ends the emulator"
         assert processes_in(root) == [], "and all that it ran"
-        assert next(shelf.runs())[1].phase is Phase.DESTROYED
+        assert next(shelf.runs())[1].phase is DeployPhase.DESTROYED
         assert shelf.good() == 0

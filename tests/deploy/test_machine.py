@@ -7,230 +7,281 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from infra.deploy.machine import (
-    AskApproval,
-    Nothing,
-    OutOfTurn,
-    ReturnToGood,
+    InvalidDeployTransition,
+    RequestPlanApproval,
+    RollBackToKnownGood,
+    RunFinished,
     RunPreflight,
-    begin,
-    due,
-    fold,
-    step,
+    apply_event,
+    initial_state,
+    next_action,
+    replay_events,
 )
 from infra.deploy.run import (
-    ENDS,
-    UNTOUCHED,
-    AnyEvent,
-    Approved,
-    Baked,
-    Began,
-    Broke,
-    Checked,
-    Finding,
-    Kind,
-    Phase,
-    Planned,
-    Preflighted,
-    Run,
-    Stopped,
-    Succeeded,
-    Synthesised,
-    Verdict,
+    FINAL_PHASES,
+    PRE_CHANGE_PHASES,
+    AnyDeployEvent,
+    AssemblySynthesised,
+    BakeCompleted,
+    DeployApproved,
+    DeployCheckResult,
+    DeployCheckVerdict,
+    DeployHealthChecked,
+    DeployKind,
+    DeployPhase,
+    DeployPlanned,
+    DeployRunState,
+    DeployStarted,
+    DeployStepFailed,
+    DeployStepSucceeded,
+    DeployStopped,
+    PreflightCompleted,
 )
 
-GOOD = (Finding("http", Verdict.OK, "200"), Finding("agents", Verdict.CONTROL_PLANE_ONLY, "-"))
-BAD = (Finding("http", Verdict.FAILED, "503"),)
+GOOD = (
+    DeployCheckResult("http", DeployCheckVerdict.OK, "200"),
+    DeployCheckResult("agents", DeployCheckVerdict.CONTROL_PLANE_ONLY, "-"),
+)
+BAD = (DeployCheckResult("http", DeployCheckVerdict.FAILED, "503"),)
 PLAN = "ab" * 32
 
 
 def began(
-    kind: Kind = Kind.APPLY, *, good: int = 3, approval: bool = False, name: bool = False
-) -> Began:
-    return Began(4, kind, "prod", "AWS", "b1", approval, name, 60, good)
+    kind: DeployKind = DeployKind.APPLY,
+    *,
+    good: int = 3,
+    approval: bool = False,
+    name: bool = False,
+) -> DeployStarted:
+    return DeployStarted(4, kind, "prod", "AWS", "b1", approval, name, 60, good)
 
 
-def planned(changes: int = 2) -> Planned:
-    return Planned(PLAN, changes, ("S",) if changes else (), 0)
+def planned(changes: int = 2) -> DeployPlanned:
+    return DeployPlanned(PLAN, changes, ("S",) if changes else (), 0)
 
 
-BEFORE: list[AnyEvent] = [Preflighted(GOOD), Synthesised("aa"), planned()]
+BEFORE: list[AnyDeployEvent] = [PreflightCompleted(GOOD), AssemblySynthesised("aa"), planned()]
 
 
-def told(first: Began, *events: AnyEvent) -> Run:
-    return fold([first, *events])
+def told(first: DeployStarted, *events: AnyDeployEvent) -> DeployRunState:
+    return replay_events([first, *events])
 
 
 def test_a_run_that_goes_well_is_done() -> None:
-    run = told(began(), *BEFORE, Succeeded(), Checked(GOOD), Baked((), 3))
+    run = told(
+        began(), *BEFORE, DeployStepSucceeded(), DeployHealthChecked(GOOD), BakeCompleted((), 3)
+    )
 
-    assert run.phase is Phase.DONE
+    assert run.phase is DeployPhase.DONE
     assert run.well
-    assert due(run) == Nothing()
+    assert next_action(run) == RunFinished()
 
 
 def test_a_failed_check_before_anything_is_done_refuses() -> None:
-    run = told(began(), Preflighted((Finding("account", Verdict.FAILED, "another one"),)))
+    run = told(
+        began(),
+        PreflightCompleted(
+            (DeployCheckResult("account", DeployCheckVerdict.FAILED, "another one"),)
+        ),
+    )
 
-    assert run.phase is Phase.REFUSED
+    assert run.phase is DeployPhase.REFUSED
     assert "another one" in run.reason
 
 
 def test_what_was_not_checked_does_not_refuse() -> None:
-    run = told(began(), Preflighted((Finding("types", Verdict.NOT_CHECKED, "-"),)))
+    run = told(
+        began(),
+        PreflightCompleted((DeployCheckResult("types", DeployCheckVerdict.NOT_CHECKED, "-"),)),
+    )
 
-    assert run.phase is Phase.SYNTHESIS
+    assert run.phase is DeployPhase.SYNTHESIS
 
 
-@pytest.mark.parametrize("kind", [Kind.PLAN, Kind.APPLY])
-def test_a_plan_waits_for_the_approval_of_its_own_digest(kind: Kind) -> None:
+@pytest.mark.parametrize("kind", [DeployKind.PLAN, DeployKind.APPLY])
+def test_a_plan_waits_for_the_approval_of_its_own_digest(kind: DeployKind) -> None:
     run = told(began(kind, approval=True), *BEFORE)
 
-    assert due(run) == AskApproval(PLAN, needs_name=False)
-    with pytest.raises(OutOfTurn, match="names plan"):
-        step(run, Approved("cd" * 32, "anna"))
-    approved, _ = step(run, Approved(PLAN, "anna"))
-    assert (approved.phase, approved.approved_by) == (Phase.APPLY, "anna")
+    assert next_action(run) == RequestPlanApproval(PLAN, needs_name=False)
+    with pytest.raises(InvalidDeployTransition, match="names plan"):
+        apply_event(run, DeployApproved("cd" * 32, "anna"))
+    approved, _ = apply_event(run, DeployApproved(PLAN, "anna"))
+    assert (approved.phase, approved.approved_by) == (DeployPhase.APPLY, "anna")
 
 
 def test_production_is_approved_by_typing_its_name_too() -> None:
     run = told(began(approval=True, name=True), *BEFORE)
 
-    with pytest.raises(OutOfTurn, match="typing its name"):
-        step(run, Approved(PLAN, "anna", "staging"))
-    assert step(run, Approved(PLAN, "anna", "prod"))[0].phase is Phase.APPLY
+    with pytest.raises(InvalidDeployTransition, match="typing its name"):
+        apply_event(run, DeployApproved(PLAN, "anna", "staging"))
+    assert apply_event(run, DeployApproved(PLAN, "anna", "prod"))[0].phase is DeployPhase.APPLY
 
 
 def test_nothing_to_change_needs_no_approval_and_health_is_asked_all_the_same() -> None:
-    run = told(began(approval=True), Preflighted(()), Synthesised("aa"), planned(0), Succeeded())
+    run = told(
+        began(approval=True),
+        PreflightCompleted(()),
+        AssemblySynthesised("aa"),
+        planned(0),
+        DeployStepSucceeded(),
+    )
 
-    assert run.phase is Phase.HEALTH
+    assert run.phase is DeployPhase.HEALTH
 
 
 @pytest.mark.parametrize(
     "failing",
     [
-        [Broke("the queue's name is taken")],
-        [Succeeded(), Checked(BAD)],
-        [Succeeded(), Checked(GOOD), Baked(("ic-prod-errors",), 3)],
-        [Succeeded(), Broke("the account is gone")],
+        [DeployStepFailed("the queue's name is taken")],
+        [DeployStepSucceeded(), DeployHealthChecked(BAD)],
+        [DeployStepSucceeded(), DeployHealthChecked(GOOD), BakeCompleted(("ic-prod-errors",), 3)],
+        [DeployStepSucceeded(), DeployStepFailed("the account is gone")],
     ],
 )
-def test_whatever_fails_after_a_change_goes_back_to_what_was_good(failing: list[AnyEvent]) -> None:
+def test_whatever_fails_after_a_change_goes_back_to_what_was_good(
+    failing: list[AnyDeployEvent],
+) -> None:
     run = told(began(good=3), *BEFORE, *failing)
 
-    assert due(run) == ReturnToGood(3, again=False)
+    assert next_action(run) == RollBackToKnownGood(3, again=False)
     assert run.reason
-    back = told(began(good=3), *BEFORE, *failing, Succeeded(), Checked(GOOD))
-    assert back.phase is Phase.ROLLED_BACK
+    back = told(began(good=3), *BEFORE, *failing, DeployStepSucceeded(), DeployHealthChecked(GOOD))
+    assert back.phase is DeployPhase.ROLLED_BACK
     assert not back.well
 
 
 def test_without_anything_good_a_failure_says_so_and_what_to_do() -> None:
-    run = told(began(good=0), *BEFORE, Broke("no"))
+    run = told(began(good=0), *BEFORE, DeployStepFailed("no"))
 
-    assert run.phase is Phase.FAILED
+    assert run.phase is DeployPhase.FAILED
     assert "nothing to go back to" in run.reason
     assert "main.py deploy destroy prod" in run.remedy
 
 
 def test_a_rollback_that_fails_is_tried_once_more_and_then_handed_to_a_person() -> None:
-    run = told(began(), *BEFORE, Broke("first"), Broke("lost"))
-    assert due(run) == ReturnToGood(3, again=True)
+    run = told(began(), *BEFORE, DeployStepFailed("first"), DeployStepFailed("lost"))
+    assert next_action(run) == RollBackToKnownGood(3, again=True)
 
-    run = told(began(), *BEFORE, Broke("first"), Broke("lost"), Broke("lost again"))
-    assert run.phase is Phase.FAILED
+    run = told(
+        began(),
+        *BEFORE,
+        DeployStepFailed("first"),
+        DeployStepFailed("lost"),
+        DeployStepFailed("lost again"),
+    )
+    assert run.phase is DeployPhase.FAILED
     assert "first" in run.reason
     assert "lost again" in run.reason
     assert run.remedy
 
 
 def test_a_rollback_whose_checks_fail_is_a_failure() -> None:
-    run = told(began(), *BEFORE, Broke("no"), Succeeded(), Checked(BAD))
+    run = told(
+        began(), *BEFORE, DeployStepFailed("no"), DeployStepSucceeded(), DeployHealthChecked(BAD)
+    )
 
-    assert run.phase is Phase.FAILED
+    assert run.phase is DeployPhase.FAILED
     assert "after the rollback" in run.reason
 
 
 def test_a_rollback_by_hand_needs_something_good() -> None:
-    assert told(began(Kind.ROLLBACK, good=0), Preflighted(GOOD)).phase is Phase.REFUSED
-    run = told(began(Kind.ROLLBACK), Preflighted(GOOD), Succeeded(), Checked(GOOD))
+    assert (
+        told(began(DeployKind.ROLLBACK, good=0), PreflightCompleted(GOOD)).phase
+        is DeployPhase.REFUSED
+    )
+    run = told(
+        began(DeployKind.ROLLBACK),
+        PreflightCompleted(GOOD),
+        DeployStepSucceeded(),
+        DeployHealthChecked(GOOD),
+    )
     assert run.well
 
 
 def test_destroying_ends_destroyed() -> None:
-    assert told(began(Kind.DESTROY), Preflighted(GOOD), Succeeded()).phase is Phase.DESTROYED
+    assert (
+        told(began(DeployKind.DESTROY), PreflightCompleted(GOOD), DeployStepSucceeded()).phase
+        is DeployPhase.DESTROYED
+    )
 
 
 def test_stopping_before_a_change_refuses_and_after_it_fails() -> None:
-    assert told(began(approval=True), *BEFORE, Stopped("no")).phase is Phase.REFUSED
-    assert told(began(), *BEFORE, Stopped("taken away")).phase is Phase.FAILED
+    assert told(began(approval=True), *BEFORE, DeployStopped("no")).phase is DeployPhase.REFUSED
+    assert told(began(), *BEFORE, DeployStopped("taken away")).phase is DeployPhase.FAILED
 
 
 def test_an_event_out_of_turn_is_refused() -> None:
-    with pytest.raises(OutOfTurn):
-        step(begin(began()), Succeeded())
-    with pytest.raises(OutOfTurn):
-        step(told(began(Kind.DESTROY), Preflighted(GOOD), Succeeded()), Stopped("late"))
-    with pytest.raises(OutOfTurn):
-        fold([])
+    with pytest.raises(InvalidDeployTransition):
+        apply_event(initial_state(began()), DeployStepSucceeded())
+    with pytest.raises(InvalidDeployTransition):
+        apply_event(
+            told(began(DeployKind.DESTROY), PreflightCompleted(GOOD), DeployStepSucceeded()),
+            DeployStopped("late"),
+        )
+    with pytest.raises(InvalidDeployTransition):
+        replay_events([])
 
 
 # --- laws ------------------------------------------------------------------------------------------
 
 
-def world(run: Run, draw: random.Random) -> AnyEvent:
+def world(run: DeployRunState, draw: random.Random) -> AnyDeployEvent:
     """What the world may answer to what is due: anything that can follow."""
     if draw.random() < 0.2:
-        return Broke("the world")
+        return DeployStepFailed("the world")
     checked = BAD if draw.random() < 0.3 else GOOD
     match run.phase:
-        case Phase.PREFLIGHT:
-            return Preflighted(checked)
-        case Phase.SYNTHESIS:
-            return Synthesised("aa")
-        case Phase.PLAN:
+        case DeployPhase.PREFLIGHT:
+            return PreflightCompleted(checked)
+        case DeployPhase.SYNTHESIS:
+            return AssemblySynthesised("aa")
+        case DeployPhase.PLAN:
             return planned(draw.randrange(3))
-        case Phase.APPROVAL:
+        case DeployPhase.APPROVAL:
             return (
-                Approved(run.plan, "anna", run.environment) if draw.random() < 0.8 else Stopped("-")
+                DeployApproved(run.plan, "anna", run.environment)
+                if draw.random() < 0.8
+                else DeployStopped("-")
             )
-        case Phase.HEALTH | Phase.RECHECK:
-            return Checked(checked)
-        case Phase.BAKE:
-            return Baked(("alarm",) if draw.random() < 0.3 else (), 1)
+        case DeployPhase.HEALTH | DeployPhase.RECHECK:
+            return DeployHealthChecked(checked)
+        case DeployPhase.BAKE:
+            return BakeCompleted(("alarm",) if draw.random() < 0.3 else (), 1)
         case _:
-            return Succeeded()
+            return DeployStepSucceeded()
 
 
 @given(
-    st.sampled_from([Kind.APPLY, Kind.ROLLBACK, Kind.DESTROY]),
+    st.sampled_from([DeployKind.APPLY, DeployKind.ROLLBACK, DeployKind.DESTROY]),
     st.integers(0, 1),
     st.booleans(),
     st.integers(0, 2**32),
 )
 def test_every_run_ends_and_every_crash_goes_on_where_it_was(
-    kind: Kind, good: int, approval: bool, seed: int
+    kind: DeployKind, good: int, approval: bool, seed: int
 ) -> None:
     draw = random.Random(seed)
-    events: list[AnyEvent] = [began(kind, good=good, approval=approval, name=approval)]
-    run = begin(began(kind, good=good, approval=approval, name=approval))
+    events: list[AnyDeployEvent] = [began(kind, good=good, approval=approval, name=approval)]
+    run = initial_state(began(kind, good=good, approval=approval, name=approval))
     seen = {run.phase}
     while not run.over:
         assert len(events) < 20, "a run ends"
         event = world(run, draw)
-        run, effect = step(run, event)
+        run, effect = apply_event(run, event)
         events.append(event)
         seen.add(run.phase)
         # A process that died here and came back knows the same and does the same.
-        assert fold(events) == run
-        assert due(fold(events)) == effect
-        assert isinstance(effect, Nothing) == (run.phase in ENDS)
+        assert replay_events(events) == run
+        assert next_action(replay_events(events)) == effect
+        assert isinstance(effect, RunFinished) == (run.phase in FINAL_PHASES)
 
-    if run.phase is Phase.REFUSED:
-        assert seen <= UNTOUCHED | {Phase.REFUSED}, "refused means that nothing was changed"
-    if run.phase is Phase.FAILED:
+    if run.phase is DeployPhase.REFUSED:
+        assert seen <= PRE_CHANGE_PHASES | {DeployPhase.REFUSED}, (
+            "refused means that nothing was changed"
+        )
+    if run.phase is DeployPhase.FAILED:
         assert run.reason
         assert run.remedy
-    if run.phase in (Phase.DONE, Phase.ROLLED_BACK) and run.findings:
-        assert all(finding.verdict is not Verdict.FAILED for finding in run.findings)
-    assert RunPreflight() == due(begin(began(kind)))
+    if run.phase in (DeployPhase.DONE, DeployPhase.ROLLED_BACK) and run.findings:
+        assert all(finding.verdict is not DeployCheckVerdict.FAILED for finding in run.findings)
+    assert RunPreflight() == next_action(initial_state(began(kind)))

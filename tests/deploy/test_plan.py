@@ -6,18 +6,29 @@ import msgspec
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from infra.deploy.cost import standing_usd
+from infra.deploy.cost import idle_cost_usd
 from infra.deploy.formatting import plan_lines
-from infra.deploy.hazards import cost_of, hazards_of, settings_in_vain
-from infra.deploy.permissions import broadened
-from infra.deploy.plan import Change, Cost, Hazard, Level, Plan, StackPlan, changes_of, digest
-from infra.environments import Owner
+from infra.deploy.hazards import cost_of, hazards_of, ineffective_settings
+from infra.deploy.permissions import broadened_permissions
+from infra.deploy.plan import (
+    DeployPlan,
+    Hazard,
+    HazardLevel,
+    IdleCostEstimate,
+    PlannedResourceChange,
+    StackPlan,
+    changes_of,
+    deploy_plan_digest,
+)
+from infra.environments import AccountSettings
 
-FREE = Cost(0.0, 0.0, 100.0, ())
+FREE = IdleCostEstimate(0.0, 0.0, 100.0, ())
 TABLE = "AWS::DynamoDB::Table"
 
 
-def hazards(*changes: Change, new: bool = False, cost: Cost = FREE) -> list[Hazard]:
+def hazards(
+    *changes: PlannedResourceChange, new: bool = False, cost: IdleCostEstimate = FREE
+) -> list[Hazard]:
     stack = StackPlan("S", new, changes)
     return list(hazards_of([stack], {"S": ({"Resources": {}}, {})}, {}, cost))
 
@@ -57,76 +68,87 @@ def test_a_change_set_is_read_in_the_order_of_its_logical_ids() -> None:
 
     first, second = changes_of(described)
 
-    assert first == Change(
+    assert first == PlannedResourceChange(
         "A", TABLE, "Modify", "Conditional", "ReplaceAndDelete", ("KeySchema", "Tags")
     )
-    assert second == Change("B", TABLE, "Add")
+    assert second == PlannedResourceChange("B", TABLE, "Add")
 
 
 # --- hazards ---------------------------------------------------------------------------------------
 
 
 def test_what_holds_data_and_goes_is_a_danger() -> None:
-    (hazard,) = hazards(Change("T", TABLE, "Remove"))
+    (hazard,) = hazards(PlannedResourceChange("T", TABLE, "Remove"))
 
-    assert (hazard.level, hazard.kind) == (Level.DANGER, "deletion")
+    assert (hazard.level, hazard.kind) == (HazardLevel.DANGER, "deletion")
     assert "data" in hazard.why
 
 
 def test_what_is_retained_is_only_a_warning() -> None:
-    (hazard,) = hazards(Change("T", TABLE, "Remove", policy="Retain"))
+    (hazard,) = hazards(PlannedResourceChange("T", TABLE, "Remove", policy="Retain"))
 
-    assert hazard.level is Level.WARNING
+    assert hazard.level is HazardLevel.WARNING
     assert "without an owner" in hazard.why
 
 
 def test_a_replacement_is_found_in_either_of_its_two_fields() -> None:
-    by_field = hazards(Change("T", TABLE, "Modify", "True", properties=("KeySchema",)))
-    by_policy = hazards(Change("T", TABLE, "Modify", "", "ReplaceAndDelete"))
+    by_field = hazards(
+        PlannedResourceChange("T", TABLE, "Modify", "True", properties=("KeySchema",))
+    )
+    by_policy = hazards(PlannedResourceChange("T", TABLE, "Modify", "", "ReplaceAndDelete"))
 
     assert [hazard.kind for hazard in (*by_field, *by_policy)] == ["replacement", "replacement"]
-    assert by_field[0].level is Level.DANGER
+    assert by_field[0].level is HazardLevel.DANGER
     assert "KeySchema" in by_field[0].why
 
 
 def test_a_conditional_replacement_of_data_is_a_warning() -> None:
-    (hazard,) = hazards(Change("T", TABLE, "Modify", "Conditional"))
+    (hazard,) = hazards(PlannedResourceChange("T", TABLE, "Modify", "Conditional"))
 
-    assert hazard.level is Level.WARNING
+    assert hazard.level is HazardLevel.WARNING
 
 
 def test_an_addition_and_a_change_in_place_are_none() -> None:
-    assert hazards(Change("T", TABLE, "Add"), Change("U", TABLE, "Modify", "False")) == []
+    assert (
+        hazards(
+            PlannedResourceChange("T", TABLE, "Add"),
+            PlannedResourceChange("U", TABLE, "Modify", "False"),
+        )
+        == []
+    )
 
 
 def test_a_bucket_policy_holds_no_data() -> None:
-    (hazard,) = hazards(Change("P", "AWS::S3::BucketPolicy", "Remove"))
+    (hazard,) = hazards(PlannedResourceChange("P", "AWS::S3::BucketPolicy", "Remove"))
 
-    assert hazard.level is Level.WARNING
+    assert hazard.level is HazardLevel.WARNING
 
 
 def test_a_stuck_stack_is_shown_with_its_way_out() -> None:
     found = hazards_of([], {}, {"S": "ROLLBACK_COMPLETE", "T": "UPDATE_ROLLBACK_FAILED"}, FREE)
 
     assert [(hazard.level, hazard.stack) for hazard in found] == [
-        (Level.DANGER, "S"),
-        (Level.WARNING, "T"),
+        (HazardLevel.DANGER, "S"),
+        (HazardLevel.WARNING, "T"),
     ]
 
 
 def test_dangers_come_first() -> None:
-    found = hazards(Change("A", "AWS::SQS::QueuePolicy", "Remove"), Change("B", TABLE, "Remove"))
+    found = hazards(
+        PlannedResourceChange("A", "AWS::SQS::QueuePolicy", "Remove"),
+        PlannedResourceChange("B", TABLE, "Remove"),
+    )
 
-    assert [hazard.level for hazard in found] == [Level.DANGER, Level.WARNING]
+    assert [hazard.level for hazard in found] == [HazardLevel.DANGER, HazardLevel.WARNING]
 
 
 def test_a_cost_over_the_budget_is_a_warning_and_a_rise_a_note() -> None:
-    (over,) = hazards(cost=Cost(0, 200, 100, ()))
-    (rise,) = hazards(cost=Cost(10, 20, 100, ()))
+    (over,) = hazards(cost=IdleCostEstimate(0, 200, 100, ()))
+    (rise,) = hazards(cost=IdleCostEstimate(10, 20, 100, ()))
 
-    assert over.level is Level.WARNING
-    assert rise.level is Level.NOTE
-    assert hazards(cost=Cost(20, 20, 100, ())) == []
+    assert over.level is HazardLevel.WARNING
+    assert rise.level is HazardLevel.NOTE
+    assert hazards(cost=IdleCostEstimate(20, 20, 100, ())) == []
 
 
 # --- permissions -----------------------------------------------------------------------------------
@@ -135,23 +157,23 @@ def test_a_cost_over_the_budget_is_a_warning_and_a_rise_a_note() -> None:
 def test_one_more_action_is_a_broadening_and_one_less_is_none() -> None:
     old, new = policy(allow("s3:GetObject")), policy(allow(["s3:GetObject", "s3:PutObject"]))
 
-    assert broadened(old, new) == [("Policy", "allow s3:PutObject on arn:table")]
-    assert broadened(new, old) == []
+    assert broadened_permissions(old, new) == [("Policy", "allow s3:PutObject on arn:table")]
+    assert broadened_permissions(new, old) == []
 
 
 def test_the_same_permissions_written_otherwise_are_no_broadening() -> None:
     old = policy(allow(["a:B", "a:C"], ["x", "y"]))
     new = policy(allow("a:C", ["y", "x"]), allow("a:B", "x"), allow("a:B", "y"))
 
-    assert broadened(old, new) == []
+    assert broadened_permissions(old, new) == []
 
 
 def test_a_condition_or_a_denial_that_is_gone_is_a_broadening() -> None:
     condition = {"StringEquals": {"aws:SourceAccount": "1"}}
     deny = {"Effect": "Deny", "Action": "s3:*", "Resource": "*"}
 
-    assert broadened(policy(allow("a:B", Condition=condition)), policy(allow("a:B")))
-    ((_, words),) = broadened(policy(allow("a:B"), deny), policy(allow("a:B")))
+    assert broadened_permissions(policy(allow("a:B", Condition=condition)), policy(allow("a:B")))
+    ((_, words),) = broadened_permissions(policy(allow("a:B"), deny), policy(allow("a:B")))
     assert words.startswith("no longer denies")
 
 
@@ -179,7 +201,7 @@ def test_doors_beside_policies_count_too() -> None:
         }
     }
 
-    words = dict(broadened({}, group))
+    words = dict(broadened_permissions({}, group))
 
     assert "22-22 in from 0.0.0.0/0" in words["G"]
     assert "to * from anybody there" in words["P"]
@@ -236,9 +258,9 @@ templates = st.fixed_dictionaries(
 def test_whatever_a_template_holds_it_is_judged_and_nothing_broadens_itself(
     old: dict[str, Any], new: dict[str, Any]
 ) -> None:
-    assert broadened(old, old) == []
-    assert isinstance(broadened(old, new), list)
-    assert standing_usd(new)[0] >= 0
+    assert broadened_permissions(old, old) == []
+    assert isinstance(broadened_permissions(old, new), list)
+    assert idle_cost_usd(new)[0] >= 0
 
 
 # --- cost ------------------------------------------------------------------------------------------
@@ -262,13 +284,15 @@ def test_what_stands_still_is_priced_and_what_costs_by_use_is_named() -> None:
         }
     }
 
-    usd, by_use = standing_usd(template)
+    usd, by_use = idle_cost_usd(template)
 
     fargate = 2 * 730 * (0.04048 + 2 * 0.004445)
     assert abs(usd - (32.85 + 2 * 10.95 + fargate)) < 0.01
     assert by_use == {TABLE}
     cost = cost_of({"S": ({}, template)}, 50.0)
-    assert msgspec.structs.replace(cost, parts=()) == Cost(0.0, round(usd, 2), 50.0, (TABLE,))
+    assert msgspec.structs.replace(cost, parts=()) == IdleCostEstimate(
+        0.0, round(usd, 2), 50.0, (TABLE,)
+    )
 
 
 def test_the_bill_lists_its_parts_and_what_a_pause_leaves_of_them() -> None:
@@ -298,42 +322,52 @@ def test_the_bill_lists_its_parts_and_what_a_pause_leaves_of_them() -> None:
 def test_a_plan_from_before_the_bill_had_parts_keeps_its_digest() -> None:
     old = b'{"before_usd":0.0,"after_usd":1.0,"budget_usd":2.0,"by_use":[]}'
 
-    assert msgspec.json.encode(msgspec.json.decode(old, type=Cost)) == old
+    assert msgspec.json.encode(msgspec.json.decode(old, type=IdleCostEstimate)) == old
 
 
 # --- the digest ------------------------------------------------------------------------------------
 
 
-def a_plan(**changes: object) -> Plan:
-    stack = StackPlan("S", new=False, changes=(Change("T", TABLE, "Remove"),))
-    plan = Plan("dev", "AWS", "aa", (stack,), tuple(hazards(*stack.changes)), FREE)
+def a_plan(**changes: object) -> DeployPlan:
+    stack = StackPlan("S", new=False, changes=(PlannedResourceChange("T", TABLE, "Remove"),))
+    plan = DeployPlan("dev", "AWS", "aa", (stack,), tuple(hazards(*stack.changes)), FREE)
     return msgspec.structs.replace(plan, **changes)
 
 
 def test_the_digest_is_the_same_for_the_same_and_another_for_anything_else() -> None:
-    assert digest(a_plan()) == digest(a_plan())
+    assert deploy_plan_digest(a_plan()) == deploy_plan_digest(a_plan())
     assert (
-        len({digest(a_plan(**{name: "x"})) for name in ("environment", "target", "assembly")}) == 3
+        len(
+            {
+                deploy_plan_digest(a_plan(**{name: "x"}))
+                for name in ("environment", "target", "assembly")
+            }
+        )
+        == 3
     )
-    assert digest(a_plan(stacks=())) != digest(a_plan())
+    assert deploy_plan_digest(a_plan(stacks=())) != deploy_plan_digest(a_plan())
 
 
 def test_the_digest_is_the_same_after_the_plan_lay_on_disk() -> None:
-    plan = a_plan(cost=Cost(0, 0, 400, ()))
+    plan = a_plan(cost=IdleCostEstimate(0, 0, 400, ()))
 
-    assert digest(msgspec.json.decode(msgspec.json.encode(plan), type=Plan)) == digest(plan)
+    assert deploy_plan_digest(
+        msgspec.json.decode(msgspec.json.encode(plan), type=DeployPlan)
+    ) == deploy_plan_digest(plan)
 
 
 def test_a_plan_is_told_with_its_hazards_and_its_digest() -> None:
-    text = "\n".join(plan_lines(a_plan(), digest(a_plan())))
+    text = "\n".join(plan_lines(a_plan(), deploy_plan_digest(a_plan())))
 
     assert "- AWS::DynamoDB::Table T" in text
     assert "✖ danger" in text
-    assert digest(a_plan()) in text
+    assert deploy_plan_digest(a_plan()) in text
 
 
 def test_who_asks_for_agents_of_bedrock_reads_that_he_gets_none() -> None:
-    plan = Plan("dev", "", "", (), settings_in_vain(Owner(bedrock_agents=True)), FREE)
+    plan = DeployPlan(
+        "dev", "", "", (), ineffective_settings(AccountSettings(bedrock_agents=True)), FREE
+    )
 
     assert "bedrock_agents has no effect" in "\n".join(plan_lines(plan, "0" * 64))
-    assert settings_in_vain(Owner()) == ()
+    assert ineffective_settings(AccountSettings()) == ()

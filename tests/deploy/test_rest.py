@@ -8,17 +8,23 @@ from hypothesis import strategies as st
 
 from infra.app import synthesise
 from infra.deploy.assembly import stacks_of, template_of
-from infra.deploy.cost import parts_of
-from infra.deploy.pause_plan import Rest, pause_steps, rest_of, without_gateways, workloads_of
-from infra.environments import Owner, environment
+from infra.deploy.cost import cost_breakdown
+from infra.deploy.pause_plan import (
+    PauseState,
+    pause_state_of,
+    pause_steps,
+    without_gateways,
+    workloads_of,
+)
+from infra.environments import AccountSettings, load_environment
 
-DEV = {"dev": Owner(account="111122223333", region="us-west-2", repository="example/it")}
+DEV = {"dev": AccountSettings(account="111122223333", region="us-west-2", repository="example/it")}
 
 
 @pytest.fixture(scope="module")
 def templates(tmp_path_factory: pytest.TempPathFactory) -> dict[str, dict[str, Any]]:
     """Of ``dev``, by stack."""
-    assembly = synthesise(environment("dev", DEV), "b1", tmp_path_factory.mktemp("dev"))
+    assembly = synthesise(load_environment("dev", DEV), "b1", tmp_path_factory.mktemp("dev"))
     return {stack.name: template_of(stack) for stack in stacks_of(assembly)}
 
 
@@ -40,8 +46,8 @@ def test_a_paused_dev_costs_less_than_forty_dollars_beside_its_optional_search(
 ) -> None:
     swarm = [template for name, template in templates.items() if not name.endswith("-Bedrock")]
 
-    assert sum(part.usd for part in parts_of(swarm)) > 100
-    assert 0 < sum(part.paused_usd for part in parts_of(swarm)) < 40
+    assert sum(part.usd for part in cost_breakdown(swarm)) > 100
+    assert 0 < sum(part.paused_usd for part in cost_breakdown(swarm)) < 40
 
 
 def test_only_gateways_and_the_routes_to_them_leave_the_net(
@@ -59,13 +65,13 @@ def test_only_gateways_and_the_routes_to_them_leave_the_net(
 def test_an_actuator_that_a_person_stopped_is_no_pause() -> None:
     awake = {"ic-dev-engine": 1, "ic-dev-actuator": 1, "ic-dev-bus-1": 1}
 
-    assert rest_of(awake) is Rest.NONE
-    assert rest_of({**awake, "ic-dev-actuator": 0}) is Rest.NONE
-    assert rest_of({**awake, "ic-dev-engine": 0}) is Rest.HALF
-    assert rest_of(dict.fromkeys(awake, 0)) is Rest.WHOLE
-    assert rest_of({}) is Rest.NONE, "where nothing is deployed, nothing rests"
+    assert pause_state_of(awake) is PauseState.NONE
+    assert pause_state_of({**awake, "ic-dev-actuator": 0}) is PauseState.NONE
+    assert pause_state_of({**awake, "ic-dev-engine": 0}) is PauseState.HALF
+    assert pause_state_of(dict.fromkeys(awake, 0)) is PauseState.WHOLE
+    assert pause_state_of({}) is PauseState.NONE, "where nothing is deployed, nothing rests"
 
 
 @given(st.dictionaries(st.text(max_size=4), st.integers(0, 2), min_size=1))
 def test_paused_means_that_no_task_is_wanted(wanted: dict[str, int]) -> None:
-    assert (rest_of(wanted) is Rest.WHOLE) == (not any(wanted.values()))
+    assert (pause_state_of(wanted) is PauseState.WHOLE) == (not any(wanted.values()))

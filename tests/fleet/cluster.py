@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from engine.core.process.parent_watch import dying_with
+from engine.core.process.parent_watch import die_with_parent_hook
 from tests.fleet.commands import by_hand
 from tests.processes import naming, read
 from tests.until import Patience
@@ -145,7 +145,7 @@ def _started(folder: Path, root: Path) -> Iterator[Cluster]:
             stdout=said,
             stderr=said,
             env=os.environ | {"ROOT": str(root), "TOLD": str(told), "IMAGES": images},
-            preexec_fn=dying_with(os.getpid()),
+            preexec_fn=die_with_parent_hook(os.getpid()),
         )
         try:
             by_hand(

@@ -7,7 +7,7 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from engine.core.process.parent_watch import dying_with
+from engine.core.process.parent_watch import die_with_parent_hook
 from tests.fleet.cluster import Cluster, Thing, container, readiness, workload
 from tests.fleet.commands import by_hand, command, environment
 from tests.until import Patience
@@ -92,7 +92,7 @@ class ClusterShop:
                     stdin=subprocess.PIPE,
                     stdout=said,
                     stderr=said,
-                    preexec_fn=dying_with(os.getpid()),
+                    preexec_fn=die_with_parent_hook(os.getpid()),
                 )
             )
 

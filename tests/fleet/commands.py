@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from tests.processes import alive, descendants, naming
 from tests.until import Patience
 
@@ -53,7 +53,7 @@ class Up:
             " and its swarm in ", 300 if program else 60
         )  # It may fetch what the shop needs.
         line = next(line for line in self.said if " and its swarm in " in line)
-        self.paths = RunPaths(Path(line.rsplit(" ", 1)[1]))
+        self.paths = DataPaths(Path(line.rsplit(" ", 1)[1]))
 
     @property
     def said(self) -> list[str]:

@@ -10,7 +10,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from engine.core.process.parent_watch import dying_with
+from engine.core.process.parent_watch import die_with_parent_hook
 from tests.fleet.commands import by_hand, environment
 from tests.fleet.own_fleet import CONTROL, free_ports
 
@@ -91,7 +91,7 @@ class ConnectedFleet:
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
-            preexec_fn=dying_with(os.getpid()),
+            preexec_fn=die_with_parent_hook(os.getpid()),
         )
         by_hand(lambda: self.pids().keys() == programs.keys(), 20, "the services do not start")
 

@@ -6,26 +6,33 @@ from pathlib import Path
 
 from engine.consensus.cluster.fleet_manifest import ServiceStatus
 from engine.core.clock import SystemClock
-from engine.core.interfaces import ActionKey, Report
-from engine.core.types import Action, Deploy, Generation, RestartService, RollBack, ServiceName
+from engine.core.interfaces import ActionKey, ExecutorReport
+from engine.core.types import (
+    Action,
+    InstanceId,
+    RedeployRelease,
+    RestartService,
+    RollBack,
+    ServiceName,
+)
 from engine.remediation.actuator.local_executor import LocalExecutor
-from engine.remediation.actuator.parameter_executor import Turner
+from engine.remediation.actuator.parameter_executor import ParameterExecutor
 from engine.remediation.resources.bindings import LocalBinding
-from engine.remediation.resources.executor_store import Memory
-from engine.remediation.resources.reader import Reader
-from engine.remediation.resources.settling import Settling
+from engine.remediation.resources.executor_store import ExecutorStore
+from engine.remediation.resources.reader import ServiceStateReader
+from engine.remediation.resources.settling import SettlingPolicy
 
 
 class Hands:
     """What the actuator's process has."""
 
-    def __init__(self, bindings: Mapping[str, LocalBinding], memory: Memory) -> None:
+    def __init__(self, bindings: Mapping[str, LocalBinding], memory: ExecutorStore) -> None:
         clock = SystemClock()
         self.memory = memory
-        self.reader = Reader(bindings, memory, clock)
-        patience = Settling(stays_s=0.5, within_s=5.0, failed_s=1.0, look_every_s=0.1)
+        self.reader = ServiceStateReader(bindings, memory, clock)
+        patience = SettlingPolicy(stays_s=0.5, within_s=5.0, failed_s=1.0, look_every_s=0.1)
         self.executor = LocalExecutor(bindings, self.reader, memory, clock, patience)
-        self.turner = Turner(bindings, self.reader, memory, clock)
+        self.turner = ParameterExecutor(bindings, self.reader, memory, clock)
         self._orders = 0
 
     async def status(self, service: str) -> ServiceStatus:
@@ -33,38 +40,38 @@ class Hands:
         assert status is not None, self.reader._why
         return status
 
-    async def run(self, service: str) -> Generation:
+    async def run(self, service: str) -> InstanceId:
         """The run that is live."""
         status = await self.status(service)
         assert status.alive, status
         assert status.generation is not None
         return status.generation
 
-    async def order(self, action: Action) -> Report:
+    async def order(self, action: Action) -> ExecutorReport:
         """Have ``action`` carried out by an order of its own."""
         self._orders += 1
         return await self.executor.perform(key(self._orders), action)
 
-    async def restart(self, service: str, run: Generation | None = None) -> Report:
+    async def restart(self, service: str, run: InstanceId | None = None) -> ExecutorReport:
         """Restart ``run``, or what is live."""
         status = await self.status(service)
         run = run or status.generation
         assert run is not None
         return await self.order(RestartService(ServiceName(service), run))
 
-    async def roll_back(self, service: str, release: str) -> Report:
+    async def roll_back(self, service: str, release: str) -> ExecutorReport:
         return await self.order(RollBack(ServiceName(service), await self.run(service), release))
 
-    async def roll_back_now(self, service: str, release: str) -> Report:
+    async def roll_back_now(self, service: str, release: str) -> ExecutorReport:
         """The same where what is live does not work."""
         run = (await self.status(service)).generation
         assert run is not None
         return await self.order(RollBack(ServiceName(service), run, release))
 
-    async def undo(self, service: str, release: str) -> Report:
+    async def undo(self, service: str, release: str) -> ExecutorReport:
         """Undo the newest order, which has left ``release``."""
         undone = key(self._orders, undo=True)
-        return await self.executor.perform(undone, Deploy(ServiceName(service), release))
+        return await self.executor.perform(undone, RedeployRelease(ServiceName(service), release))
 
 
 def key(number: int, *, undo: bool = False) -> ActionKey:
@@ -75,5 +82,5 @@ def key(number: int, *, undo: bool = False) -> ActionKey:
 @contextmanager
 def hands_on(folder: Path, bindings: Mapping[str, LocalBinding]) -> Iterator[Hands]:
     """Hands that remember in ``folder``."""
-    with closing(Memory(folder / "hands.sqlite")) as memory:
+    with closing(ExecutorStore(folder / "hands.sqlite")) as memory:
         yield Hands(bindings, memory)

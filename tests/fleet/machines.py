@@ -14,11 +14,11 @@ from pathlib import Path
 
 from engine.consensus.bus.nats import NatsBus
 from engine.consensus.bus.nkey import BusKey
-from engine.consensus.cluster.bootstrap import swarm_of
+from engine.consensus.cluster.bootstrap import agent_roster
 from engine.consensus.ledger.sqlite import LedgerDamaged, open_ledger
 from engine.core.codec import decode
-from engine.core.paths import RunPaths
-from engine.core.process.parent_watch import dying_with
+from engine.core.paths import DataPaths
+from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.types import IncidentKey, Signed, Submission
 from engine.stream.commands import Operator
 from infra.staging import stage_image
@@ -38,7 +38,7 @@ name = "orders"
 kind = "http"
 release = "orders:1"
 """
-AGENTS = tuple(str(agent) for agent, _ in swarm_of(5))
+AGENTS = tuple(str(agent) for agent, _ in agent_roster(5))
 BUSES = ("bus-1", "bus-2", "bus-3")
 CLIENTS, SERVERS, DOOR = 4222, 6222, 4230
 
@@ -62,9 +62,9 @@ class Machines:
         place = ("engine", "actuator", *AGENTS, *BUSES).index(name) + 1
         return f"127.{100 + os.getpid() % 100}.{os.getpid() // 100 % 250}.{place}"
 
-    def paths(self, name: str) -> RunPaths:
+    def paths(self, name: str) -> DataPaths:
         """The run as the process ``name`` sees it."""
-        return RunPaths(self.shared, self.private(name))
+        return DataPaths(self.shared, self.private(name))
 
     def private(self, name: str) -> Path:
         folder = self.folder / ("bus" if name in BUSES else name)
@@ -83,7 +83,7 @@ class Machines:
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
-                preexec_fn=dying_with(os.getpid()),
+                preexec_fn=die_with_parent_hook(os.getpid()),
             )
 
     def _words(self, name: str) -> list[str]:

@@ -17,9 +17,9 @@ from socket import create_server
 
 import aiohttp
 
-from engine.core.paths import RunPaths
-from engine.core.process.parent_watch import dying_with
-from lab.evaluation.ground_truth import Said, read_lines
+from engine.core.paths import DataPaths
+from engine.core.process.parent_watch import die_with_parent_hook
+from lab.evaluation.ground_truth import ReportedResult, read_lines
 from tests.fleet.commands import by_hand, command, environment
 
 AGENTS = 5
@@ -149,7 +149,7 @@ class OwnFleet:
         self.front, self.pricing, self.stock = range(
             self.doors + AGENTS + 1, self.doors + AGENTS + 4
         )
-        self.paths = RunPaths(folder / "run")
+        self.paths = DataPaths(folder / "run")
         self.socket = folder / "supervisor.sock"
         self._processes: list[subprocess.Popen[bytes]] = []
         for name, text in {"telling": TELLING, "front": FRONT, "pricing": PRICING}.items():
@@ -219,7 +219,7 @@ class OwnFleet:
                     stdin=subprocess.PIPE,
                     stdout=said,
                     stderr=said,
-                    preexec_fn=dying_with(os.getpid()),
+                    preexec_fn=die_with_parent_hook(os.getpid()),
                 )
             )
 
@@ -267,7 +267,7 @@ class OwnFleet:
         """What the offline verifier says of the run's ledger."""
         return self._said_by("verify", str(self.paths.engine_ledger))
 
-    def replay(self) -> Said:
+    def replay(self) -> ReportedResult:
         """What the run's recording shows to whoever evaluates it."""
         recording, results = self.folder / "recording", self.folder / "results.jsonl"
         self._said_by("record", str(recording), "--run-dir", str(self.paths.root))

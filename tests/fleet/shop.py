@@ -12,21 +12,21 @@ from pathlib import Path
 import msgspec
 
 from chaos.fleet.fault_requests import (
-    AskIntegrity,
-    AskState,
     FaultSocketClient,
-    UndoAll,
+    FleetStateQuery,
+    OrderIntegrityQuery,
+    UndoAllFaults,
 )
 from chaos.fleet.load import LoadSecond
-from chaos.fleet.order_integrity import Integrity
+from chaos.fleet.order_integrity import OrderIntegrity
 from engine.consensus.cluster.fleet_manifest import (
     Endpoints,
     FleetStatus,
     ServiceStatus,
     read_endpoints,
 )
-from engine.core.paths import RunPaths
-from engine.core.types import Generation
+from engine.core.paths import DataPaths
+from engine.core.types import InstanceId
 from engine.remediation.actuator.fleet_executor import FleetExecutor
 from tests.processes import descendants
 from tests.until import Patience
@@ -38,7 +38,7 @@ UP_WITHIN_S = 40.0
 
 class RunningShop:
     def __init__(self, folder: Path) -> None:
-        self.paths = RunPaths(folder).make()
+        self.paths = DataPaths(folder).make()
         shutil.copyfile(MANIFEST, self.paths.manifest)
         # A killed orchestrator could not take its word back.
         self.paths.endpoints.unlink(missing_ok=True)
@@ -83,19 +83,19 @@ class RunningShop:
         status = msgspec.json.decode(self.page(self.endpoints.status), type=FleetStatus)
         return next(found for found in status.services if found.name == service)
 
-    def generation(self, service: str) -> Generation:
+    def generation(self, service: str) -> InstanceId:
         generation = self.status(service).generation
         assert generation is not None
         return generation
 
-    async def integrity(self) -> Integrity:
-        answer = await self.door.say(AskIntegrity())
+    async def integrity(self) -> OrderIntegrity:
+        answer = await self.door.say(OrderIntegrityQuery())
         assert answer.integrity is not None
         return answer.integrity
 
     async def interventions(self) -> list[tuple[str, str]]:
         """What the fleet's own responders have done, and to whom."""
-        done = (await self.door.say(AskState())).interventions
+        done = (await self.door.say(FleetStateQuery())).interventions
         return [(step.action, step.service) for step in done]
 
     def load_log(self) -> list[LoadSecond]:
@@ -106,7 +106,7 @@ class RunningShop:
         return sum(second.bad for second in self.load_log())
 
     async def mend(self) -> None:
-        await self.door.say(UndoAll())
+        await self.door.say(UndoAllFaults())
 
     def members(self) -> set[int]:
         return {self.process.pid} | descendants(self.process.pid)

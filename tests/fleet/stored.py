@@ -10,8 +10,8 @@ import tarfile
 import urllib.request
 from pathlib import Path
 
-from engine.core.paths import RunPaths
-from engine.core.process.parent_watch import dying_with
+from engine.core.paths import DataPaths
+from engine.core.process.parent_watch import die_with_parent_hook
 from tests.fleet.commands import ROOT, by_hand, environment
 from tests.fleet.own_fleet import free_ports
 
@@ -73,7 +73,7 @@ class GoingOn:
         """Start it with its settings, or as ``words`` say."""
         self.folder = stored
         self._program = program
-        self.paths = RunPaths(stored / run_dir)
+        self.paths = DataPaths(stored / run_dir)
         root = str(self.paths.root)
         if not words:
             settings = stored / "mine.toml"
@@ -94,7 +94,7 @@ class GoingOn:
                 stdin=subprocess.PIPE,
                 stdout=said,
                 stderr=said,
-                preexec_fn=dying_with(os.getpid()),
+                preexec_fn=die_with_parent_hook(os.getpid()),
             )
 
     @property

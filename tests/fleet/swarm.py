@@ -10,14 +10,14 @@ from engine.consensus.bus import server
 from engine.consensus.bus.nats import NatsBus
 from engine.consensus.client import Submitter
 from engine.consensus.cluster.catalogues import NEWEST
-from engine.consensus.cluster.genesis import Genesis, Member
+from engine.consensus.cluster.genesis import AgentMember, Genesis
 from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.runtime import ReplicaRuntime
 from engine.core.clock import SystemClock
 from engine.core.codec import NO_DIGEST
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, Ed25519Verifier
-from engine.core.types import AgentId, AuthorId, Entry, Role, TraceEvent
+from engine.core.types import AgentId, AgentRole, AuthorId, LedgerEntry, TraceEvent
 
 OPERATOR = AuthorId("operator")
 
@@ -26,14 +26,15 @@ class Swarm:
     """The parts of a swarm; agents are started and stopped one by one."""
 
     def __init__(self, folder: Path, n: int = 5, f: int = 1) -> None:
-        self.paths = RunPaths(folder / "run").make()
+        self.paths = DataPaths(folder / "run").make()
         self.clock = SystemClock()
         self.verifier = Ed25519Verifier()
         self.ids = tuple(AgentId(AuthorId(f"agent-{place}")) for place in range(n))
         self.signers = {agent: Ed25519Signer.generate() for agent in self.ids}
         self.operator = Ed25519Signer.generate()
         members = tuple(
-            Member(agent, Role.DETECTION, self.signers[agent].public_key) for agent in self.ids
+            AgentMember(agent, AgentRole.DETECTION, self.signers[agent].public_key)
+            for agent in self.ids
         )
         self.genesis = Genesis(
             name="swarm", nonce=bytes(32), epoch=0, n=n, f=f, agents=members,
@@ -44,7 +45,7 @@ class Swarm:
         self.bus_server = server.prepare(self.paths, self.ids)
         self.runtimes: dict[AgentId, ReplicaRuntime] = {}
         self.stores: dict[AgentId, SqliteLedger] = {}
-        self.executed: dict[AgentId, list[Entry]] = {agent: [] for agent in self.ids}
+        self.executed: dict[AgentId, list[LedgerEntry]] = {agent: [] for agent in self.ids}
         self.trace: list[TraceEvent] = []
         self._tasks: dict[AgentId, asyncio.Task[None]] = {}
         self._buses: dict[str, NatsBus] = {}

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from engine.core.codec import Malformed
-from engine.notify.ask_subprocess import Asking
+from engine.notify.ask_subprocess import AskRunner
 from tests.unit.incidents.postmortem.clerk import mended, write_down
 
 pytestmark = pytest.mark.fleet
@@ -16,7 +16,7 @@ async def test_a_question_is_answered_by_the_command(tmp_path: Path) -> None:
     (tmp_path / "run" / "engine").mkdir(parents=True)
     write_down(mended(), tmp_path / "run" / "engine")
     own = {"XDG_CACHE_HOME": str(tmp_path), "SLACK_BOT_TOKEN": "xoxb-of-the-teller"}
-    asking = Asking(tmp_path / "run", {**os.environ, **own})
+    asking = AskRunner(tmp_path / "run", {**os.environ, **own})
 
     reply = await asking("--payments crashed?")
 

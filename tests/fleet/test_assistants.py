@@ -12,15 +12,15 @@ from mcp import Client, StdioServerParameters
 from mcp.client.stdio import stdio_client
 
 from engine.core.process.supervisor import end
-from engine.llm.mcp.external_tools import ask_all
-from engine.llm.mcp.settings import Case, ForeignServer
+from engine.llm.mcp.external_tools import call_configured_tools
+from engine.llm.mcp.settings import ExternalMcpServerConfig, ToolCallContext
 from main import VERSION
 from tests.unit.incidents.postmortem.clerk import mended, write_down
 
 pytestmark = pytest.mark.fleet
 ROOT = Path(__file__).resolve().parents[2]
 FOREIGN = (sys.executable, str(Path(__file__).with_name("foreign_server.py")))
-CASE = Case("shop/payments#7", "payments", "crash", "payments crash", 1_000, 2_000)
+CASE = ToolCallContext("shop/payments#7", "payments", "crash", "payments crash", 1_000, 2_000)
 
 
 async def test_an_assistant_reads_everything_and_gets_commands_to_show(
@@ -89,7 +89,9 @@ async def test_a_server_behind_a_url_is_asked_the_same_way(tmp_path: Path) -> No
     calls = tmp_path / "calls"
     async with by_http(calls) as url:
         tools = {"query_logs": {"service": "{service}", "since_ms": 5}}
-        (logs,) = await ask_all({"cluster": ForeignServer(tools, url=url)}, CASE)
+        (logs,) = await call_configured_tools(
+            {"cluster": ExternalMcpServerConfig(tools, url=url)}, CASE
+        )
 
     assert logs.why_not == ""
     assert len(logs.lines) == 3
@@ -101,7 +103,7 @@ async def test_only_listed_tools_are_called_and_their_words_stay_data(
 ) -> None:
     monkeypatch.setenv("REPAIR_TOKEN", "secret")
     calls = tmp_path / "calls"
-    server = ForeignServer(
+    server = ExternalMcpServerConfig(
         command=(*FOREIGN, str(calls)),
         tools={
             "query_logs": {"service": "{service}", "since_ms": "{since_ms}", "limit": 5},
@@ -110,7 +112,7 @@ async def test_only_listed_tools_are_called_and_their_words_stay_data(
         },
     )
 
-    logs, fails, gone = await ask_all({"cluster": server}, CASE)
+    logs, fails, gone = await call_configured_tools({"cluster": server}, CASE)
 
     assert calls.read_text() == "query_logs payments 1000 5\n"
     head, *quoted = logs.fenced.splitlines()

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.server.data_dir.contents import uses
+from engine.server.data_dir.contents import usage_by_file
 from engine.server.data_dir.snapshot import files_below
 from tests.fleet.commands import by_hand
 from tests.fleet.stored import FORMATS, GoingOn, run, unpacked
@@ -41,7 +41,7 @@ def test_a_restored_run_goes_on_and_ends_the_incident_that_was_open(
     by_hand(lambda: is_open(lost), 40, lost.story)
 
     said = run(stored, "backup", "--run-dir", str(lost.paths.root), str(backup))
-    found = uses(files_below(lost.paths.root))
+    found = usage_by_file(files_below(lost.paths.root))
     # What is decided from here on is lost.
     lost.page("resolved")
     by_hand(lambda: not is_open(lost), 60, lost.story)

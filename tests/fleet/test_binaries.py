@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.doctor import Status, examine
+from engine.cli.doctor import DoctorStatus, examine
 from engine.core.process import server_binaries
 
 REPOSITORY = Path(__file__).resolve().parents[2]
@@ -14,7 +14,7 @@ pytestmark = pytest.mark.fleet
 
 
 def test_doctor_finds_nothing_missing() -> None:
-    missing = [finding for finding in examine() if finding.status is Status.MISSING]
+    missing = [finding for finding in examine() if finding.status is DoctorStatus.MISSING]
 
     assert missing == []
 
@@ -33,7 +33,7 @@ def test_doctor_exits_0_when_nothing_is_missing() -> None:
 
 
 def test_newest_postgres_is_chosen() -> None:
-    folder = server_binaries.postgres_folder()
+    folder = server_binaries.postgres_bin_directory()
 
     assert folder is not None
     version = subprocess.run(

@@ -13,14 +13,14 @@ import pytest
 
 import main
 from engine.core.clock import SystemClock
-from engine.core.paths import RunPaths
-from engine.incidents.ask import external_context as others
-from engine.incidents.ask.flow import answers
-from engine.llm.budget import Accounts
-from engine.llm.model_selection import models_in, offers_of
+from engine.core.paths import DataPaths
+from engine.incidents.ask import external_context
+from engine.incidents.ask.flow import generate_answers
+from engine.llm.budget import LlmCostStore
+from engine.llm.model_selection import create_model_clients, priced_models
 from engine.llm.request_socket import serve_requests
-from engine.llm.router import Writer
-from engine.llm.settings import Models, Most
+from engine.llm.router import LlmRouter
+from engine.llm.settings import LlmBudget, LlmConfig
 from tests.court import SHOP
 from tests.model_server import EVIDENCE, ModelServer, answer, open_model_server
 from tests.unit.incidents.postmortem.clerk import mended, write_down
@@ -54,14 +54,14 @@ def quoting(prompt: str) -> Mapping[str, object]:
 
 
 @asynccontextmanager
-async def a_scribe(paths: RunPaths, server: ModelServer) -> AsyncGenerator[None]:
+async def a_scribe(paths: DataPaths, server: ModelServer) -> AsyncGenerator[None]:
     """A scribe at the run's door."""
     paths.make_private(paths.scribe_socket.parent)
-    models = Models(url=server.url)
-    with closing(Accounts(paths.root / "accounts.sqlite")) as accounts:
+    models = LlmConfig(url=server.url)
+    with closing(LlmCostStore(paths.root / "accounts.sqlite")) as accounts:
         async with aiohttp.ClientSession() as session:
-            offers, _ = await offers_of(models, models_in(models, session))
-            writer = Writer(offers, Most(), accounts, SystemClock(), random.Random(1))
+            offers, _ = await priced_models(models, create_model_clients(models, session))
+            writer = LlmRouter(offers, LlmBudget(), accounts, SystemClock(), random.Random(1))
             async with serve_requests(paths.scribe_socket, writer.write):
                 yield
 
@@ -71,8 +71,10 @@ async def test_tools_are_asked_after_our_own_words_and_their_answer_opens(
 ) -> None:
     for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
         monkeypatch.setenv(name, str(tmp_path / name))
-    monkeypatch.setattr(others, "WITHIN_S", 60.0)  # A busy machine takes its time to start one.
-    paths, calls = RunPaths(tmp_path / "run"), tmp_path / "calls"
+    monkeypatch.setattr(
+        external_context, "TOOL_TIMEOUT_S", 60.0
+    )  # A busy machine takes its time to start one.
+    paths, calls = DataPaths(tmp_path / "run"), tmp_path / "calls"
     paths.engine.mkdir(parents=True)
     write_down(mended(), paths.engine)
     paths.manifest.write_text(SHOP.read_text())
@@ -81,7 +83,7 @@ async def test_tools_are_asked_after_our_own_words_and_their_answer_opens(
 
     async with open_model_server() as server, a_scribe(paths, server):
         server.writer = quoting
-        said = answers(paths.root, "why did payments fail?", 100)
+        said = generate_answers(paths.root, "why did payments fail?", 100)
         ours = await asyncio.to_thread(next, said)
         assert "payments crashed" in ours
         assert not calls.exists()

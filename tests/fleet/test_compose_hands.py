@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.core.types import Adjust, Knob, OutcomeKind, ServiceName
+from engine.core.types import OutcomeKind, RuntimeParameterKind, ServiceName, SetParameter
 from engine.remediation.resources.bindings import Compose
 from tests.fleet.docker_machine import (
     DockerMachine,
@@ -139,18 +139,22 @@ async def test_a_flooded_service_gets_one_more_container_and_loses_it_again(owne
     bindings = {"api": Compose("shop", "api", 2), "db": Compose("shop", "db", 2)}
     with hands_on(owner.folder, bindings) as hands:
         run = await hands.run("api")
-        more = Adjust(ServiceName("api"), Knob.REPLICAS, "1", "2", lapses_s=20)
+        more = SetParameter(
+            ServiceName("api"), RuntimeParameterKind.REPLICAS, "1", "2", lapses_s=20
+        )
 
         done = await hands.turner.perform(key(1), more)
-        dial = (await hands.status("api")).dial(Knob.REPLICAS)
+        dial = (await hands.status("api")).dial(RuntimeParameterKind.REPLICAS)
         assert (done.outcome, dial and dial.now) == (OutcomeKind.DONE, "2"), done
         assert await hands.run("api") == run
 
-        fewer = Adjust(ServiceName("api"), Knob.REPLICAS, "2", "1")
+        fewer = SetParameter(ServiceName("api"), RuntimeParameterKind.REPLICAS, "2", "1")
         assert (await hands.turner.perform(key(1, undo=True), fewer)).outcome is OutcomeKind.DONE
         assert await hands.run("api") == run
         assert "Recreate" not in owner.up()
 
-        alone = Adjust(ServiceName("db"), Knob.REPLICAS, "1", "2", lapses_s=20)
+        alone = SetParameter(
+            ServiceName("db"), RuntimeParameterKind.REPLICAS, "1", "2", lapses_s=20
+        )
         refused = await hands.turner.perform(key(2), alone)
         assert refused.reason.startswith("a second container cannot have the name shop-db")

@@ -8,16 +8,20 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.operator_client import Asking
-from engine.cli.submit import have_ordered
+from engine.cli.operator_client import OperatorClient
+from engine.cli.submit import submit_and_wait
 from engine.config.loader import read_settings
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.ledger.replay import Replay
-from engine.consensus.state_machine import Council, Incident, IncidentStatus
-from engine.core.paths import RunPaths
+from engine.consensus.state_machine import (
+    IncidentLifecycleState,
+    IncidentStateMachine,
+    IncidentStatus,
+)
+from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Verifier
-from engine.core.types import Approved, CommandId
-from engine.incidents.replay import founding_beside, read_stamped
+from engine.core.types import CommandId, PlanApproved
+from engine.incidents.replay import read_bootstrap_files, read_stamped
 from tests.fleet.commands import by_hand, command, environment
 from tests.fleet.connected_fleet import PASSWORD, ConnectedFleet
 
@@ -67,7 +71,7 @@ def test_connect_finds_all_watches_and_mends_and_tells_no_password(fleet: Connec
 
         before = fleet.pids()
         # Its agents have seen it alive before it dies.
-        paths = RunPaths(fleet.folder / "state/incident-commander/mine")
+        paths = DataPaths(fleet.folder / "state/incident-commander/mine")
         by_hand(paths.engine_ledger.exists, 30, "no ledger")
         by_hand(lambda: _is_ready(fleet), 30, said.read_text())
         subprocess.run(["kill", "-9", str(before["OrderService"])], check=True)
@@ -126,27 +130,27 @@ def _said(fleet: ConnectedFleet, *words: str) -> str:
     return done.stdout
 
 
-def _asked(paths: RunPaths) -> Incident | None:
+def _asked(paths: DataPaths) -> IncidentLifecycleState | None:
     """The incident whose plan waits for a person."""
     genesis, entries = read_stamped(paths.engine_ledger)
-    rules, manifest, _ = founding_beside(paths.engine_ledger, genesis)
-    replay = Replay(Council(genesis, rules, manifest, Ed25519Verifier()))
+    rules, manifest, _ = read_bootstrap_files(paths.engine_ledger, genesis)
+    replay = Replay(IncidentStateMachine(genesis, rules, manifest, Ed25519Verifier()))
     for entry, _, _ in entries:
         replay.apply(entry)
     waits = IncidentStatus.AWAITING_APPROVAL
     return next((it for it in replay.council.open_incidents if it.status is waits), None)
 
 
-def _approve(paths: RunPaths) -> None:
+def _approve(paths: DataPaths) -> None:
     """What ``a`` does on a screen."""
     incident = _asked(paths)
     plan = incident.attempt.live.plan
 
-    def order(command: CommandId) -> Approved:
+    def order(command: CommandId) -> PlanApproved:
         digest = plan_digest(plan)
-        return Approved(command, incident.key, incident.version, digest, plan.not_after_ms)
+        return PlanApproved(command, incident.key, incident.version, digest, plan.not_after_ms)
 
-    asyncio.run(have_ordered(Asking(paths), order, 20))
+    asyncio.run(submit_and_wait(OperatorClient(paths), order, 20))
 
 
 def _is_ready(fleet: ConnectedFleet) -> bool:

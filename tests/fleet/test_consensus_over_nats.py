@@ -10,11 +10,11 @@ from structlog.testing import capture_logs
 
 from engine.consensus.bus.nats import NatsBus, read_credential
 from engine.consensus.client import Submitter
-from engine.consensus.evidence import BAD_NEW_VIEW, MOST_ORDERED_BYTES
+from engine.consensus.evidence import BAD_NEW_VIEW, MAX_EVIDENCE_BYTES
 from engine.consensus.ledger.follower import LedgerFollower
 from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.ledger.verify import verify_ledger
-from engine.core.types import CommandId, Convicted, Frozen
+from engine.core.types import AutomationFrozen, CommandId, EquivocationProven
 from tests.fleet.swarm import Swarm, swarm
 from tests.until import until
 
@@ -27,7 +27,10 @@ async def _order(submitter: Submitter, count: int) -> list[int]:
     """Have ``count`` submissions ordered, all at once; their sequence numbers."""
     async with asyncio.timeout(20):
         return await asyncio.gather(
-            *(submitter.submit([Frozen(CommandId(f"c{next(_names)}"))]) for _ in range(count))
+            *(
+                submitter.submit([AutomationFrozen(CommandId(f"c{next(_names)}"))])
+                for _ in range(count)
+            )
         )
 
 
@@ -107,7 +110,7 @@ async def test_the_longest_evidence_reaches_replicas_followers_and_who_was_away(
         following = asyncio.create_task((await _follower(made, store)).run())
         away = made.ids[-1]
         await made.stop(away)
-        evidence = Convicted(made.ids[0], BAD_NEW_VIEW, bytes(MOST_ORDERED_BYTES), b"")
+        evidence = EquivocationProven(made.ids[0], BAD_NEW_VIEW, bytes(MAX_EVIDENCE_BYTES), b"")
 
         async with asyncio.timeout(20):
             await asyncio.gather(*(submitter.submit([evidence]) for _ in range(3)))

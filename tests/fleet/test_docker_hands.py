@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from engine.core.lifecycle import State
+from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import OutcomeKind, RestartService, ServiceName
-from engine.remediation.orchestrators.observed_state import Unreadable
+from engine.remediation.orchestrators.observed_state import StateUnavailableError
 from engine.remediation.resources.bindings import Docker
-from engine.remediation.resources.sources import look_at
+from engine.remediation.resources.sources import read_service_state
 from tests.fleet.docker_machine import DockerMachine, docker_is_missing, docker_machine
 from tests.fleet.hands_on import Hands, hands_on, key
 from tests.until import until
@@ -137,14 +137,19 @@ async def test_a_stopped_container_is_no_fault_and_changes_are_told_at_once(
     try:
         await until(lambda: [it.name for it in hands.reader.status.services] == ["web", "stopped"])
         machine.run("docker", "stop", "stopped")
-        await until(lambda: _states(hands) == [State.STARTING, State.STOPPED], 9.0)
+        await until(
+            lambda: (
+                _states(hands) == [ProcessLifecycleState.STARTING, ProcessLifecycleState.STOPPED]
+            ),
+            9.0,
+        )
     finally:
         reading.cancel()
-    with pytest.raises(Unreadable, match="no container 'sidecar'; it has stopped, web"):
-        await look_at(Docker("sidecar"))
+    with pytest.raises(StateUnavailableError, match="no container 'sidecar'; it has stopped, web"):
+        await read_service_state(Docker("sidecar"))
 
 
-def _states(hands: Hands) -> list[State]:
+def _states(hands: Hands) -> list[ProcessLifecycleState]:
     return [it.life.state for it in hands.reader.status.services if it.life is not None]
 
 
@@ -164,6 +169,8 @@ async def test_a_daemon_that_does_not_answer_is_named_with_the_command_that_star
     machine: DockerMachine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("DOCKER_HOST", f"unix://{machine.folder}/nobody.sock")
-    with pytest.raises(Unreadable, match="Cannot connect to the Docker daemon") as caught:
-        await look_at(Docker("web"))
+    with pytest.raises(
+        StateUnavailableError, match="Cannot connect to the Docker daemon"
+    ) as caught:
+        await read_service_state(Docker("web"))
     assert caught.value.mend == "sudo systemctl start docker"

@@ -13,13 +13,13 @@ import pytest
 from prometheus_client import CollectorRegistry, Counter, Gauge, start_http_server
 
 from engine.core.clock import SystemClock
-from engine.core.net.access import Listen
+from engine.core.net.access import ListenConfig
 from engine.core.net.token import load_or_create_token
 from engine.telemetry.adapters.intake import Intake
-from engine.telemetry.adapters.listener import open_doors
-from engine.telemetry.adapters.prometheus_api import PrometheusQueries, Query, Server
+from engine.telemetry.adapters.listener import serve_ingest
+from engine.telemetry.adapters.prometheus_api import PrometheusConfig, PrometheusQueries, Query
 from engine.telemetry.prometheus import TextReader
-from engine.telemetry.records import Alert, Kind, Point
+from engine.telemetry.records import AlertRecord, MetricKind, MetricPoint
 from tests.until import until
 
 pytestmark = pytest.mark.fleet
@@ -138,7 +138,7 @@ async def test_a_real_prometheus_answers_and_a_real_alertmanager_pages(tmp_path:
     intake, clock = Intake(), SystemClock()
     shown = load_or_create_token(token)
     try:
-        async with open_doors(intake, shown, Listen(), clock) as (_, port):
+        async with serve_ingest(intake, shown, ListenConfig(), clock) as (_, port):
             hook = f"http://127.0.0.1:{port}/alertmanager"
             async with (
                 _alertmanager(tmp_path, hook, token) as manager,
@@ -154,12 +154,15 @@ async def test_a_real_prometheus_answers_and_a_real_alertmanager_pages(tmp_path:
 
 async def _asks(url: str, intake: Intake, clock: SystemClock) -> None:
     """Range queries bring every step once, in order, and a bad one an error with its reason."""
-    wanted = Query("queue", "queue_length"), Query("served", "served_total", kind=Kind.COUNTER)
-    queries = PrometheusQueries(Server(url, wanted, step_s=0.5), intake, clock)
-    points: list[Point] = []
+    wanted = (
+        Query("queue", "queue_length"),
+        Query("served", "served_total", kind=MetricKind.COUNTER),
+    )
+    queries = PrometheusQueries(PrometheusConfig(url, wanted, step_s=0.5), intake, clock)
+    points: list[MetricPoint] = []
 
     def enough() -> bool:
-        points.extend(record for record in intake.take() if isinstance(record, Point))
+        points.extend(record for record in intake.take() if isinstance(record, MetricPoint))
         return len({point.t for point in points}) >= 4
 
     task = asyncio.create_task(queries.run())
@@ -168,20 +171,22 @@ async def _asks(url: str, intake: Intake, clock: SystemClock) -> None:
     lengths = [p for p in points if p.metric.startswith("queue")]
     assert {p.value for p in lengths} == {3.0}
     assert lengths[0].metric.startswith('queue{instance="127.0.0.1:')
-    assert {(p.service, p.kind) for p in lengths} == {("orders", Kind.GAUGE)}
+    assert {(p.service, p.kind) for p in lengths} == {("orders", MetricKind.GAUGE)}
     times = [p.t for p in lengths]
     assert all(later - earlier == 0.5 for earlier, later in itertools.pairwise(times))
-    wrong = PrometheusQueries(Server(url, (Query("x", "no {promql"),), step_s=0.5), intake, clock)
+    wrong = PrometheusQueries(
+        PrometheusConfig(url, (Query("x", "no {promql"),), step_s=0.5), intake, clock
+    )
     async with aiohttp.ClientSession() as session:
         await wrong.ask(session, Query("x", "no {promql"))
     assert "parse error" in wrong.last_failure
 
 
 async def _is_paged(gauge: Gauge, intake: Intake) -> None:
-    alerts: list[Alert] = []
+    alerts: list[AlertRecord] = []
 
     def paged(firing: bool) -> bool:
-        alerts.extend(record for record in intake.take() if isinstance(record, Alert))
+        alerts.extend(record for record in intake.take() if isinstance(record, AlertRecord))
         return bool(alerts) and alerts[-1].firing is firing
 
     gauge.labels("mail").set(11)

@@ -8,9 +8,9 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from chaos.drill.fault_client import Rehearsal, RehearsalFailed
+from chaos.drill.fault_client import FaultRunnerClient, FaultRunnerFailed
 from chaos.faults.fault import KillService
-from chaos.fleet.fault_requests import AskState
+from chaos.fleet.fault_requests import FleetStateQuery
 from engine.consensus.cluster.fleet_manifest import ServiceStatus
 from tests.fleet.shop import RunningShop, eventually
 from tests.processes import alive, descendants
@@ -22,7 +22,7 @@ FAULT = KillService("payments")
 
 async def test_a_drill_breaks_proves_answers_and_undoes(shop: RunningShop) -> None:
     began_ns = time.monotonic_ns()
-    rehearsal = await Rehearsal.start(shop.paths, FAULT, 200)
+    rehearsal = await FaultRunnerClient.start(shop.paths, FAULT, 200)
 
     injected_ns, effect = await rehearsal.injected()
     present = await rehearsal.present()
@@ -41,7 +41,7 @@ async def test_a_drill_breaks_proves_answers_and_undoes(shop: RunningShop) -> No
 async def test_what_a_drill_is_about_is_not_to_be_read_from_its_processes(
     shop: RunningShop,
 ) -> None:
-    rehearsal = await Rehearsal.start(shop.paths, FAULT, 60_000)
+    rehearsal = await FaultRunnerClient.start(shop.paths, FAULT, 60_000)
     pids = {rehearsal.pid} | descendants(rehearsal.pid)
     assert len(pids) == 2
 
@@ -57,7 +57,7 @@ async def test_what_a_drill_is_about_is_not_to_be_read_from_its_processes(
 
 async def test_a_drill_that_is_over_before_its_onset_breaks_nothing(shop: RunningShop) -> None:
     before = shop.generation("payments")
-    rehearsal = await Rehearsal.start(shop.paths, FAULT, 60_000)
+    rehearsal = await FaultRunnerClient.start(shop.paths, FAULT, 60_000)
 
     assert await rehearsal.over() is None
 
@@ -66,14 +66,14 @@ async def test_a_drill_that_is_over_before_its_onset_breaks_nothing(shop: Runnin
 
 async def runs_of(shop: RunningShop) -> list[ServiceStatus]:
     """What runs, without the files that it has open: customers come and go."""
-    status = (await shop.door.say(AskState())).status
+    status = (await shop.door.say(FleetStateQuery())).status
     assert status is not None
     return [msgspec.structs.replace(service, uses=()) for service in status.services]
 
 
 async def test_a_quiet_drill_breaks_nothing(shop: RunningShop) -> None:
     before = await runs_of(shop)
-    rehearsal = await Rehearsal.start(shop.paths, None, 10)
+    rehearsal = await FaultRunnerClient.start(shop.paths, None, 10)
 
     assert await rehearsal.present() is None
     assert await rehearsal.over() is None
@@ -82,7 +82,7 @@ async def test_a_quiet_drill_breaks_nothing(shop: RunningShop) -> None:
 
 
 async def test_a_drill_is_undone_when_the_one_who_listens_goes_away(shop: RunningShop) -> None:
-    rehearsal = await Rehearsal.start(shop.paths, FAULT, 10)
+    rehearsal = await FaultRunnerClient.start(shop.paths, FAULT, 10)
     await rehearsal.injected()
 
     await rehearsal.abandon()
@@ -91,7 +91,7 @@ async def test_a_drill_is_undone_when_the_one_who_listens_goes_away(shop: Runnin
 
 
 async def test_a_fault_is_gone_two_seconds_after_the_runner_was_killed(shop: RunningShop) -> None:
-    rehearsal = await Rehearsal.start(shop.paths, FAULT, 10)
+    rehearsal = await FaultRunnerClient.start(shop.paths, FAULT, 10)
     await rehearsal.injected()
     watchdogs = descendants(rehearsal.pid)
     assert len(watchdogs) == 1
@@ -104,5 +104,5 @@ async def test_a_fault_is_gone_two_seconds_after_the_runner_was_killed(shop: Run
 
     await eventually(gone, deadline_s=10, every_s=0.02)
     assert time.monotonic() - killed_s < 2.0
-    with pytest.raises(RehearsalFailed):
+    with pytest.raises(FaultRunnerFailed):
         await rehearsal.present()

@@ -16,7 +16,7 @@ import msgspec
 import pytest
 
 from chaos.drill.measurement import RunRecord
-from engine.cli.verify import Failed, verify
+from engine.cli.verify import VerificationFailed, verify
 from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.commit_certificate import Seal
@@ -24,7 +24,7 @@ from engine.consensus.ledger.export import Export, write_export
 from engine.consensus.ledger.reading import read_any
 from engine.core.codec import Malformed
 from engine.core.signing import Ed25519Signer
-from engine.core.types import Entry
+from engine.core.types import LedgerEntry
 from tests.fleet.commands import ROOT, command, environment
 from tests.in_process import run_main
 from tests.processes import descendants, naming, read
@@ -258,7 +258,7 @@ def test_every_ledger_verifies_and_so_does_its_canonical_export(drills: Drills) 
         assert int(found[1]) >= int(found[2]) == len(run["actions"])
 
 
-def attack(drills: Drills, name: str) -> tuple[Genesis, Sequence[Entry], Seal | None]:
+def attack(drills: Drills, name: str) -> tuple[Genesis, Sequence[LedgerEntry], Seal | None]:
     """A real ledger as an attacker might change it, with every chain digest made to fit again."""
     found = read_any(drills.ledger("kill-payments"))
     other = read_any(drills.ledger("bad-deploy"))
@@ -329,7 +329,7 @@ def test_a_real_ledger_is_refused_after_any_attack(
     forged = tmp_path / "forged.jsonl"
     write_export(forged, *attack(drills, name))
 
-    with pytest.raises((Failed, Malformed)):
+    with pytest.raises((VerificationFailed, Malformed)):
         checks(forged, tmp_path / "genesis.json")
 
 
@@ -343,7 +343,7 @@ def test_a_replaced_key_does_not_help_who_brings_his_own_keys_either(
     genesis_file.write(genesis, tmp_path / "genesis.json")
     write_export(tmp_path / "forged.jsonl", genesis, entries, seal)
 
-    with pytest.raises((Failed, Malformed)):
+    with pytest.raises((VerificationFailed, Malformed)):
         checks(tmp_path / "forged.jsonl", tmp_path / "genesis.json")
     refused = main_verify(drills, str(tmp_path / "forged.jsonl"))
     assert refused.returncode == 1

@@ -11,7 +11,7 @@ import pytest
 from engine.consensus.cluster import genesis
 from engine.core.signing import Ed25519Signer
 from engine.core.types import AuthorId
-from engine.stream.saved_engines import Engines, Known
+from engine.stream.saved_engines import SavedEngine, SavedEngines
 from tests.fleet.commands import command, environment
 from tests.fleet.machines import Machines
 
@@ -43,7 +43,10 @@ def deployment() -> Iterator[Deployment]:
 def test_the_owner_enrols_and_revokes_the_key_of_the_engine(
     deployment: Deployment, tmp_path: Path
 ) -> None:
-    engines, host = Engines(tmp_path / "incident-commander" / "engines"), deployment.host("engine")
+    engines, host = (
+        SavedEngines(tmp_path / "incident-commander" / "engines"),
+        deployment.host("engine"),
+    )
     engines.folder.mkdir(mode=0o700, parents=True)
     key = Ed25519Signer.load_or_create(engines.key_file("ic-dev")).public_key
     deployment.kill("engine")
@@ -59,7 +62,7 @@ def test_the_owner_enrols_and_revokes_the_key_of_the_engine(
     deployment.wait(lambda: bool(certificate()), 120, "the engine listens")
     cluster = genesis.read(deployment.paths("engine").genesis).cluster
     engines.describe(
-        "ic-dev", Known(f"wss://{host}:{STREAM}", AuthorId("ana"), cluster, certificate())
+        "ic-dev", SavedEngine(f"wss://{host}:{STREAM}", AuthorId("ana"), cluster, certificate())
     )
 
     def operator(*words: str) -> str:

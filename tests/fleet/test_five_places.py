@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.core.process.parent_watch import dying_with
+from engine.core.process.parent_watch import die_with_parent_hook
 from tests.fleet.commands import by_hand, command, environment
 from tests.fleet.own_fleet import CONTROL
 from tests.fleet.test_places import SERVES, SUPERVISORD
@@ -61,7 +61,7 @@ class Host:
                     stdin=subprocess.PIPE,
                     stdout=said,
                     stderr=said,
-                    preexec_fn=dying_with(os.getpid()),
+                    preexec_fn=die_with_parent_hook(os.getpid()),
                 )
             )
 

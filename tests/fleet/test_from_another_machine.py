@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 from controlroom.console.app import ConsoleApp
-from controlroom.shared.command_rules import can_answer
+from controlroom.shared.command_rules import can_approve
 from engine.server.data_dir.contents import kind_of
-from engine.stream.remote import afar_named
-from engine.stream.saved_engines import Engines
+from engine.stream.remote import find_remote_engine
+from engine.stream.saved_engines import SavedEngines
 from tests.fleet.commands import command, environment
 from tests.fleet.own_fleet import OwnFleet, free_ports
 from tests.until import until
@@ -39,8 +39,8 @@ class Machine:
         return done.stdout + done.stderr
 
     @property
-    def engines(self) -> Engines:
-        return Engines(self.home / "config" / "incident-commander" / "engines")
+    def engines(self) -> SavedEngines:
+        return SavedEngines(self.home / "config" / "incident-commander" / "engines")
 
 
 @pytest.fixture
@@ -69,13 +69,13 @@ async def test_an_invited_person_approves_with_her_own_key_until_she_is_dismisse
     ana.does("operator", "accept", word)
     assert "you are ana there already" in ana.does("operator", "accept", word)
     assert ana.engines.key_file("tickets").stat().st_mode & 0o777 == 0o600
-    afar = afar_named("tickets", engines=ana.engines)
+    afar = find_remote_engine("tickets", engines=ana.engines)
     assert afar is not None
     before = fleet.pid("stock")
     fleet.kill("stock")
     console = ConsoleApp(afar)
     async with console.run_test(size=(140, 45)) as pilot:
-        await until(lambda: can_answer(console.store.live), 60)
+        await until(lambda: can_approve(console.store.live), 60)
         await pilot.press("a", "y")
         await asyncio.to_thread(fleet.wait_for, "recovered", 60)
         assert fleet.pid("stock") != before

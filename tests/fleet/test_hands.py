@@ -15,24 +15,24 @@ import pytest
 import pytest_asyncio
 
 from engine.cli.doctor_settings import examine_settings
-from engine.cli.finding import Status
+from engine.cli.finding import DoctorStatus
 from engine.consensus.cluster.fleet_manifest import ServiceStatus
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.types import (
-    Deploy,
-    Generation,
+    InstanceId,
     OutcomeKind,
+    RedeployRelease,
     RestartService,
     RollBack,
     ServiceName,
 )
 from engine.remediation.actuator.local_executor import LocalExecutor
 from engine.remediation.actuator.status_socket import serve_status_socket
-from engine.remediation.resources.bindings import Command, LocalBinding, Supervisord
-from engine.remediation.resources.executor_store import Memory
-from engine.remediation.resources.reader import Reader
-from engine.telemetry.adapters.local_status import ask_status
+from engine.remediation.resources.bindings import CommandBinding, LocalBinding, Supervisord
+from engine.remediation.resources.executor_store import ExecutorStore
+from engine.remediation.resources.reader import ServiceStateReader
+from engine.telemetry.adapters.local_status import fetch_status
 from tests.until import until
 
 pytestmark = [pytest.mark.fleet, pytest.mark.timeout(60)]
@@ -103,7 +103,7 @@ class Machine:
     """What the actuator's process has."""
 
     folder: Path
-    reader: Reader
+    reader: ServiceStateReader
     executor: LocalExecutor
 
     async def live(self, service: str) -> ServiceStatus:
@@ -111,7 +111,7 @@ class Machine:
         assert status is not None
         return status
 
-    async def run(self, service: str) -> Generation:
+    async def run(self, service: str) -> InstanceId:
         """The run that is live."""
         status = await self.live(service)
         assert status.alive
@@ -158,7 +158,7 @@ def bindings(tmp_path: Path) -> dict[str, LocalBinding]:
     ctl.chmod(0o755)
     (tmp_path / "release").write_text("1.4.1")
     (tmp_path / "pid").touch()
-    command = Command(
+    command = CommandBinding(
         status=(str(ctl), "status"),
         restart=(str(ctl), "restart"),
         roll_back=(str(ctl), "deploy", "{release}"),
@@ -174,8 +174,8 @@ def bindings(tmp_path: Path) -> dict[str, LocalBinding]:
 @pytest_asyncio.fixture
 async def machine(tmp_path: Path, bindings: dict[str, LocalBinding]) -> AsyncGenerator[Machine]:
     clock = SystemClock()
-    with closing(Memory(tmp_path / "hands.sqlite")) as memory:
-        reader = Reader(bindings, memory, clock)
+    with closing(ExecutorStore(tmp_path / "hands.sqlite")) as memory:
+        reader = ServiceStateReader(bindings, memory, clock)
         try:
             yield Machine(tmp_path, reader, LocalExecutor(bindings, reader, memory, clock))
         finally:
@@ -250,8 +250,8 @@ async def test_a_release_is_rolled_back_by_its_owners_command_and_put_back(
     bad = await machine.run(LEGACY)
 
     back = await machine.executor.perform(key(2), RollBack(LEGACY, bad, "1.4.1"))
-    undone = await machine.executor.perform(key(2, undo=True), Deploy(LEGACY, "1.4.2"))
-    never = await machine.executor.perform(key(3), Deploy(LEGACY, "6.6.6"))
+    undone = await machine.executor.perform(key(2, undo=True), RedeployRelease(LEGACY, "1.4.2"))
+    never = await machine.executor.perform(key(3), RedeployRelease(LEGACY, "6.6.6"))
 
     assert back.outcome is undone.outcome is OutcomeKind.DONE
     assert back.generation is not None
@@ -278,11 +278,11 @@ def test_doctor_says_what_keeps_a_state_from_being_read(
     }
     said = {it.name.split()[-1]: it for it in examine_settings(_settings(tmp_path, resources))}
 
-    assert said["pricing"].status is Status.OK
+    assert said["pricing"].status is DoctorStatus.OK
     assert "it has broken, forking, pricing" in said["misnamed"].detail
     assert said["silent"].detail == f"{tmp_path}/other.sock: no such socket"
     assert said["refused"].detail == "supervisord refuses the username or password"
-    assert all(it.mend for it in said.values() if it.status is Status.MISSING)
+    assert all(it.mend for it in said.values() if it.status is DoctorStatus.MISSING)
 
 
 def _settings(folder: Path, resources: dict[str, LocalBinding]) -> Path:
@@ -315,7 +315,7 @@ async def test_an_agent_cannot_restart_anything_whatever_it_says(machine: Machin
     await machine.live(LEGACY)
     door = machine.folder / "status.sock"
     async with serve_status_socket(door, lambda: machine.reader.status):
-        told = await ask_status(door)
+        told = await fetch_status(door)
         assert {it.name for it in told.services} == {PRICING, LEGACY}
         for said in SAID:
             reader, writer = await asyncio.open_unix_connection(door, limit=1 << 20)

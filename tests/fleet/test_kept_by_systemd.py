@@ -26,9 +26,9 @@ release = "1"
 resource = { type = "systemd", unit = "web.service" }
 """
 KEEP = (
-    "from pathlib import Path; from engine.cli.install_systemd import keep;"
-    "from engine.cli.prompts import Questions;"
-    "raise SystemExit(keep(Path('/srv/ops/kept.toml'), Questions(take_defaults=True)))"
+    "from pathlib import Path; from engine.cli.install_systemd import install_units;"
+    "from engine.cli.prompts import TerminalPrompter;"
+    "raise SystemExit(install_units(Path('/srv/ops/kept.toml'), TerminalPrompter(take_defaults=True)))"
 )
 HOME = "/srv/ops"
 """Closed to others, as root's own is."""

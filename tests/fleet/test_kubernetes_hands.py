@@ -10,13 +10,19 @@ from typing import Any
 import pytest
 import structlog
 
-from engine.consensus.cluster.runtime_parameters import Dial
-from engine.core.types import Adjust, Knob, OutcomeKind, RestartService, ServiceName
+from engine.consensus.cluster.runtime_parameters import RuntimeParameter
+from engine.core.types import (
+    OutcomeKind,
+    RestartService,
+    RuntimeParameterKind,
+    ServiceName,
+    SetParameter,
+)
 from engine.remediation.orchestrators.kubernetes import change as kubernetes
 from engine.remediation.orchestrators.kubernetes import read
-from engine.remediation.orchestrators.observed_state import Unreadable
+from engine.remediation.orchestrators.observed_state import StateUnavailableError
 from engine.remediation.resources.bindings import Kubernetes
-from engine.remediation.resources.sources import look_at
+from engine.remediation.resources.sources import read_service_state
 from tests.fleet.hands_on import Hands, hands_on, key
 from tests.fleet.kubernetes_double import Cluster, serving
 from tests.until import until
@@ -120,8 +126,8 @@ def _replicas(cluster: Cluster) -> int:
     return int(cluster.things["deployments"]["orders"]["spec"]["replicas"])
 
 
-MORE = Adjust(ServiceName("orders"), Knob.REPLICAS, "2", "3", lapses_s=20)
-FEWER = Adjust(ServiceName("orders"), Knob.REPLICAS, "3", "2")
+MORE = SetParameter(ServiceName("orders"), RuntimeParameterKind.REPLICAS, "2", "3", lapses_s=20)
+FEWER = SetParameter(ServiceName("orders"), RuntimeParameterKind.REPLICAS, "3", "2")
 
 
 async def test_a_flooded_deployment_gets_one_more_pod_once_and_loses_it_again(
@@ -129,7 +135,9 @@ async def test_a_flooded_deployment_gets_one_more_pod_once_and_loses_it_again(
 ) -> None:
     with hands_on(tmp_path, {"orders": GROWING}) as hands:
         status = await hands.status("orders")
-        assert status.dial(Knob.REPLICAS) == Dial(Knob.REPLICAS, "2", ("3",))
+        assert status.dial(RuntimeParameterKind.REPLICAS) == RuntimeParameter(
+            RuntimeParameterKind.REPLICAS, "2", ("3",)
+        )
 
         done = await hands.turner.perform(key(1), MORE)
         again = await hands.turner.perform(key(1), MORE)
@@ -137,7 +145,9 @@ async def test_a_flooded_deployment_gets_one_more_pod_once_and_loses_it_again(
 
         assert (done.outcome, again, _replicas(cluster)) == (OutcomeKind.DONE, done, 3)
         assert late.reason == "it stands there already"
-        assert (await hands.status("orders")).dial(Knob.REPLICAS) == Dial(Knob.REPLICAS, "3")
+        assert (await hands.status("orders")).dial(
+            RuntimeParameterKind.REPLICAS
+        ) == RuntimeParameter(RuntimeParameterKind.REPLICAS, "3")
         assert await hands.run("orders") == status.generation
         assert (await hands.turner.perform(key(1, undo=True), FEWER)).outcome is OutcomeKind.DONE
     assert _replicas(cluster) == 2
@@ -159,7 +169,7 @@ async def test_an_autoscaler_keeps_the_number_that_it_sets(
 async def test_a_further_pod_that_does_not_start_is_taken_back(
     cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(kubernetes, "ROLL_OUT_WITHIN_S", 1)
+    monkeypatch.setattr(kubernetes, "ROLLOUT_TIMEOUT_S", 1)
     cluster.is_full = True
     with hands_on(tmp_path, {"orders": GROWING}) as hands:
         report = await hands.turner.perform(key(1), MORE)
@@ -186,7 +196,7 @@ async def test_a_release_that_never_comes_up_does_not_hide_the_one_that_serves(
 async def test_a_restart_whose_new_pods_do_not_start_is_taken_back(
     hands: Hands, cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(kubernetes, "ROLL_OUT_WITHIN_S", 1)
+    monkeypatch.setattr(kubernetes, "ROLLOUT_TIMEOUT_S", 1)
     before, template = await hands.run("orders"), cluster.template("orders")
     cluster.is_full = True
 
@@ -232,7 +242,7 @@ async def test_a_new_release_that_waits_for_a_secret_is_told_with_the_secrets_na
 async def test_settings_that_were_changed_before_pods_ended_are_told_without_what_they_hold(
     hands: Hands, cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(read, "AROUND_EVERY_S", 0.0)
+    monkeypatch.setattr(read, "CONTEXT_INTERVAL_S", 0.0)
     cluster.put("configmaps", "orders-settings", data={"rule": 'Secret "hush" not found'})
     for _ in range(2):
         cluster.crash("orders", 1)
@@ -245,7 +255,7 @@ async def test_settings_that_were_changed_before_pods_ended_are_told_without_wha
 async def test_of_many_kinds_in_one_call_those_that_may_be_read_are(cluster: Cluster) -> None:
     cluster.put("jobs", "nightly")
     with structlog.testing.capture_logs() as logs:
-        told = await read.Deployments()._ask_around(ORDERS, [*read.AROUND][-1])
+        told = await read.WorkloadReader()._ask_around(ORDERS, [*read.CONTEXT_QUERIES][-1])
     assert [it["metadata"]["name"] for it in json.loads(told)["items"] if it["kind"] == "Job"]
     (said,) = logs
     assert said["why"].startswith("it may not list mutatingwebhookconfigurations, ")
@@ -256,8 +266,10 @@ def _waits(pod: dict[str, Any]) -> bool:
 
 
 async def test_a_missing_deployment_is_named_with_those_that_there_are(cluster: Cluster) -> None:
-    with pytest.raises(Unreadable, match="no Deployment 'order'; it has orders") as caught:
-        await look_at(Kubernetes("test", "shop", "order"))
+    with pytest.raises(
+        StateUnavailableError, match="no Deployment 'order'; it has orders"
+    ) as caught:
+        await read_service_state(Kubernetes("test", "shop", "order"))
     assert caught.value.mend == "kubectl --context test --namespace shop get deployments"
 
 

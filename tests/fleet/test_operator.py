@@ -14,20 +14,20 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from chaos.drill.environment import prepare
-from chaos.drill.experiments import draw
+from chaos.drill.environment import prepare_data_dir
+from chaos.drill.experiments import plan_experiment
 from chaos.faults.fault import KillService
-from chaos.fleet.fault_requests import Inject
+from chaos.fleet.fault_requests import InjectFault
 from engine.consensus.cluster.policy import Automation, Rules
 from engine.core.clock import SystemClock
 from engine.core.process.supervisor import read_states
 from engine.core.types import Policy
-from engine.stream import local_instances as runs
-from engine.stream.commands import Operator, Shown
-from engine.stream.connection import Answered, LinkEvent, Received
-from engine.stream.link import Link
+from engine.stream import local_instances
+from engine.stream.commands import DisplayedPlan, Operator
+from engine.stream.connection import LinkEvent, ReplyReceived, StateReceived
+from engine.stream.link import StreamLink
 from engine.stream.state import IncidentRow, ScreenState
-from engine.stream.wire import Command, Reply
+from engine.stream.wire import CommandReply, SignedCommand
 from tests.fleet.commands import ROOT, command, environment
 from tests.fleet.shop import MANIFEST, RunningShop
 from tests.until import until
@@ -35,7 +35,7 @@ from tests.until import until
 pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.timeout(300)]
 
 ASK = Rules(automation=Automation(low=Policy.ASK, medium=Policy.ASK, high=Policy.ASK))
-EARLY_SEED = next(s for s in range(100) if draw("kill-payments", s).onset_ms < 3_200)
+EARLY_SEED = next(s for s in range(100) if plan_experiment("kill-payments", s).onset_ms < 3_200)
 STILL_S = 4.0
 """Agents remind the actuator every second: four reminders that it does not obey are an answer."""
 
@@ -45,7 +45,7 @@ class Run:
 
     def __init__(self, state: Path) -> None:
         self.state = state
-        self.paths = prepare(MANIFEST, ASK)
+        self.paths = prepare_data_dir(MANIFEST, ASK)
         self.shop = RunningShop(self.paths.root)
         with (self.paths.engine / "engine.err").open("ab") as output:
             self.engine = subprocess.Popen(
@@ -79,25 +79,30 @@ class Console:
 
     def __init__(self, run: Run) -> None:
         self.state = ScreenState()
-        self.replies: dict[str, Reply] = {}
+        self.replies: dict[str, CommandReply] = {}
         self.operator = Operator.load(run.paths.operator_key, run.paths.genesis)
-        self.link = Link(
-            lambda: runs.target_of(run.paths), self._take, SystemClock(), random.Random(1)
+        self.link = StreamLink(
+            lambda: local_instances.target_of(run.paths),
+            self._take,
+            SystemClock(),
+            random.Random(1),
         )
 
     def _take(self, event: LinkEvent) -> None:
-        if isinstance(event, Received):
+        if isinstance(event, StateReceived):
             self.state = event.snapshot.state
-        elif isinstance(event, Answered):
+        elif isinstance(event, ReplyReceived):
             self.replies[event.reply.id] = event.reply
 
-    async def give(self, order: Command) -> Reply:
+    async def give(self, order: SignedCommand) -> CommandReply:
         await self.link.send(order)
         await until(lambda: order.id in self.replies)
         return self.replies[order.id]
 
-    async def approve(self, row: IncidentRow) -> Reply:
-        return await self.give(self.operator.approve(Shown.of(row), time.time_ns() // 1_000_000))
+    async def approve(self, row: IncidentRow) -> CommandReply:
+        return await self.give(
+            self.operator.approve(DisplayedPlan.of(row), time.time_ns() // 1_000_000)
+        )
 
     @property
     def ready(self) -> bool:
@@ -148,7 +153,7 @@ async def console(run: Run) -> AsyncGenerator[Console]:
 
 
 async def break_payments(run: Run) -> None:
-    answer = await run.shop.door.say(Inject(os.urandom(4).hex(), KillService("payments")))
+    answer = await run.shop.door.say(InjectFault(os.urandom(4).hex(), KillService("payments")))
     assert answer.effect is not None
     assert answer.effect.took_effect
 

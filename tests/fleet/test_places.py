@@ -11,7 +11,7 @@ from socket import create_server
 
 import pytest
 
-from engine.core.process.parent_watch import dying_with
+from engine.core.process.parent_watch import die_with_parent_hook
 from tests.fleet.commands import by_hand, command, environment
 from tests.fleet.own_fleet import CONTROL, OwnFleet, free_ports
 
@@ -67,7 +67,7 @@ class Elsewhere:
                     stdin=subprocess.PIPE,
                     stdout=said,
                     stderr=said,
-                    preexec_fn=dying_with(os.getpid()),
+                    preexec_fn=die_with_parent_hook(os.getpid()),
                 )
             )
 

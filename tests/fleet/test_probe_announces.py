@@ -7,12 +7,12 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from chaos.fleet.announce import Announcer
+from chaos.fleet.announce import ProbeAnnouncer
 from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.cluster.genesis import PROBE
 from engine.core.codec import decode
 from engine.core.signing import Ed25519Signer
-from engine.core.types import Operation, Probed, Signed, Submission
+from engine.core.types import Operation, Signed, SloProbeReported, Submission
 from tests.fleet.swarm import Swarm
 from tests.until import until
 
@@ -29,10 +29,10 @@ async def test_an_announcement_waits_for_the_swarm_and_is_ordered_once(tmp_path:
     made = Swarm(tmp_path)
     signer = Ed25519Signer.load_or_create(made.paths.probe_key)
     made.genesis = msgspec.structs.replace(made.genesis, probe=signer.public_key)
-    announcer = Announcer(made.paths)
+    announcer = ProbeAnnouncer(made.paths)
     announcing = asyncio.ensure_future(announcer.run())
-    first = Probed("checkout", 1, green=False, held_ms=1_000)
-    second = Probed("checkout", 2, green=True, held_ms=1_000)
+    first = SloProbeReported("checkout", 1, green=False, held_ms=1_000)
+    second = SloProbeReported("checkout", 2, green=True, held_ms=1_000)
     try:
         announcer.announce(first)
         await made.start_nats()

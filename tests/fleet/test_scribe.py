@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.core.paths import RunPaths, socket_name
+from engine.core.paths import DataPaths, socket_name
 from engine.core.process.supervisor import read_states
 from tests.fleet.commands import command, environment
 from tests.model_server import open_model_server
@@ -54,7 +54,7 @@ async def ask(folder: Path, *words: str) -> str:
 
 
 async def test_a_scribe_writes_and_can_do_nothing_else(tmp_path: Path) -> None:
-    paths, settings = RunPaths(tmp_path / "run"), tmp_path / "tickets.toml"
+    paths, settings = DataPaths(tmp_path / "run"), tmp_path / "tickets.toml"
     async with open_model_server() as server:
         settings.write_text(SETTINGS.format(url=server.url))
         words = command("engine", "--config", str(settings), "--run-dir", str(paths.root))

@@ -13,13 +13,13 @@ from pathlib import Path
 import pytest
 
 from chaos.faults.fault import KillService
-from chaos.fleet.fault_requests import FaultSocketClient, Inject, Undo
-from engine.agents.detection import WARM_UP_MS, alarmed, anomalies, recovered
+from chaos.fleet.fault_requests import FaultSocketClient, InjectFault, UndoFault
+from engine.agents.detection import WARM_UP_MS, anomalies, has_recovered, incident_subject
 from engine.agents.diagnosis import rank
 from engine.agents.repair_planning import plan
 from engine.consensus.cluster.fleet_manifest import Manifest, read_endpoints, read_manifest
 from engine.core.clock import SystemClock
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.types import FaultKind, RestartService
 from engine.telemetry.collector import Collector
 from engine.telemetry.sliding_window import SlidingWindow
@@ -31,12 +31,12 @@ LOOK_EVERY_S = 0.2
 
 
 @contextmanager
-def shop() -> Generator[RunPaths]:
+def shop() -> Generator[DataPaths]:
     """A running shop; it ends when its standard input closes, whatever happens here."""
     # Short and crossable by others: socket paths are limited, and PostgreSQL may run as nobody.
     root = Path(tempfile.mkdtemp(prefix="ic-", dir="/tmp"))
     root.chmod(0o755)
-    paths = RunPaths(root / "run").make()
+    paths = DataPaths(root / "run").make()
     shutil.copy(FLEET, paths.manifest)
     command = [sys.executable, "-m", "chaos.fleet", "--run-dir", str(paths.root)]
     fleet = subprocess.Popen(command, stdin=subprocess.PIPE, stderr=subprocess.PIPE)
@@ -59,7 +59,7 @@ def _wait(until: Callable[[], bool], within_s: float) -> None:
 class Agent:
     """One agent's eyes: its own window, its own collector."""
 
-    def __init__(self, paths: RunPaths) -> None:
+    def __init__(self, paths: DataPaths) -> None:
         self.clock = SystemClock()
         self.manifest: Manifest = read_manifest(paths.manifest)
         self.window = SlidingWindow(self.manifest)
@@ -69,7 +69,7 @@ class Agent:
 
     def alarm(self) -> str | None:
         found = anomalies(self.window, self.manifest, self.clock.unix_ms())
-        return alarmed(found, self.manifest)
+        return incident_subject(found, self.manifest)
 
     async def alarms_within(self, seconds: float) -> list[str]:
         """What is alarmed about while some time passes."""
@@ -100,7 +100,7 @@ async def looks() -> AsyncIterator[None]:
 
 
 @asynccontextmanager
-async def watching(paths: RunPaths) -> AsyncGenerator[Agent]:
+async def watching(paths: DataPaths) -> AsyncGenerator[Agent]:
     agent = Agent(paths)
     collecting = asyncio.create_task(agent.collector.run())
     try:
@@ -122,7 +122,7 @@ async def test_is_silent_then_names_the_killed_process_then_sees_it_recover() ->
             assert window.watched_ms(clock.unix_ms()) > QUIET_S * 1_000
 
             door = FaultSocketClient(paths)
-            await door.say(Inject("kill", KillService("payments")))
+            await door.say(InjectFault("kill", KillService("payments")))
             alarm_s = await agent.until(lambda: agent.alarm() is not None, 10)
             ranking = rank(window, manifest, clock.unix_ms()).hypotheses
             now_ms = clock.unix_ms()
@@ -132,10 +132,10 @@ async def test_is_silent_then_names_the_killed_process_then_sees_it_recover() ->
             assert (ranking[0].service, ranking[0].kind) == ("payments", FaultKind.CRASH)
             assert repair is not None
             assert isinstance(repair.actions[0], RestartService)
-            assert not recovered(window, manifest, now_ms - 5_000, now_ms)
+            assert not has_recovered(window, manifest, now_ms - 5_000, now_ms)
 
-            await door.say(Undo("kill"))
+            await door.say(UndoFault("kill"))
             since_ms = clock.unix_ms()
             await agent.until(
-                lambda: recovered(window, manifest, since_ms, clock.unix_ms()), within_s=25
+                lambda: has_recovered(window, manifest, since_ms, clock.unix_ms()), within_s=25
             )

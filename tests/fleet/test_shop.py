@@ -14,36 +14,36 @@ import msgspec
 import pytest
 
 from chaos.faults.fault import DeployRelease, KillService
-from chaos.faults.undo import State, UndoEntry, ledger_path, newest
-from chaos.fleet.direct_http import ask
+from chaos.faults.undo import UndoEntry, UndoState, latest_entries, ledger_path
+from chaos.fleet.direct_http import get_status
 from chaos.fleet.fault_requests import (
-    AskEffect,
-    DrillAnswer,
+    DrillReply,
     DrillRequest,
-    Inject,
-    Respond,
-    Traffic,
-    Undo,
+    FaultEffectQuery,
+    InjectFault,
+    SetResponder,
+    SetTraffic,
+    UndoFault,
 )
-from chaos.fleet.repair_socket import JournalLine, RepairJournal
+from chaos.fleet.repair_socket import RepairJournal, RepairJournalEntry
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
 from engine.core.types import (
-    Deploy,
-    Generation,
+    InstanceId,
     OutcomeKind,
+    RedeployRelease,
     RestartService,
     RollBack,
     ServiceName,
 )
-from engine.remediation.actuator.fleet_executor import FleetExecutor, exchange
+from engine.remediation.actuator.fleet_executor import FleetExecutor, exchange_line
 from engine.telemetry.span_intake import serve_span_intake
 from tests.fleet.shop import ROOT, UP_WITHIN_S, RunningShop, eventually
 from tests.processes import alive
 from tests.unit.chaos.drilled import BAD_RELEASES
 
 if TYPE_CHECKING:
-    from engine.telemetry.records import Span
+    from engine.telemetry.records import TraceSpan
 
 pytestmark = pytest.mark.fleet
 
@@ -57,14 +57,14 @@ def key() -> ActionKey:
 
 async def kill(shop: RunningShop, service: str) -> str:
     fault_id = os.urandom(8).hex()
-    answer = await shop.door.say(Inject(fault_id, KillService(service)))
+    answer = await shop.door.say(InjectFault(fault_id, KillService(service)))
     assert answer.effect is not None
     assert answer.effect.took_effect
     return fault_id
 
 
 async def present(shop: RunningShop, fault_id: str) -> bool:
-    effect = (await shop.door.say(AskEffect(fault_id))).effect
+    effect = (await shop.door.say(FaultEffectQuery(fault_id))).effect
     assert effect is not None
     return effect.present
 
@@ -72,7 +72,7 @@ async def present(shop: RunningShop, fault_id: str) -> bool:
 async def failing_share(shop: RunningShop, service: str, target: str) -> float:
     port = int(shop.endpoints.services[ServiceName(service)].health.split(":")[2].split("/")[0])
     ids = [os.urandom(8).hex() for _ in range(150)]
-    answers = [await ask(port, target, request_id=name, within_s=5) for name in ids]
+    answers = [await get_status(port, target, request_id=name, within_s=5) for name in ids]
     return sum(status >= 500 for status in answers) / len(answers)
 
 
@@ -96,7 +96,7 @@ def test_nothing_secret_is_open_to_others(shop: RunningShop) -> None:
 
 async def test_its_spans_tell_who_called_whom(shop: RunningShop) -> None:
     """The services send OTLP to whoever has opened a door: here the engine's own."""
-    seen: list[Span] = []
+    seen: list[TraceSpan] = []
     # What waited since the shop came up may be cut at its beginning: only what is new is whole.
     began_s = time.time()
     async with serve_span_intake(shop.paths, lambda spans, _: seen.extend(spans), SystemClock()):
@@ -143,7 +143,7 @@ async def test_a_killed_service_stays_dead_until_its_run_is_restarted_once(
 
 async def test_a_repair_of_another_run_than_the_current_one_is_not_done(shop: RunningShop) -> None:
     now = shop.generation(PAYMENTS)
-    stale = Generation(now.pid, now.started_ms - 1, now.release)
+    stale = InstanceId(now.pid, now.started_ms - 1, now.release)
 
     report = await shop.executor.perform(key(), RestartService(PAYMENTS, stale))
 
@@ -172,7 +172,7 @@ async def test_a_release_that_never_ran_cannot_be_rolled_back_to(shop: RunningSh
 
 async def test_a_bad_release_fails_a_third_until_it_is_rolled_back(shop: RunningShop) -> None:
     inventory, bad = ServiceName("inventory"), BAD_RELEASES["inventory"]
-    answer = await shop.door.say(Inject("bad", DeployRelease(inventory, bad)))
+    answer = await shop.door.say(InjectFault("bad", DeployRelease(inventory, bad)))
     assert answer.effect is not None
     assert answer.effect.took_effect
     assert answer.effect.present
@@ -192,7 +192,7 @@ async def test_a_bad_release_fails_a_third_until_it_is_rolled_back(shop: Running
 async def test_the_restart_policy_restarts_what_hangs_too(shop: RunningShop) -> None:
     hung = shop.generation("cart")
     os.kill(hung.pid, signal.SIGSTOP)
-    await shop.door.say(Respond("restart"))
+    await shop.door.say(SetResponder("restart"))
 
     async def restarted() -> bool:
         return shop.generation("cart") != hung and shop.status("cart").alive
@@ -200,7 +200,7 @@ async def test_the_restart_policy_restarts_what_hangs_too(shop: RunningShop) -> 
     try:
         await eventually(restarted)
     finally:
-        await shop.door.say(Respond("off"))
+        await shop.door.say(SetResponder("off"))
 
 
 async def test_a_harmless_release_goes_live_without_a_failed_request(shop: RunningShop) -> None:
@@ -212,7 +212,9 @@ async def test_a_harmless_release_goes_live_without_a_failed_request(shop: Runni
     before = shop.failed_requests()
 
     for release in ("1.0.1", "1.0.0"):
-        report = await shop.executor.perform(key(), Deploy(ServiceName("catalog"), release))
+        report = await shop.executor.perform(
+            key(), RedeployRelease(ServiceName("catalog"), release)
+        )
         assert report.outcome is OutcomeKind.DONE
 
     after = len(shop.load_log())
@@ -227,9 +229,9 @@ async def test_a_harmless_release_goes_live_without_a_failed_request(shop: Runni
 async def test_the_undo_of_a_roll_back_is_a_deploy(shop: RunningShop) -> None:
     cart = ServiceName("cart")
 
-    there = await shop.executor.perform(key(), Deploy(cart, "1.0.1"))
+    there = await shop.executor.perform(key(), RedeployRelease(cart, "1.0.1"))
     back = await shop.executor.perform(key(), RollBack(cart, shop.generation(cart), "1.0.0"))
-    nowhere = await shop.executor.perform(key(), Deploy(cart, "7.0.0"))
+    nowhere = await shop.executor.perform(key(), RedeployRelease(cart, "7.0.0"))
 
     assert (there.outcome, back.outcome) == (OutcomeKind.DONE, OutcomeKind.DONE)
     assert (nowhere.outcome, nowhere.reason) == (OutcomeKind.NOT_DONE, "no such release")
@@ -247,27 +249,27 @@ async def test_the_door_for_repairs_refuses_the_token_of_a_drill(shop: RunningSh
 
 async def test_the_door_for_drills_refuses_the_token_of_the_actuator(shop: RunningShop) -> None:
     token = shop.paths.repair_token.read_text().strip()
-    request = DrillRequest(token, Inject("stranger", KillService(PAYMENTS)))
+    request = DrillRequest(token, InjectFault("stranger", KillService(PAYMENTS)))
 
-    line = await exchange(shop.paths.chaos_socket, msgspec.json.encode(request))
+    line = await exchange_line(shop.paths.chaos_socket, msgspec.json.encode(request))
 
-    answer = msgspec.json.decode(line, type=DrillAnswer)
-    assert answer == DrillAnswer(refused="not the token of this door")
+    answer = msgspec.json.decode(line, type=DrillReply)
+    assert answer == DrillReply(refused="not the token of this door")
     assert shop.status(PAYMENTS).alive
 
 
 @pytest.mark.parametrize("line", [b"", b"{}", b"\xff\xfe", b"[" * 5_000, b'{"token":1}'])
 async def test_garbage_at_a_door_gets_one_clear_answer(shop: RunningShop, line: bytes) -> None:
     for socket in (shop.paths.repair_socket, shop.paths.chaos_socket):
-        assert b"not a request" in await exchange(socket, line)
+        assert b"not a request" in await exchange_line(socket, line)
 
 
 async def test_an_undone_fault_stays_undone(shop: RunningShop) -> None:
     fault_id = await kill(shop, "catalog")
 
-    await shop.door.say(Undo(fault_id))
+    await shop.door.say(UndoFault(fault_id))
     mended = shop.generation("catalog")
-    await shop.door.say(Undo(fault_id))
+    await shop.door.say(UndoFault(fault_id))
     await shop.mend()
 
     assert shop.generation("catalog") == mended
@@ -283,7 +285,7 @@ async def test_an_undo_leaves_alone_what_a_repair_is_starting(shop: RunningShop)
         return shop.generation(CATALOG) != dead
 
     await eventually(starting, every_s=0.01)
-    await shop.door.say(Undo(fault_id))
+    await shop.door.say(UndoFault(fault_id))
 
     assert (await repairing).generation == shop.generation(CATALOG)
     assert not await present(shop, fault_id)
@@ -295,14 +297,14 @@ async def test_a_policy_restarts_what_died_and_only_while_it_is_on(
 ) -> None:
     restart = ("restart-service", PAYMENTS)
     before = await shop.interventions()
-    await shop.door.say(Respond(policy))
+    await shop.door.say(SetResponder(policy))
     fault_id = await kill(shop, PAYMENTS)
 
     async def mended() -> bool:
         return not await present(shop, fault_id)
 
     await eventually(mended)
-    await shop.door.say(Respond("off"))
+    await shop.door.say(SetResponder("off"))
 
     # Of payments alone: a restart that an earlier test began may be told only now.
     assert (await shop.interventions()).count(restart) == before.count(restart) + 1
@@ -319,10 +321,10 @@ async def test_no_acknowledged_order_is_lost_when_something_is_killed_under_load
 
     await eventually(busy)
     fault_id = await kill(shop, victim)
-    await shop.door.say(Undo(fault_id))
+    await shop.door.say(UndoFault(fault_id))
     assert (await shop.integrity()).sound
 
-    await shop.door.say(Traffic(False))
+    await shop.door.say(SetTraffic(False))
     try:
 
         async def quiet() -> bool:
@@ -332,7 +334,7 @@ async def test_no_acknowledged_order_is_lost_when_something_is_killed_under_load
         # A request that was under way when traffic ended may still be answered: look twice.
         settled = await shop.integrity()
     finally:
-        await shop.door.say(Traffic(True))
+        await shop.door.say(SetTraffic(True))
 
     assert settled.orders_acknowledged > before
     assert settled.orders_lost == 0
@@ -342,9 +344,9 @@ async def test_no_acknowledged_order_is_lost_when_something_is_killed_under_load
 async def test_the_probe_sees_a_kill_within_two_seconds_and_green_again_after_it(
     shop: RunningShop,
 ) -> None:
-    from chaos.fleet.slo_evaluation import Second, read_probe_log
+    from chaos.fleet.slo_evaluation import SloProbeSecond, read_probe_log
 
-    def seconds() -> list[Second]:
+    def seconds() -> list[SloProbeSecond]:
         return read_probe_log(shop.paths.probe_log.read_bytes())
 
     async def green() -> bool:
@@ -352,7 +354,7 @@ async def test_the_probe_sees_a_kill_within_two_seconds_and_green_again_after_it
 
     await eventually(green)
     fault_id = await kill(shop, PAYMENTS)
-    effect = (await shop.door.say(AskEffect(fault_id))).effect
+    effect = (await shop.door.say(FaultEffectQuery(fault_id))).effect
     assert effect is not None
 
     async def red() -> bool:
@@ -360,7 +362,7 @@ async def test_the_probe_sees_a_kill_within_two_seconds_and_green_again_after_it
         return last.first_bad_ns is not None and last.first_bad_ns >= effect.took_effect_ns
 
     await eventually(red, deadline_s=5)
-    await shop.door.say(Undo(fault_id))
+    await shop.door.say(UndoFault(fault_id))
     await eventually(green)
 
 
@@ -373,7 +375,7 @@ def test_when_the_orchestrator_is_killed_nothing_is_left_and_the_next_start_is_c
         restart, used = RestartService(PAYMENTS, shop.generation(PAYMENTS)), key()
         asyncio.run(kill(shop, PAYMENTS))
         # What a crash between intent and outcome leaves on the disk.
-        RepairJournal(shop.paths.fleet / "repairs.jsonl").write(JournalLine(used, restart))
+        RepairJournal(shop.paths.fleet / "repairs.jsonl").write(RepairJournalEntry(used, restart))
 
         os.kill(shop.process.pid, signal.SIGKILL)
         assert shop.stop() == -signal.SIGKILL
@@ -382,7 +384,7 @@ def test_when_the_orchestrator_is_killed_nothing_is_left_and_the_next_start_is_c
             return not any(alive(pid) for pid in members)
 
         asyncio.run(eventually(gone, deadline_s=5))
-        assert [entry.state for entry in entries(shop)] == [State.INJECTED]
+        assert [entry.state for entry in entries(shop)] == [UndoState.INJECTED]
 
         shop = RunningShop(Path(folder))
         shop.wait_until_up()
@@ -390,13 +392,13 @@ def test_when_the_orchestrator_is_killed_nothing_is_left_and_the_next_start_is_c
         status = shop.status(PAYMENTS)
         shop.stop()
 
-        assert [entry.state for entry in entries(shop)] == [State.UNDONE]
+        assert [entry.state for entry in entries(shop)] == [UndoState.UNDONE]
         assert status.alive
         assert (report.outcome, report.generation) == (OutcomeKind.UNKNOWN, status.generation)
 
 
 def entries(shop: RunningShop) -> list[UndoEntry]:
-    return list(newest(ledger_path(shop.paths).read_bytes()).values())
+    return list(latest_entries(ledger_path(shop.paths).read_bytes()).values())
 
 
 def test_a_shop_whose_proxies_are_gone_says_so_and_ends() -> None:

@@ -3,33 +3,41 @@
 import msgspec
 import pytest
 
-from chaos.drill.requirements import missing
-from chaos.faults.fault import Effect, FillDisk, HangService, OneFault, Part, Several, SpoilLink
+from chaos.drill.requirements import missing_requirements
+from chaos.faults.fault import (
+    DegradeLink,
+    FaultEffect,
+    FaultSequence,
+    FaultStep,
+    FillDisk,
+    HangService,
+    SingleFault,
+)
 from chaos.faults.toxics import Toxic
-from chaos.fleet.fault_requests import AskEffect, Inject, Undo
+from chaos.fleet.fault_requests import FaultEffectQuery, InjectFault, UndoFault
 from chaos.fleet.slo_evaluation import read_probe_log
 from tests.fleet.shop import RunningShop, eventually
 
 pytestmark = pytest.mark.fleet
 
-SILENT = SpoilLink("postgres", "catalog", Toxic("timeout"))
+SILENT = DegradeLink("postgres", "catalog", Toxic("timeout"))
 
 
-def first(effect: Effect | None) -> tuple[bool, bool]:
+def first(effect: FaultEffect | None) -> tuple[bool, bool]:
     assert effect is not None
     return effect.took_effect, effect.present
 
 
 @pytest.mark.parametrize(
     "fault",
-    [Several((Part(HangService("payments")), Part(SILENT))), FillDisk("postgres")],
+    [FaultSequence((FaultStep(HangService("payments")), FaultStep(SILENT))), FillDisk("postgres")],
     ids=["hang-and-silent-link", "disk-full"],
 )
 async def test_customers_feel_a_fault_until_it_is_undone(
-    shop: RunningShop, fault: OneFault | Several
+    shop: RunningShop, fault: SingleFault | FaultSequence
 ) -> None:
-    if isinstance(fault, FillDisk) and missing(("root", "mount")):
-        pytest.skip(f"not supported here: needs {missing(('root', 'mount'))}")
+    if isinstance(fault, FillDisk) and missing_requirements(("root", "mount")):
+        pytest.skip(f"not supported here: needs {missing_requirements(('root', 'mount'))}")
 
     def green(seconds: int) -> bool:
         last = read_probe_log(shop.paths.probe_log.read_bytes())[-seconds:]
@@ -44,8 +52,8 @@ async def test_customers_feel_a_fault_until_it_is_undone(
     await eventually(served, deadline_s=40)
     name = str(msgspec.json.encode(fault))
 
-    assert first((await shop.door.say(Inject(name, fault))).effect) == (True, True)
+    assert first((await shop.door.say(InjectFault(name, fault))).effect) == (True, True)
     await eventually(suffering)
-    assert first((await shop.door.say(Undo(name))).effect) == (True, False)
+    assert first((await shop.door.say(UndoFault(name))).effect) == (True, False)
     await eventually(served, deadline_s=40)
-    assert first((await shop.door.say(AskEffect(name))).effect) == (True, False)
+    assert first((await shop.door.say(FaultEffectQuery(name))).effect) == (True, False)

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from engine.core.lifecycle import State
+from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import OutcomeKind, RestartService, ServiceName
-from engine.remediation.orchestrators.observed_state import Unreadable
+from engine.remediation.orchestrators.observed_state import StateUnavailableError
 from engine.remediation.resources.bindings import Systemd
 from engine.remediation.resources.permissions import polkit_rule
-from engine.remediation.resources.sources import look_at
+from engine.remediation.resources.sources import read_service_state
 from tests.fleet.hands_on import Hands, hands_on, key
 from tests.fleet.namespaces import what_is_missing
 from tests.fleet.systemd_machine import SystemdMachine, systemd_machine
@@ -182,13 +182,13 @@ async def test_all_units_are_read_at_once_and_what_somebody_stopped_is_no_fault(
 
         told = {it.name: it.life.state for it in hands.reader.status.services if it.life}
         assert told == {
-            "web": State.STARTING,
-            "stopped": State.STOPPED,
-            "ended": State.ENDED,
-            "worker": State.DEAD,
+            "web": ProcessLifecycleState.STARTING,
+            "stopped": ProcessLifecycleState.STOPPED,
+            "ended": ProcessLifecycleState.ENDED,
+            "worker": ProcessLifecycleState.DEAD,
         }
-        with pytest.raises(Unreadable, match=r"no unit 'none\.service'"):
-            await look_at(bindings["none"])
+        with pytest.raises(StateUnavailableError, match=r"no unit 'none\.service'"):
+            await read_service_state(bindings["none"])
 
 
 @pytest.mark.skipif(not shutil.which("pkcheck"), reason="not installed: polkitd")

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from engine.consensus.ledger.sqlite import open_ledger
-from engine.core.paths import RunPaths
-from engine.core.process.instance_lock import holder_of
+from engine.core.paths import DataPaths
+from engine.core.process.instance_lock import lock_holder_pid
 from engine.core.process.supervisor import read_states
 from engine.notify.self_monitoring import NO_ENGINE
 from tests.fleet.commands import command, environment
@@ -59,8 +59,8 @@ class Service:
 
 
 @asynccontextmanager
-async def an_engine(folder: Path, service: Service, office: Office) -> AsyncGenerator[RunPaths]:
-    settings, paths = folder / "tickets.toml", RunPaths(folder / "run")
+async def an_engine(folder: Path, service: Service, office: Office) -> AsyncGenerator[DataPaths]:
+    settings, paths = folder / "tickets.toml", DataPaths(folder / "run")
     told = office.settings('slack = "#incidents"', 'page = "pagerduty"')
     settings.write_text(SETTINGS.format(program=service.program) + told)
     words = command("engine", "--config", str(settings), "--run-dir", str(paths.root))
@@ -84,7 +84,7 @@ async def ask(folder: Path, *words: str) -> tuple[int, str]:
     return process.returncode or 0, said.decode()
 
 
-def in_the_log(paths: RunPaths, text: bytes) -> bool:
+def in_the_log(paths: DataPaths, text: bytes) -> bool:
     store = open_ledger(paths.engine_ledger)
     try:
         return any(text in part for entry in store.read_all() for part in entry.batch)
@@ -138,7 +138,7 @@ async def test_the_end_of_a_killed_engine_is_told_and_the_next_one_takes_over(
             await until(lambda: paths.stream_address.exists(), 60)
             await asyncio.sleep(HABIT_S)
             before = read_states(paths.processes)["teller"].pid
-            os.kill(holder_of(paths.engine), signal.SIGKILL)
+            os.kill(lock_holder_pid(paths.engine), signal.SIGKILL)
             await until(lambda: office.pagerduty.alerts, 60)
             assert NO_ENGINE in office.pagerduty.events[0]["payload"]["summary"]
 

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.core.paths import RunPaths
-from engine.core.process.instance_lock import holder_of
+from engine.core.paths import DataPaths
+from engine.core.process.instance_lock import lock_holder_pid
 from tests.fleet.commands import ROOT, by_hand, command, environment
 from tests.processes import alive
 
@@ -29,8 +29,8 @@ log = "shop.log"
 WATCH = """
 import argparse, sys
 from pathlib import Path
-from engine.cli.launch import watch
-sys.exit(watch(Path(sys.argv[1]), argparse.Namespace(may=None, make_deployer=None, make_drills=None)))
+from engine.cli.launch import launch_engine
+sys.exit(launch_engine(Path(sys.argv[1]), argparse.Namespace(may=None, make_deployer=None, make_drills=None)))
 """
 
 
@@ -83,11 +83,11 @@ def run(folder: Path, *words: str) -> tuple[int, str]:
 def test_a_watch_outlives_its_terminal_alone_and_says_how_it_ends(tmp_path: Path) -> None:
     file = tmp_path / "mine.toml"
     file.write_text(FILE)
-    paths = RunPaths(tmp_path / "state/incident-commander/mine")
+    paths = DataPaths(tmp_path / "state/incident-commander/mine")
     terminal = InTerminal([*command()[:1], "-c", WATCH, str(file)], tmp_path)
     try:
         by_hand(lambda: b"\x1b[?1049h" in terminal.said, 120, "the console does not open")
-        engine = holder_of(paths.engine)
+        engine = lock_holder_pid(paths.engine)
         assert alive(engine)
 
         terminal.close()

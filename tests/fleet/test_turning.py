@@ -4,11 +4,18 @@ import os
 
 import pytest
 
-from chaos.faults.fault import Configure, Fault, FillCache, HangOne, HoldLock, SpoilLink
+from chaos.faults.fault import DegradeLink, Fault, FillCache, HangOne, HoldLock, LoadConfiguration
 from chaos.faults.toxics import Toxic
-from chaos.fleet.fault_requests import AskEffect, Inject
+from chaos.fleet.fault_requests import FaultEffectQuery, InjectFault
 from engine.core.interfaces import ActionKey
-from engine.core.types import Adjust, EndSession, Knob, OutcomeKind, Repair, ServiceName
+from engine.core.types import (
+    EndSession,
+    OutcomeKind,
+    Repair,
+    RuntimeParameterKind,
+    ServiceName,
+    SetParameter,
+)
 from tests.fleet.shop import RunningShop, eventually
 
 pytestmark = pytest.mark.fleet
@@ -22,14 +29,14 @@ async def outcome(shop: RunningShop, action: Repair) -> OutcomeKind:
 
 async def put_in(shop: RunningShop, fault: Fault) -> str:
     fault_id = os.urandom(8).hex()
-    answer = await shop.door.say(Inject(fault_id, fault))
+    answer = await shop.door.say(InjectFault(fault_id, fault))
     assert answer.effect is not None, answer.refused
     assert answer.effect.took_effect
     return fault_id
 
 
 async def present(shop: RunningShop, fault_id: str) -> bool:
-    effect = (await shop.door.say(AskEffect(fault_id))).effect
+    effect = (await shop.door.say(FaultEffectQuery(fault_id))).effect
     assert effect is not None
     return effect.present
 
@@ -37,13 +44,16 @@ async def present(shop: RunningShop, fault_id: str) -> bool:
 async def test_settings_ways_runs_sessions_and_sizes_are_mended_by_name_and_only_while_they_are_meant(
     shop: RunningShop,
 ) -> None:
-    bad = await put_in(shop, Configure("cart", "r3"))
-    dial = shop.status("cart").dial(Knob.SETTINGS)
+    bad = await put_in(shop, LoadConfiguration("cart", "r3"))
+    dial = shop.status("cart").dial(RuntimeParameterKind.SETTINGS)
     assert dial is not None
     assert (dial.now, dial.may_be) == ("r3", ("r1",))
-    back = Adjust(CART, Knob.SETTINGS, "r3", "r1")
+    back = SetParameter(CART, RuntimeParameterKind.SETTINGS, "r3", "r1")
     assert await outcome(shop, back) is OutcomeKind.DONE
-    assert await outcome(shop, Adjust(CART, Knob.SETTINGS, "r3", "r2")) is OutcomeKind.NOT_DONE
+    assert (
+        await outcome(shop, SetParameter(CART, RuntimeParameterKind.SETTINGS, "r3", "r2"))
+        is OutcomeKind.NOT_DONE
+    )
     assert not await present(shop, bad)
 
     held = await put_in(shop, HoldLock("postgres", "charges"))
@@ -60,24 +70,27 @@ async def test_settings_ways_runs_sessions_and_sizes_are_mended_by_name_and_only
     assert await outcome(shop, meant) is OutcomeKind.DONE
     assert not await present(shop, held)
 
-    spoilt = await put_in(shop, SpoilLink("payments", "orders", Toxic("timeout")))
-    around = Adjust(PAYMENTS, Knob.ROUTE, "first", "standby", "orders")
+    spoilt = await put_in(shop, DegradeLink("payments", "orders", Toxic("timeout")))
+    around = SetParameter(PAYMENTS, RuntimeParameterKind.ROUTE, "first", "standby", "orders")
     assert await outcome(shop, around) is OutcomeKind.DONE
     assert not await present(shop, spoilt)
 
     hung = await put_in(shop, HangOne("payments"))
 
     async def left_out() -> bool:
-        ill = Adjust(PAYMENTS, Knob.INSTANCE, "in", "out", "2")
+        ill = SetParameter(PAYMENTS, RuntimeParameterKind.INSTANCE, "in", "out", "2")
         return await outcome(shop, ill) is OutcomeKind.DONE
 
     await eventually(left_out)
     assert not await present(shop, hung)
-    more = Adjust(PAYMENTS, Knob.REPLICAS, "2", "3")
+    more = SetParameter(PAYMENTS, RuntimeParameterKind.REPLICAS, "2", "3")
     assert await outcome(shop, more) is OutcomeKind.DONE
     assert await outcome(shop, more) is OutcomeKind.DONE  # It stands there already.
 
     full = await put_in(shop, FillCache("redis"))
-    assert await outcome(shop, Adjust(REDIS, Knob.CACHE_MB, "64", "128")) is OutcomeKind.DONE
+    assert (
+        await outcome(shop, SetParameter(REDIS, RuntimeParameterKind.CACHE_MB, "64", "128"))
+        is OutcomeKind.DONE
+    )
     assert not await present(shop, full)
     await shop.mend()

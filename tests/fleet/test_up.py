@@ -15,10 +15,10 @@ import pytest
 
 from engine.consensus.bus.nats import NatsBus
 from engine.core.codec import Malformed, decode
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.process.supervisor import read_states
 from engine.core.types import AgentId, AuthorId, Vitals
-from engine.remediation.actuator.freeze_socket import knock
+from engine.remediation.actuator.freeze_socket import send_freeze_command
 from tests.fleet.commands import ROOT, Up, command
 from tests.fleet.shop import eventually
 from tests.until import until
@@ -70,7 +70,7 @@ def test_in_the_middle_of_an_incident_it_ends_without_a_process_or_a_fault_left(
 class Listener:
     """Hears what agents say of themselves."""
 
-    def __init__(self, paths: RunPaths) -> None:
+    def __init__(self, paths: DataPaths) -> None:
         self.paths = paths
         self.heard: dict[AgentId, tuple[float, Vitals]] = {}
 
@@ -103,7 +103,7 @@ class Listener:
         return state.pid if state else 0
 
 
-def heads(paths: RunPaths) -> list[list[tuple[int, bytes]]]:
+def heads(paths: DataPaths) -> list[list[tuple[int, bytes]]]:
     """Number and chain of every entry, as each agent has it."""
     ledgers = []
     for agent in AGENTS:
@@ -130,7 +130,9 @@ async def kill_and_wait(run: Listener, up: Up, name: str) -> float:
 
         async def answers() -> bool:
             try:
-                return (await knock(run.paths.freeze_socket, b"no word")).startswith("refused")
+                return (await send_freeze_command(run.paths.freeze_socket, b"no word")).startswith(
+                    "refused"
+                )
             except OSError:
                 return False
 

@@ -6,14 +6,14 @@ import msgspec
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from engine.agents.planner import Mind, Now
+from engine.agents.planner import AgentPlanner, Now
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
 from engine.core.codec import encode
-from engine.core.types import Arranged, Opened, ServiceName
+from engine.core.types import FleetReplaced, IncidentOpened, ServiceName
 from engine.incidents.views.state import Projection
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.court import AGENTS, ANOMALY, OPERATOR, Court, signer_of
-from tests.shop_stream import Harm, ShopStream
+from tests.shop_stream import ServiceImpairment, SimulatedShop
 from tests.unit.agents.test_planner import Memory
 
 replace = msgspec.structs.replace
@@ -52,20 +52,20 @@ def test_agents_and_screens_go_on_while_the_fleet_changes_under_open_incidents(s
         SlidingWindow(court.council.manifest, awaits_all=rng.random() < 0.5) for _ in AGENTS[:2]
     ]
     minds = [
-        Mind(agent, signer_of(agent), court.council, window, Memory())
+        AgentPlanner(agent, signer_of(agent), court.council, window, Memory())
         for agent, window in zip(AGENTS, windows, strict=False)
     ]
     projection = Projection(court.council, windows[0])
-    stream = ShopStream(seed=seed)
+    stream = SimulatedShop(seed=seed)
     stream.live(8, *windows)
     victim = rng.choice([it.name for it in court.council.manifest.service])
-    stream.configure(victim, Harm(error_share=0.9))
+    stream.configure(victim, ServiceImpairment(error_share=0.9))
     for _ in range(4):
         for subject in rng.sample([it.name for it in court.council.manifest.service], 2):
-            claim = Opened(court.council.next_key(subject), (ANOMALY,))
+            claim = IncidentOpened(court.council.next_key(subject), (ANOMALY,))
             court.all_say(AGENTS[3:], claim)
         wanted = another(court.council.manifest, rng)
-        court.say(OPERATOR, Arranged(court.command(), encode(wanted)))
+        court.say(OPERATOR, FleetReplaced(court.command(), encode(wanted)))
         if court.council.changes.boundary is not None:
             court.begin_epoch()
         for second in range(6):

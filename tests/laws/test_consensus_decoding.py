@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from engine.consensus.effects import Receive, Submit, Tick, Trace
+from engine.consensus.effects import PacketTrace, Receive, Submit, Tick
 from engine.consensus.ledger.export import parse_export
 from engine.consensus.messages import (
     Batches,
@@ -15,17 +15,17 @@ from engine.consensus.messages import (
     Fetch,
     FetchBatches,
     Packet,
-    Proposal,
-    Relay,
-    Stable,
+    ProposalPacket,
+    RelayPacket,
+    StableCheckpointPacket,
     Vote,
     decode_packet,
     encode_packet,
     open_message,
 )
-from engine.core.codec import Malformed, decode, encode, opener_of, parts_of
+from engine.core.codec import Malformed, decode, encode, make_signed_decoder, split_signed
 from engine.core.types import Signed
-from lab.simulator.cluster import Cluster
+from lab.simulator.cluster import SimulatedCluster
 from lab.simulator.members import OPERATOR
 from tests.unit.consensus.speaking import Speaker
 
@@ -33,36 +33,36 @@ SPEAKER = Speaker(4, 1)
 SUBMISSION = SPEAKER.members.submission(1)
 DIGEST = SPEAKER.digest((SUBMISSION,))
 PACKETS = (
-    Proposal(SPEAKER.pre_prepare(0, 1, DIGEST), (SUBMISSION,)),
+    ProposalPacket(SPEAKER.pre_prepare(0, 1, DIGEST), (SUBMISSION,)),
     Vote(SPEAKER.prepare(2, 0, 1, DIGEST)),
     Vote(SPEAKER.commit(0, 0, 1, DIGEST)),
     Vote(SPEAKER.sign(SPEAKER.view_change(0, 1, SPEAKER.prepared(0, 1, DIGEST)))),
-    Relay((SUBMISSION,)),
+    RelayPacket((SUBMISSION,)),
     Fetch(1, 10),
     Entries((SPEAKER.entry(1, SUBMISSION),)),
     FetchBatches((DIGEST,)),
     Batches(((SUBMISSION,),)),
-    Stable(SPEAKER.stable(64, DIGEST)),
+    StableCheckpointPacket(SPEAKER.stable(64, DIGEST)),
 )
 GENUINE = [encode_packet(packet) for packet in PACKETS]
 
 
 @given(st.binary(max_size=400))
 def test_garbage_is_refused(data: bytes) -> None:
-    cluster = Cluster(4, 1, seed=0)
+    cluster = SimulatedCluster(4, 1, seed=0)
     node = cluster.nodes[cluster.members.ids[1]][0]
     assert node.replica is not None
 
     effects = node.replica.step(Receive(cluster.members.ids[0], data))
 
-    assert all(isinstance(effect, Trace) and effect.refused for effect in effects)
-    assert all(isinstance(it, Trace) for it in node.replica.step(Submit(data)))
+    assert all(isinstance(effect, PacketTrace) and effect.refused for effect in effects)
+    assert all(isinstance(it, PacketTrace) for it in node.replica.step(Submit(data)))
 
 
 @settings(max_examples=300)
 @given(st.sampled_from(GENUINE), st.integers(0, 10_000), st.integers(1, 255))
 def test_one_changed_byte_never_changes_what_is_agreed(frame: bytes, at: int, by: int) -> None:
-    cluster = Cluster(4, 1, seed=0)
+    cluster = SimulatedCluster(4, 1, seed=0)
     node = cluster.nodes[cluster.members.ids[1]][0]
     cluster.checker.submitted.add(SUBMISSION)
     changed = bytearray(frame)
@@ -89,14 +89,14 @@ def test_every_message_and_packet_comes_back_as_it_was() -> None:
     for packet, frame in zip(PACKETS, GENUINE, strict=True):
         assert decode_packet(frame) == packet
         if isinstance(packet, Vote):
-            assert encode(open_message(packet.frame)) == parts_of(packet.frame)[0]
+            assert encode(open_message(packet.frame)) == split_signed(packet.frame)[0]
 
 
 @pytest.mark.parametrize("length", [0, 1, 255, 256, 65_535, 65_536])
 def test_a_signed_payload_is_found_whatever_its_length(length: int) -> None:
     payload, signature = bytes([1]) * length, bytes([2]) * 64
 
-    assert parts_of(encode(Signed(payload, signature))) == (payload, signature)
+    assert split_signed(encode(Signed(payload, signature))) == (payload, signature)
 
 
 @pytest.mark.parametrize("length", [3, 255, 256, 65_535, 65_536])
@@ -105,7 +105,7 @@ def test_a_signed_payload_is_read_from_its_one_encoding_alone(length: int) -> No
     payload = encode(bytes(length - around))
     assert len(payload) == length
     signed, signature = encode(Signed(payload, bytes(64))), b"\xc4\x40" + bytes(64)
-    open_bytes = opener_of(bytes)
+    open_bytes = make_signed_decoder(bytes)
 
     for array in (b"\x92", b"\xdc\x00\x02", b"\xdd\x00\x00\x00\x02"):
         for kind, width in ((b"\xc4", 1), (b"\xc5", 2), (b"\xc6", 4)):
@@ -133,7 +133,7 @@ def test_an_export_that_is_none_is_refused_with_its_line(text: str) -> None:
 
 
 def test_an_author_that_floods_takes_no_place_of_others() -> None:
-    cluster = Cluster(4, 1, seed=0)
+    cluster = SimulatedCluster(4, 1, seed=0)
     node = cluster.nodes[cluster.members.ids[1]][0]
     assert node.replica is not None
     flooder = cluster.members.ids[2]

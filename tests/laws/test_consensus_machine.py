@@ -24,12 +24,12 @@ from engine.consensus.messages import (
     Packet,
     Prepare,
     PrePrepare,
-    Proposal,
+    ProposalPacket,
     Vote,
     decode_packet,
     encode_packet,
 )
-from engine.consensus.settings import Settings
+from engine.consensus.settings import ConsensusSettings
 from engine.core.codec import encode
 from engine.core.signing import Domain
 from engine.core.types import AgentId, Signed
@@ -55,7 +55,9 @@ class Wire:
     """What machines need around them, and everything that is on its way between them."""
 
     members: Members = field(default_factory=lambda: Members(N, F))
-    settings: Settings = field(default_factory=lambda: Settings(checkpoint_period=4, in_flight=4))
+    settings: ConsensusSettings = field(
+        default_factory=lambda: ConsensusSettings(checkpoint_period=4, in_flight=4)
+    )
     quorum: int | None = None
     tracer: Tracer = field(default_factory=Tracer)
     now_ms: int = 0
@@ -168,7 +170,7 @@ class FourReplicas(RuleBasedStateMachine):
         """The traitor votes for whatever it likes, or proposes it where it leads."""
         it, batch = self.speaker, (self._submission(counter),)
         frame = it.sign(kind(*it.head, self.traitor, view, number, it.digest(batch)))
-        packet: Packet = Proposal(frame, batch) if kind is PrePrepare else Vote(frame)
+        packet: Packet = ProposalPacket(frame, batch) if kind is PrePrepare else Vote(frame)
         self._say(packet, whom)
 
     @rule(view=st.integers(1, 3), whom=GROUPS)

@@ -16,43 +16,48 @@ from hypothesis import strategies as st
 
 from engine.consensus.cluster.certificate import (
     certificate_digest,
-    objection_to,
+    certificate_rejection_reason,
     plan_digest,
     sign_body,
 )
 from engine.consensus.cluster.genesis import ACTUATOR, PROBE
 from engine.consensus.cluster.policy import Automation, Limits, Rules
-from engine.consensus.state_machine import Council, Happening, Incident, IncidentStatus
-from engine.consensus.state_machine.authority import OFFICE_OF
+from engine.consensus.state_machine import (
+    IncidentLifecycleState,
+    IncidentStateMachine,
+    IncidentStatus,
+    StateEvent,
+)
+from engine.consensus.state_machine.authority import AUTHOR_KIND_OF
 from engine.consensus.state_machine.planning import action_digest
 from engine.core.codec import NO_DIGEST
 from engine.core.types import (
-    Acted,
-    Approved,
-    Assessed,
+    AssessmentVerdict,
     AuthorId,
-    Certified,
-    Corroborated,
-    Diagnosed,
-    Elapsed,
+    AutomationFrozen,
+    AutomationUnfrozen,
+    CertificateSigned,
     FaultKind,
-    Frozen,
     Hypothesis,
-    Opened,
+    IncidentCorroborated,
+    IncidentDiagnosed,
+    IncidentOpened,
+    IncidentRecovered,
+    IncidentStep,
+    IncidentTakenOver,
+    IncidentWorsened,
     Operation,
     OutcomeKind,
+    PlanApproved,
+    PlanAssessed,
+    PlanProposed,
+    PlanRejected,
     Policy,
-    Probed,
-    Proposed,
-    Recovered,
-    Refused,
-    Step,
-    TakenOver,
-    Thawed,
-    Undone,
+    SloProbeReported,
+    StepExecuted,
+    StepTimedOut,
     UndoRequested,
-    Verdict,
-    Worse,
+    UndoStepExecuted,
 )
 from tests.court import (
     AGENTS,
@@ -105,7 +110,7 @@ def of_type(hint: Any) -> st.SearchStrategy[Any]:
     return st.builds(hint, **{name: of_type(part) for name, part in get_type_hints(hint).items()})
 
 
-arbitrary = st.one_of(*(of_type(kind) for kind in OFFICE_OF))
+arbitrary = st.one_of(*(of_type(kind) for kind in AUTHOR_KIND_OF))
 
 
 @LAW
@@ -133,7 +138,7 @@ def plausible(rng: Random, court: Court, author: AuthorId) -> Operation:
         incidents = list(court.council.incidents.values())
     if not incidents or rng.random() < 0.01:
         subject = rng.choice(["checkout", "payments", "redis"])
-        return Opened(court.council.next_key(subject), (ANOMALY,))
+        return IncidentOpened(court.council.next_key(subject), (ANOMALY,))
     incident = rng.choice(incidents)
     if author in AGENTS:
         return agents_line(rng, incident, author)
@@ -142,53 +147,57 @@ def plausible(rng: Random, court: Court, author: AuthorId) -> Operation:
     body = incident.attempt.body
     name = certificate_digest(body) if body else NO_DIGEST
     if author == PROBE:
-        return Probed("checkout", len(court.log), rng.random() < 0.5, 6_000)
+        return SloProbeReported("checkout", len(court.log), rng.random() < 0.5, 6_000)
     outcome = rng.choice([OutcomeKind.DONE] * 4 + list(OutcomeKind))
     if (incident.status is IncidentStatus.UNDOING) != (rng.random() < 0.1):
-        return Undone(name, rng.choice([0, 0, 0, 1]), outcome)
-    return Acted(name, rng.choice([0, 0, 0, 1]), outcome)
+        return UndoStepExecuted(name, rng.choice([0, 0, 0, 1]), outcome)
+    return StepExecuted(name, rng.choice([0, 0, 0, 1]), outcome)
 
 
-def agents_line(rng: Random, incident: Incident, author: AuthorId) -> Operation:
+def agents_line(rng: Random, incident: IncidentLifecycleState, author: AuthorId) -> Operation:
     attempt, key = incident.attempt, incident.key
     number = attempt.number - (rng.random() < 0.1)
     digest = rng.choice(list(attempt.proposals) or [NO_DIGEST])
     body = attempt.body
     if body is not None and rng.random() < 0.5:
         signature = sign_body(body, signer_of(author))
-        return Certified(key, attempt.chosen or digest, certificate_digest(body), signature)
+        return CertificateSigned(key, attempt.chosen or digest, certificate_digest(body), signature)
     if attempt.proposals and rng.random() < 0.5:
-        verdict = rng.choice([Verdict.ACCEPT] * 5 + [Verdict.REJECT, Verdict.ABSTAIN])
+        verdict = rng.choice(
+            [AssessmentVerdict.ACCEPT] * 5 + [AssessmentVerdict.REJECT, AssessmentVerdict.ABSTAIN]
+        )
         before = attempt.proposals[digest].assessments.get(author)
-        fresh = Assessed(key, digest, verdict, rng.randrange(1001))
+        fresh = PlanAssessed(key, digest, verdict, rng.randrange(1001))
         return before if before and rng.random() < 0.98 else fresh
     lines: list[Operation] = [
-        Corroborated(key, (ANOMALY,)),
-        Diagnosed(key, number, (Hypothesis(PAYMENTS, FaultKind.CRASH, 900),)),
-        *[Proposed(key, number, plan) for plan in PLANS],
-        *[Elapsed(key, number, step) for step in Step if rng.random() < 0.2],
-        Worse(key, number),
+        IncidentCorroborated(key, (ANOMALY,)),
+        IncidentDiagnosed(key, number, (Hypothesis(PAYMENTS, FaultKind.CRASH, 900),)),
+        *[PlanProposed(key, number, plan) for plan in PLANS],
+        *[StepTimedOut(key, number, step) for step in IncidentStep if rng.random() < 0.2],
+        IncidentWorsened(key, number),
     ]
     if incident.status is IncidentStatus.ACTED:
-        lines += [Worse(key, number)] * 10
+        lines += [IncidentWorsened(key, number)] * 10
     if rng.random() < 0.04:
-        return Recovered(key, number)
+        return IncidentRecovered(key, number)
     return rng.choice(lines)
 
 
-def operators_line(rng: Random, court: Court, incident: Incident) -> Operation:
+def operators_line(rng: Random, court: Court, incident: IncidentLifecycleState) -> Operation:
     key, command = incident.key, court.command()
     version = incident.version - (rng.random() < 0.1)
     plan = rng.choice([p.plan for p in incident.attempt.proposals.values()] or list(PLANS))
     lines: list[Operation] = [
-        Approved(command, key, version, plan_digest(plan), plan.not_after_ms),
-        Approved(command, key, version, plan_digest(plan), plan.not_after_ms),
-        Refused(command, key, version, plan_digest(plan)),
-        Frozen(command),
-        Thawed(command),
-        Thawed(command),
+        PlanApproved(command, key, version, plan_digest(plan), plan.not_after_ms),
+        PlanApproved(command, key, version, plan_digest(plan), plan.not_after_ms),
+        PlanRejected(command, key, version, plan_digest(plan)),
+        AutomationFrozen(command),
+        AutomationUnfrozen(command),
+        AutomationUnfrozen(command),
         UndoRequested(command, key, version, plan_digest(plan)),
-        TakenOver(command, key, version) if rng.random() < 0.1 else Thawed(command),
+        IncidentTakenOver(command, key, version)
+        if rng.random() < 0.1
+        else AutomationUnfrozen(command),
     ]
     return rng.choice(lines)
 
@@ -223,7 +232,7 @@ def test_plays_go_all_the_way() -> None:
     assert all(told[end] > 0 for end in ends), told
 
 
-def replay(court: Court) -> tuple[Council, list[list[Happening]]]:
+def replay(court: Court) -> tuple[IncidentStateMachine, list[list[StateEvent]]]:
     council = court.new_council()
     return council, [council.apply(*line) for line in court.log]
 
@@ -253,9 +262,9 @@ def test_at_most_one_certificate_an_attempt_and_only_with_its_votes(court: Court
         for attempt in certified:
             certificate = attempt.certificate
             assert certificate is not None
-            assert objection_to(certificate, court.genesis, VERIFIER) == ""
+            assert certificate_rejection_reason(certificate, court.genesis, VERIFIER) == ""
             assert attempt.chosen is not None
-            accepts = attempt.proposals[attempt.chosen].count(Verdict.ACCEPT)
+            accepts = attempt.proposals[attempt.chosen].count(AssessmentVerdict.ACCEPT)
             assert accepts >= (4 if certificate.plan.risk == "high" else 3)
             approval = attempt.proposals[attempt.chosen].approval
             assert certificate.plan.risk != "medium" or approval is not None
@@ -305,7 +314,7 @@ def test_liar_alone_gets_no_plan_certified(data: st.DataObject) -> None:
     court = Court(probe=False)
     court.open()
     liar, honest = COMMUNICATION, AGENTS[:4]
-    court.elapse(Step.PROPOSE)
+    court.elapse(IncidentStep.PROPOSE)
     evil = court.propose(restart(pid=666), liar)
 
     rng = Random(data.draw(st.integers(0, 1 << 32)))
@@ -314,7 +323,7 @@ def test_liar_alone_gets_no_plan_certified(data: st.DataObject) -> None:
             court.say(liar, plausible(rng, court, liar))
         elif court.status() is IncidentStatus.PROPOSED:
             agent = rng.choice(honest)
-            court.say(agent, Assessed(CHECKOUT, evil.digest, Verdict.REJECT, 0))
+            court.say(agent, PlanAssessed(CHECKOUT, evil.digest, AssessmentVerdict.REJECT, 0))
 
     assert all(attempt.body is None for attempt in court.incident.attempts)
 
@@ -340,7 +349,7 @@ def test_digest_is_the_same_under_every_hash_seed(tmp_path: Path) -> None:
     court = Court(MIXED, probe=True)
     court.run_to_acted(restart())
     court.worsen()
-    court.elapse(Step.PROPOSE, *AGENTS)
+    court.elapse(IncidentStep.PROPOSE, *AGENTS)
     for agent, plan in zip(AGENTS, (*PLANS[1:], restart(pid=7), restart(pid=8)), strict=True):
         digest = court.propose(plan, agent).digest
         court.assess(agent, proposal=digest)

@@ -20,12 +20,12 @@ from engine.consensus.cluster.fleet_manifest import (
     read_manifest,
 )
 from engine.consensus.cluster.policy import Rules, read_rules, write_rules
-from engine.consensus.evidence import Evidence
-from engine.consensus.ledger.export import lines_of
+from engine.consensus.evidence import ByzantineEvidence
+from engine.consensus.ledger.export import export_lines
 from engine.consensus.ledger.reading import read_any, read_keys
 from engine.core.codec import MAX_FRAME_BYTES, Malformed, decode, encode
-from engine.core.types import Certificate, Entry, ServiceName, Signed, Submission
-from engine.remediation.actuator.authorization import Order
+from engine.core.types import Certificate, LedgerEntry, ServiceName, Signed, Submission
+from engine.remediation.actuator.authorization import ActionRequest
 from tests.court import AGENTS, SHOP, Court, restart
 
 FUZZ = settings(max_examples=150, deadline=None)
@@ -39,15 +39,15 @@ ENDPOINTS = Endpoints(
     {ServiceName("payments"): ServiceEndpoints("http://127.0.0.1:3", "", "payments.log")},
 )
 
-ENTRY = Entry(1, 0, (COURT.log[0][2],), ())
+ENTRY = LedgerEntry(1, 0, (COURT.log[0][2],), ())
 
 FRAMES: dict[Any, bytes] = {
     Submission: encode(COURT.log[0][1]),
     Signed: COURT.log[0][2],
     Certificate: encode(CERTIFICATE),
-    Order: encode(Order(CERTIFICATE, (COURT.log[0][2],))),  # type: ignore[arg-type]
-    Entry: encode(ENTRY),
-    Evidence: encode(Evidence(AGENTS[0], "double-commit", b"1", b"2")),
+    ActionRequest: encode(ActionRequest(CERTIFICATE, (COURT.log[0][2],))),  # type: ignore[arg-type]
+    LedgerEntry: encode(ENTRY),
+    ByzantineEvidence: encode(ByzantineEvidence(AGENTS[0], "double-commit", b"1", b"2")),
 }
 
 
@@ -128,7 +128,7 @@ def _files() -> dict[str, tuple[Reader, bytes]]:
         "fleet.toml": (read_manifest, SHOP.read_bytes()),
         "endpoints.json": (read_endpoints, msgspec.json.encode(ENDPOINTS)),
         "certificate.json": (read_any, msgspec.json.encode(CERTIFICATE)),
-        "ledger.jsonl": (read_any, "".join(lines_of(COURT.genesis, [ENTRY], None)).encode()),
+        "ledger.jsonl": (read_any, "".join(export_lines(COURT.genesis, [ENTRY], None)).encode()),
     }
 
 
@@ -257,7 +257,7 @@ def test_nonsense_is_refused_with_its_reason(
 @pytest.mark.parametrize("number", [-1, 1 << 63, -(1 << 63), (1 << 64) - 1])
 def test_export_with_an_impossible_number_is_malformed(tmp_path: Path, number: int) -> None:
     path = tmp_path / "ledger.jsonl"
-    good = "".join(lines_of(COURT.genesis, [ENTRY], None))
+    good = "".join(export_lines(COURT.genesis, [ENTRY], None))
     entry = base64.b64encode(encode(msgspec.structs.replace(ENTRY, sequence_number=number)))
     fields = {**json.loads(good.splitlines()[1]), "entry": entry.decode()}
     path.write_text(good.splitlines()[0] + "\n" + json.dumps(fields) + "\n")

@@ -12,9 +12,9 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from engine.analysis.diagnosis.finding import Finding, find
+from engine.analysis.diagnosis.finding import RootCauseResult, find_root_cause
 from engine.telemetry.history import History
-from engine.telemetry.records import LogRecord, Point, Span
+from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
 from tests.little_system import CALLS, END_S, ONSET_S, SERVICES, Record, Trouble, history, records
 
 ROOT = Path(__file__).parents[2]
@@ -27,7 +27,7 @@ troubles = st.builds(
 seeds = st.integers(0, 50)
 
 
-def ranking(found: Finding, names: dict[str, str] | None = None) -> list[tuple[str, float]]:
+def ranking(found: RootCauseResult, names: dict[str, str] | None = None) -> list[tuple[str, float]]:
     called = names or {}
     rounded = [
         (called.get(s.service, s.service), round(s.score, 6)) for s in found.ranking.suspects
@@ -35,8 +35,8 @@ def ranking(found: Finding, names: dict[str, str] | None = None) -> list[tuple[s
     return sorted(rounded, key=lambda pair: (-pair[1], pair[0]))
 
 
-def found_in(seen: History, shift_s: float = 0.0) -> Finding:
-    return find(seen, ONSET_S + shift_s, END_S + shift_s, None, told=True)
+def found_in(seen: History, shift_s: float = 0.0) -> RootCauseResult:
+    return find_root_cause(seen, ONSET_S + shift_s, END_S + shift_s, None, told=True)
 
 
 @settings(max_examples=4, deadline=None)
@@ -73,7 +73,7 @@ def test_the_time_of_day_does_not_matter(trouble: Trouble, seed: int, bins: int)
 @given(troubles, seeds, st.sampled_from([1e-3, 0.25, 60.0, 1e6]))
 def test_the_unit_of_a_metric_does_not_matter(trouble: Trouble, seed: int, unit: float) -> None:
     def scaled(record: Record) -> Record:
-        if isinstance(record, Point) and record.metric == "request_latency_ms":
+        if isinstance(record, MetricPoint) and record.metric == "request_latency_ms":
             return replace(record, value=record.value * unit)
         return record
 
@@ -91,7 +91,7 @@ def test_where_an_undeclared_counter_began_and_begins_again_does_not_matter(
         counted = dict.fromkeys(SERVICES, first)
 
         def count(record: Record) -> Record:
-            if not isinstance(record, Point) or record.metric != "requests_total":
+            if not isinstance(record, MetricPoint) or record.metric != "requests_total":
                 return record
             # A new process has counted what came since it began.
             if record.t // 15.0 == restarted:
@@ -124,7 +124,7 @@ def test_the_order_of_rows_of_one_moment_and_of_services_does_not_matter(
 
 def moment(record: Record) -> float:
     """Records of one moment have no order; log lines and spans come one by one."""
-    return record.t if isinstance(record, Point) else -id(record)
+    return record.t if isinstance(record, MetricPoint) else -id(record)
 
 
 def hostile(text: str) -> Callable[[Record], Record]:
@@ -167,15 +167,17 @@ finite = st.floats(-1e12, 1e12)
 words = st.one_of(st.sampled_from([*SERVICES, "stranger", ""]), st.text(max_size=20))
 times = st.floats(-1e3, 2e3)
 anything = st.one_of(
-    st.builds(Point, times, words, words, finite),
+    st.builds(MetricPoint, times, words, words, finite),
     st.builds(LogRecord, times, words, words, words),
-    st.builds(Span, times, words, words, words, words, words, st.floats(0, 1e7), st.booleans()),
+    st.builds(
+        TraceSpan, times, words, words, words, words, words, st.floats(0, 1e7), st.booleans()
+    ),
 )
 
 
 FAILING_STRANGER = [
-    Span(1197.0, "stranger", "work", "t", "1", "", 0.0, error=True),
-    Span(1210.0, "front", "work", "u", "2", "", 0.0, error=False),
+    TraceSpan(1197.0, "stranger", "work", "t", "1", "", 0.0, error=True),
+    TraceSpan(1210.0, "front", "work", "u", "2", "", 0.0, error=False),
 ]
 
 

@@ -6,23 +6,29 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from engine.consensus.cluster.agent_generations import read_claim
-from engine.consensus.cluster.operator_requests import SuccessorWanted, read_wish, signed_wish
-from engine.consensus.cluster.policy import Rules, ordered_rules
-from engine.consensus.effects import Began
-from engine.consensus.epochs import Kept
-from engine.consensus.ledger.epoch_file import read_beginnings
+from engine.consensus.cluster.operator_requests import (
+    StartSuccessorRequest,
+    read_operator_request,
+    sign_operator_request,
+)
+from engine.consensus.cluster.policy import Rules, decode_rules
+from engine.consensus.effects import EpochStartProof
+from engine.consensus.epochs import SavedEpochState
+from engine.consensus.ledger.epoch_file import read_unverified_epoch_proofs
 from engine.core.codec import Malformed, decode, encode
 from tests.court import AGENTS, COMMUNICATION, OPERATOR, VERIFIER, Court, signer_of
 
 COURT = Court()
 COURT.say(OPERATOR, COURT.replaced(COMMUNICATION))
 COURT.say(OPERATOR, COURT.configured(Rules()))
-BEGAN = encode(Began(COURT.council.changes.charter(bytes(32)), (b"a", b"b")))
+BEGAN = encode(EpochStartProof(COURT.council.changes.charter(bytes(32)), (b"a", b"b")))
 KEPT = encode(
-    Kept((COURT.council.changes.charter(bytes(32)),), tuple(COURT.council.changes.ordered))
+    SavedEpochState(
+        (COURT.council.changes.charter(bytes(32)),), tuple(COURT.council.changes.ordered)
+    )
 )
-WISH = signed_wish(
-    SuccessorWanted(COURT.genesis.cluster, OPERATOR, 5, COMMUNICATION), signer_of(OPERATOR)
+WISH = sign_operator_request(
+    StartSuccessorRequest(COURT.genesis.cluster, OPERATOR, 5, COMMUNICATION), signer_of(OPERATOR)
 )
 
 
@@ -42,7 +48,7 @@ def damaged(draw: st.DrawFn, whole: bytes) -> bytes:
 
 @given(damaged(BEGAN) | damaged(KEPT))
 def test_a_beginning_is_read_canonically_or_refused(data: bytes) -> None:
-    for kind in (Began, Kept):
+    for kind in (EpochStartProof, SavedEpochState):
         try:
             assert encode(decode(data, kind)) == data
         except Malformed:
@@ -52,7 +58,7 @@ def test_a_beginning_is_read_canonically_or_refused(data: bytes) -> None:
 @given(damaged(Rules().encoded))
 def test_a_policy_that_is_ordered_is_read_canonically_or_refused(data: bytes) -> None:
     try:
-        rules = ordered_rules(data)
+        rules = decode_rules(data)
     except Malformed:
         return
     assert rules.encoded == data
@@ -61,11 +67,11 @@ def test_a_policy_that_is_ordered_is_read_canonically_or_refused(data: bytes) ->
 @given(damaged(WISH), st.integers(0, 10))
 def test_a_changed_wish_is_nobodys(data: bytes, now_ms: int) -> None:
     try:
-        wish = read_wish(data, COURT.genesis, VERIFIER, now_ms)
+        wish = read_operator_request(data, COURT.genesis, VERIFIER, now_ms)
     except Malformed:
         return
     assert data == WISH
-    assert isinstance(wish, SuccessorWanted)
+    assert isinstance(wish, StartSuccessorRequest)
 
 
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
@@ -74,7 +80,7 @@ def test_a_file_that_holds_something_else_is_named(tmp_path: Path, data: bytes) 
     path = tmp_path / "file.json"
     path.write_bytes(data)
 
-    for read in (read_beginnings, read_claim):
+    for read in (read_unverified_epoch_proofs, read_claim):
         said = ""
         try:
             assert read(path) == ()
@@ -84,9 +90,13 @@ def test_a_file_that_holds_something_else_is_named(tmp_path: Path, data: bytes) 
 
 
 def test_what_is_fuzzed_is_read_whole() -> None:
-    assert decode(BEGAN, Began).charter.epoch == 1
-    assert decode(BEGAN, Began).charter.rules == decode(KEPT, Kept).charters[0].rules == Rules()
-    assert len(decode(KEPT, Kept).pending) == 2
-    assert ordered_rules(Rules().encoded) == Rules()
-    assert read_wish(WISH, COURT.genesis, VERIFIER, 5).operator == OPERATOR
+    assert decode(BEGAN, EpochStartProof).charter.epoch == 1
+    assert (
+        decode(BEGAN, EpochStartProof).charter.rules
+        == decode(KEPT, SavedEpochState).charters[0].rules
+        == Rules()
+    )
+    assert len(decode(KEPT, SavedEpochState).pending) == 2
+    assert decode_rules(Rules().encoded) == Rules()
+    assert read_operator_request(WISH, COURT.genesis, VERIFIER, 5).operator == OPERATOR
     assert len(AGENTS) == 5

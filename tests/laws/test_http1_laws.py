@@ -5,12 +5,12 @@ import itertools
 from hypothesis import given
 from hypothesis import strategies as st
 
-from chaos.link_proxy.exchange import Exchange, Failure
+from chaos.link_proxy.exchange import HttpExchangeTracker, LinkFailureReason
 from chaos.link_proxy.http1 import (
-    Begun,
-    Ended,
-    Garbled,
-    Reader,
+    HttpFramingParser,
+    HttpMessageEnd,
+    HttpMessageStart,
+    InvalidHttp,
 )
 
 BODIES = st.binary(max_size=40)
@@ -42,12 +42,12 @@ def cut(data: bytes, places: list[int]) -> list[bytes]:
 @given(st.lists(requests(), min_size=1, max_size=5), st.lists(st.integers(0, 10_000), max_size=20))
 def test_where_bytes_are_cut_does_not_matter(messages: list[bytes], places: list[int]) -> None:
     data = b"".join(messages)
-    reader = Reader()
+    reader = HttpFramingParser()
 
     found = [event for piece in cut(data, places) for event in reader.feed(piece)]
 
-    assert sum(isinstance(event, Begun) for event in found) == len(messages)
-    assert found[1::2] == [Ended()] * len(messages)
+    assert sum(isinstance(event, HttpMessageStart) for event in found) == len(messages)
+    assert found[1::2] == [HttpMessageEnd()] * len(messages)
     assert reader.idle
 
 
@@ -55,17 +55,17 @@ def test_where_bytes_are_cut_does_not_matter(messages: list[bytes], places: list
 def test_bytes_of_any_kind_are_followed_or_garbled_and_nothing_else(
     pieces: list[tuple[bool, bytes]],
 ) -> None:
-    exchange = Exchange()
+    exchange = HttpExchangeTracker()
     try:
         for asked, data in pieces:
             if asked:
                 exchange.asked(data, 0)
             else:
                 exchange.answered(data, 0)
-    except Garbled:
+    except InvalidHttp:
         pass
 
-    exchange.ended(1, Failure.RESET)
+    exchange.ended(1, LinkFailureReason.RESET)
     assert exchange.oldest_ns is None
 
 
@@ -81,11 +81,11 @@ def test_damaged_messages_are_followed_or_garbled_and_nothing_else(
     data = bytearray(MUTATED)
     for place, byte in changes:
         data[place] = byte
-    reader = Reader()
+    reader = HttpFramingParser()
 
     try:
         found = reader.feed(bytes(data))
-    except Garbled:
+    except InvalidHttp:
         found = []
 
     assert len(found) <= len(MUTATED)

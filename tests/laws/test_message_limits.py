@@ -5,16 +5,16 @@ from contextlib import suppress
 import msgspec
 import pytest
 
-from chaos.link_proxy.http1 import MAX_HEAD_BYTES, Reader
+from chaos.link_proxy.http1 import MAX_HEAD_BYTES, HttpFramingParser
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
-from engine.core.io.bounded_json import MOST_DEPTH, TooMuch
+from engine.core.io.bounded_json import MAX_DEPTH, JsonLimitExceeded
 from engine.llm.answer_schema import read_draft
 from engine.llm.mcp import messages
-from engine.llm.mcp.tool_results import told
-from engine.llm.openai_model import MOST_ANSWER_BYTES
+from engine.llm.mcp.tool_results import parse_tool_result
+from engine.llm.openai_model import MAX_RESPONSE_BYTES
 from engine.notify.channels import slack
-from engine.notify.http import Answer
+from engine.notify.http import ChannelHttpResponse
 from engine.stream.binary import EMPTY, decode_changes
 from engine.stream.sections import Section
 from engine.stream.wire import (
@@ -36,7 +36,7 @@ from tests.parser_limits import assert_held_at_its_limit
     ids=["many", "deep", "without end"],
 )
 def test_too_much_json_is_refused_with_the_limit(data: bytes, most_values: int, why: str) -> None:
-    with pytest.raises(TooMuch, match=why):
+    with pytest.raises(JsonLimitExceeded, match=why):
         bounded_json.check(data, most_values)
 
 
@@ -56,7 +56,7 @@ def test_what_stands_in_texts_does_not_count(text: str) -> None:
 
 
 def test_as_deep_as_is_allowed_is_not_too_deep() -> None:
-    bounded_json.check(b"[" * MOST_DEPTH + b"]" * MOST_DEPTH, 1_000)
+    bounded_json.check(b"[" * MAX_DEPTH + b"]" * MAX_DEPTH, 1_000)
 
 
 def mcp_answer(share: float) -> bytes:
@@ -91,8 +91,8 @@ def later_columns(share: float) -> bytes:
 
 
 def draft(share: float) -> str:
-    spaces = " " * int(share * MOST_ANSWER_BYTES / 3)
-    thoughts = "<think>" * int(share * MOST_ANSWER_BYTES / 12)
+    spaces = " " * int(share * MAX_RESPONSE_BYTES / 3)
+    thoughts = "<think>" * int(share * MAX_RESPONSE_BYTES / 12)
     return f'{thoughts}{{"sentences":[{{"text":"a{spaces}b"}}]}}'
 
 
@@ -110,13 +110,16 @@ def _quiet(read):
 
 
 PARSERS = {
-    "a tool's answer": (lambda it: told("a", "b", messages.read(it).result), mcp_answer),
-    "Slack's answer": (lambda it: slack._checked(Answer(200, it, 0)), slack_answer),
+    "a tool's answer": (
+        lambda it: parse_tool_result("a", "b", messages.read(it).result),
+        mcp_answer,
+    ),
+    "Slack's answer": (lambda it: slack._checked(ChannelHttpResponse(200, it, 0)), slack_answer),
     "what a screen wants": (decode_from_client, wish),
     "events in JSON": (decode_from_server, events),
     "columns that came later": (_quiet(lambda it: decode_changes(EMPTY, it)), later_columns),
     "a model's draft": (read_draft, draft),
-    "proxied requests": (lambda it: Reader().feed(it), requests),
+    "proxied requests": (lambda it: HttpFramingParser().feed(it), requests),
 }
 
 
@@ -127,7 +130,7 @@ def test_a_parser_is_held(parse, build) -> None:
 
 def test_a_head_that_comes_byte_by_byte_is_held() -> None:
     def follow(head: bytes) -> None:
-        reader = Reader()
+        reader = HttpFramingParser()
         for place in range(len(head)):
             reader.feed(head[place : place + 1])
 

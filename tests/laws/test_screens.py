@@ -13,34 +13,34 @@ from msgspec.structs import replace
 from rich.cells import cell_len
 from textual.geometry import Region
 
-from controlroom.console.draw.agents import council_lines
+from controlroom.console.draw.agents import agent_lines
 from controlroom.console.draw.fleet import causes_of, fleet_lines
 from controlroom.console.draw.incident import banner_lines, plan_lines, top_line
 from controlroom.console.draw.ledger import ledger_lines
 from controlroom.console.draw.slo import slo_lines, worst_by_column
-from controlroom.console.draw.text import Line, clean, fitted
+from controlroom.console.draw.text import StyledLine, clean, fit_to_width
 from controlroom.console.draw.timeline import timeline_lines
-from controlroom.console.layout import LEAST_HEIGHT, LEAST_WIDTH, Wishes, arrange
-from controlroom.shared import command_rules as orders
-from controlroom.shared.store import HISTORY, LinkStatus, Store
-from engine.stream.commands import Shown
-from engine.stream.connection import Answered, Connected, Received, Waiting
+from controlroom.console.layout import MIN_HEIGHT, MIN_WIDTH, PreferredHeights, arrange
+from controlroom.shared import command_rules
+from controlroom.shared.store import HISTORY_LENGTH, LinkStatus, ScreenStore
+from engine.stream.commands import DisplayedPlan
+from engine.stream.connection import Connected, ReconnectPending, ReplyReceived, StateReceived
 from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow, TimelineEntry
-from engine.stream.wire import Reply, Snapshot
+from engine.stream.wire import CommandReply, StateSnapshot
 from tests.story import START_MS, calm, story
 
 frames = st.sampled_from(story())
-widths = st.integers(LEAST_WIDTH, 240)
+widths = st.integers(MIN_WIDTH, 240)
 rows = st.integers(0, 40)
 
 # --- where panels lie ----------------------------------------------------------------------------
 
 
-@given(widths, st.integers(LEAST_HEIGHT - 2, 90), rows, rows, rows)
+@given(widths, st.integers(MIN_HEIGHT - 2, 90), rows, rows, rows)
 def test_panels_lie_inside_the_screen_and_never_overlap(
     width: int, height: int, plan: int, fleet: int, council: int
 ) -> None:
-    boxes = arrange(width, height, Wishes(plan, fleet, council))
+    boxes = arrange(width, height, PreferredHeights(plan, fleet, council))
 
     regions = [Region(*box) for box in boxes.values()]
     assert all(Region(0, 0, width, height).contains_region(region) for region in regions)
@@ -50,7 +50,7 @@ def test_panels_lie_inside_the_screen_and_never_overlap(
 
 @given(st.integers(80, 240), st.integers(22, 90))
 def test_a_panel_is_kept_before_what_matters_less(width: int, height: int) -> None:
-    boxes = arrange(width, height, Wishes(6, 10, 6))
+    boxes = arrange(width, height, PreferredHeights(6, 10, 6))
 
     assert {"fleet", "council"} <= boxes.keys()
     if "ledger" in boxes:
@@ -60,12 +60,12 @@ def test_a_panel_is_kept_before_what_matters_less(width: int, height: int) -> No
 # --- what stands in them -------------------------------------------------------------------------
 
 
-def _all_lines(state: ScreenState, width: int) -> list[Line]:
-    store = Store()
+def _all_lines(state: ScreenState, width: int) -> list[StyledLine]:
+    store = ScreenStore()
     store.take(Connected("ws://127.0.0.1:1"))
-    store.take(Received(Snapshot(1, 1, state), 0))
+    store.take(StateReceived(StateSnapshot(1, 1, state), 0))
     fleet_head, fleet = fleet_lines(state, width)
-    council_head, council = council_lines(state, width)
+    council_head, council = agent_lines(state, width)
     ledger_head, ledger = ledger_lines(state.ledger, width, UTC)
     return [
         top_line(store, 0, width, UTC),
@@ -101,7 +101,7 @@ def test_no_line_is_wider_than_its_panel_and_none_gives_the_terminal_an_order(
 
 @given(st.text(), st.integers(0, 80), st.booleans())
 def test_fitted_text_has_exactly_its_width(text: str, width: int, right: bool) -> None:
-    assert cell_len(fitted(clean(text), width, right=right)) == width
+    assert cell_len(fit_to_width(clean(text), width, right=right)) == width
 
 
 @given(st.lists(st.integers(0, 1000), max_size=130).map(tuple), st.integers(1, 12))
@@ -189,23 +189,23 @@ def test_an_order_is_void_as_soon_as_anything_it_names_has_moved(
 ) -> None:
     state = story()[place]
     assert state.incident is not None
-    shown = Shown.of(state.incident)
+    shown = DisplayedPlan.of(state.incident)
 
-    assert orders.why_void(shown, state) == ""
-    assert orders.why_void(shown, change(state)) != ""
+    assert command_rules.stale_reason(shown, state) == ""
+    assert command_rules.stale_reason(shown, change(state)) != ""
 
 
 def test_a_yes_to_a_plan_outlives_the_votes_that_come_meanwhile() -> None:
     state = replace(story()[8], incident=_with(story()[8], status="proposed"))
     assert state.incident is not None
-    shown = Shown.of(state.incident)
+    shown = DisplayedPlan.of(state.incident)
     voted = replace(state, incident=_with(state, version=99, status="awaiting approval"))
 
-    assert orders.why_void(shown, voted) == ""
-    assert orders.as_it_stands(shown, voted) == replace(shown, version=99)
+    assert command_rules.stale_reason(shown, voted) == ""
+    assert command_rules.at_current_version(shown, voted) == replace(shown, version=99)
     taken = replace(state, incident=_with(state, version=99, status="taken over"))
-    assert "moved on" in orders.why_void(shown, taken)
-    assert orders.as_it_stands(shown, taken) == shown
+    assert "moved on" in command_rules.stale_reason(shown, taken)
+    assert command_rules.at_current_version(shown, taken) == shown
 
 
 @given(frames, st.randoms())
@@ -218,7 +218,7 @@ def test_what_else_moves_on_the_screen_does_not_void_an_order(
     random.shuffle(shuffled)  # type: ignore[attr-defined]
     moved = replace(state, at_ms=state.at_ms + 5000, agents=dict(shuffled), timeline=())
 
-    assert orders.why_void(Shown.of(state.incident), moved) == ""
+    assert command_rules.stale_reason(DisplayedPlan.of(state.incident), moved) == ""
 
 
 # --- the store -----------------------------------------------------------------------------------
@@ -229,7 +229,7 @@ class StoreMachine(RuleBasedStateMachine):
 
     def __init__(self) -> None:
         super().__init__()
-        self.store = Store()
+        self.store = ScreenStore()
         self.now_ns = 0
         self.arrived: list[ScreenState] = []
 
@@ -237,13 +237,13 @@ class StoreMachine(RuleBasedStateMachine):
     def time_passes(self, seconds: int) -> None:
         self.now_ns += seconds * 1_000_000_000
 
-    @rule(many=st.sampled_from([1, 1, 3, HISTORY + 5]), gap=st.integers(0, 2))
+    @rule(many=st.sampled_from([1, 1, 3, HISTORY_LENGTH + 5]), gap=st.integers(0, 2))
     def states_arrive(self, many: int, gap: int) -> None:
         for _ in range(many):
             state = ScreenState(at_ms=len(self.arrived))
             self.arrived.append(state)
-            snapshot = Snapshot(1, len(self.arrived), state, gap > 0, gap)
-            self.store.take(Received(snapshot, self.now_ns))
+            snapshot = StateSnapshot(1, len(self.arrived), state, gap > 0, gap)
+            self.store.take(StateReceived(snapshot, self.now_ns))
 
     @rule()
     def connects(self) -> None:
@@ -252,7 +252,7 @@ class StoreMachine(RuleBasedStateMachine):
 
     @rule()
     def breaks(self) -> None:
-        self.store.take(Waiting("broken", self.now_ns + 5, 1))
+        self.store.take(ReconnectPending("broken", self.now_ns + 5, 1))
         assert self.store.status(self.now_ns) is LinkStatus.WAITING
         assert self.store.reason == "broken"
 
@@ -277,7 +277,7 @@ class StoreMachine(RuleBasedStateMachine):
 
     @rule()
     def replies_come(self) -> None:
-        self.store.take(Answered(Reply("c", accepted=True)))
+        self.store.take(ReplyReceived(CommandReply("c", accepted=True)))
         assert self.store.replies()
         assert not self.store.replies()
 
@@ -297,10 +297,10 @@ TestStore.settings = settings(max_examples=60, stateful_step_count=30, deadline=
 
 
 def test_a_store_that_hears_nothing_for_three_seconds_is_stale() -> None:
-    store = Store()
+    store = ScreenStore()
     store.take(Connected("x"))
     assert store.status(0) is LinkStatus.CONNECTING
-    store.take(Received(Snapshot(1, 1, calm()), 0))
+    store.take(StateReceived(StateSnapshot(1, 1, calm()), 0))
 
     assert store.status(3_000_000_000) is LinkStatus.LIVE
     assert store.status(3_000_000_001) is LinkStatus.STALE

@@ -5,7 +5,7 @@ import random
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from engine.agents.detection import alarmed, anomalies
+from engine.agents.detection import anomalies, incident_subject
 from engine.agents.diagnosis import rank
 from engine.agents.repair_planning import plan
 from engine.core.types import Hypothesis
@@ -13,15 +13,15 @@ from engine.telemetry.logs import TemplateCounter
 from engine.telemetry.prometheus import TextReader
 from engine.telemetry.samples import (
     LINK_METRICS,
-    HealthAnswer,
-    HealthSeen,
-    LinkSeen,
-    LogSeen,
+    HealthCheckResult,
+    HealthObservation,
+    LinkObservation,
+    LogObservation,
     Observation,
 )
 from engine.telemetry.scrapes import links_in
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.shop_stream import SHOP, Harm, ShopStream, renamed
+from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop, rename_services
 
 NAMES: list[str] = [spec.name for spec in SHOP.service]
 harms = st.sampled_from(["kill", "release", "hang", "errors"])
@@ -29,16 +29,16 @@ targets = st.sampled_from([spec.name for spec in SHOP.service if spec.kind == "h
 Ranked = list[tuple[str, str, int]]
 
 
-def harmed(stream: ShopStream, harm: str, target: str) -> None:
+def harmed(stream: SimulatedShop, harm: str, target: str) -> None:
     match harm:
         case "kill":
             stream.kill(target)
         case "release":
-            stream.release(target, "1.1.0", Harm(error_share=0.5))
+            stream.release(target, "1.1.0", ServiceImpairment(error_share=0.5))
         case "hang":
-            stream.harm[target] = Harm(hung=True)
+            stream.harm[target] = ServiceImpairment(hung=True)
         case _:
-            stream.harm[target] = Harm(error_share=0.5)
+            stream.harm[target] = ServiceImpairment(error_share=0.5)
 
 
 def ranked(hypotheses: tuple[Hypothesis, ...], names: dict[str, str]) -> Ranked:
@@ -47,7 +47,7 @@ def ranked(hypotheses: tuple[Hypothesis, ...], names: dict[str, str]) -> Ranked:
     )
 
 
-def told(stream: ShopStream, harm: str, target: str) -> SlidingWindow:
+def told(stream: SimulatedShop, harm: str, target: str) -> SlidingWindow:
     window = SlidingWindow(stream.manifest)
     stream.live(30, window)
     harmed(stream, harm, target)
@@ -61,7 +61,10 @@ def test_renaming_services_renames_the_ranking_and_nothing_else(
     harm: str, target: str, others: list[str], seed: int
 ) -> None:
     names = {name: f"new-{other}" for name, other in zip(NAMES, others, strict=True)}
-    first, second = ShopStream(seed=seed), ShopStream(seed=seed, manifest=renamed(SHOP, names))
+    first, second = (
+        SimulatedShop(seed=seed),
+        SimulatedShop(seed=seed, manifest=rename_services(SHOP, names)),
+    )
 
     before = rank(told(first, harm, target), first.manifest, first.now_ms)
     after = rank(told(second, harm, names[target]), second.manifest, second.now_ms)
@@ -72,7 +75,7 @@ def test_renaming_services_renames_the_ranking_and_nothing_else(
 @settings(max_examples=8, deadline=None)
 @given(harms, targets, st.integers(-10_000_000, 10_000_000), st.integers(0, 99))
 def test_the_time_of_day_does_not_matter(harm: str, target: str, shift: int, seed: int) -> None:
-    first, second = ShopStream(seed=seed), ShopStream(seed=seed)
+    first, second = SimulatedShop(seed=seed), SimulatedShop(seed=seed)
     second.now_ms += shift
 
     before, after = told(first, harm, target), told(second, harm, target)
@@ -86,7 +89,7 @@ def test_the_time_of_day_does_not_matter(harm: str, target: str, shift: int, see
 def test_the_order_of_rows_within_a_round_does_not_matter(
     harm: str, target: str, random: random.Random
 ) -> None:
-    stream, ordered, shuffled = ShopStream(seed=3), SlidingWindow(SHOP), SlidingWindow(SHOP)
+    stream, ordered, shuffled = SimulatedShop(seed=3), SlidingWindow(SHOP), SlidingWindow(SHOP)
     for second in range(36):
         if second == 30:
             harmed(stream, harm, target)
@@ -110,9 +113,13 @@ words = st.one_of(
 )
 counts = st.integers(0, 1 << 40)
 observations: st.SearchStrategy[Observation] = st.one_of(
-    st.builds(LinkSeen, st.integers(0, 1 << 41), words, words, counts, counts, counts, counts),
-    st.builds(HealthSeen, st.integers(0, 1 << 41), words, st.sampled_from(HealthAnswer)),
-    st.builds(LogSeen, st.integers(0, 1 << 41), words, words, words, counts),
+    st.builds(
+        LinkObservation, st.integers(0, 1 << 41), words, words, counts, counts, counts, counts
+    ),
+    st.builds(
+        HealthObservation, st.integers(0, 1 << 41), words, st.sampled_from(HealthCheckResult)
+    ),
+    st.builds(LogObservation, st.integers(0, 1 << 41), words, words, words, counts),
 )
 
 
@@ -121,7 +128,7 @@ observations: st.SearchStrategy[Observation] = st.one_of(
 def test_no_telemetry_names_a_target_that_the_manifest_does_not_know(
     hostile: list[Observation], harm: str, target: str
 ) -> None:
-    stream, window = ShopStream(seed=2), SlidingWindow(SHOP)
+    stream, window = SimulatedShop(seed=2), SlidingWindow(SHOP)
     stream.live(12, window)
     harmed(stream, harm, target)
     for seen in hostile:
@@ -130,7 +137,7 @@ def test_no_telemetry_names_a_target_that_the_manifest_does_not_know(
 
     found = rank(window, SHOP, stream.now_ms)
     proposed = plan(found.hypotheses, window, SHOP, stream.now_ms, stream.now_ms, frozenset())
-    alarm = alarmed(anomalies(window, SHOP, stream.now_ms), SHOP)
+    alarm = incident_subject(anomalies(window, SHOP, stream.now_ms), SHOP)
 
     assert {h.service for h in (*found.hypotheses, *found.ruled_out)} <= set(NAMES)
     assert alarm in (None, SHOP.objective.subject, *NAMES)
@@ -144,7 +151,7 @@ def test_no_log_line_changes_which_action_is_chosen(
 ) -> None:
     """Logs may weigh a little in the odds; what is done, and to whom, must not come from them."""
     stream, window, plain = (
-        ShopStream(seed=2, per_second=25),
+        SimulatedShop(seed=2, per_second=25),
         SlidingWindow(SHOP),
         SlidingWindow(SHOP),
     )
@@ -152,7 +159,7 @@ def test_no_log_line_changes_which_action_is_chosen(
     harmed(stream, harm, target)
     stream.live(8, window, plain)
     for service, text in lines:
-        window.add(LogSeen(stream.now_ms, service, "error", text, 1_000))
+        window.add(LogObservation(stream.now_ms, service, "error", text, 1_000))
     now_ms = stream.now_ms
 
     chosen = [

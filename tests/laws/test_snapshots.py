@@ -10,8 +10,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from engine.consensus.ledger.replay import Replay
-from engine.core.types import Entry
-from engine.incidents.views.timelines import Story
+from engine.core.types import LedgerEntry
+from engine.incidents.views.timelines import IncidentTimelines
 from tests.court import AGENTS, OPERATOR, Court
 from tests.laws.test_council import arbitrary, play
 from tests.unit.consensus.ledger.chronicle import Chronicle
@@ -25,9 +25,9 @@ class Restarted:
         self.court = court
         self.replay, self.story = self.begin()
 
-    def begin(self) -> tuple[Replay, Story]:
+    def begin(self) -> tuple[Replay, IncidentTimelines]:
         council = self.court.new_council()
-        return Replay(council), Story(council)
+        return Replay(council), IncidentTimelines(council)
 
     def restart(self) -> None:
         kept, told = self.replay.state(), self.story.state()
@@ -36,7 +36,7 @@ class Restarted:
         self.story.resume(told)
 
 
-def check(court: Court, entries: list[Entry]) -> Restarted:
+def check(court: Court, entries: list[LedgerEntry]) -> Restarted:
     whole, parted = Restarted(court), Restarted(court)
     for entry in entries:
         happenings = whole.replay.apply(entry)
@@ -54,7 +54,7 @@ def check(court: Court, entries: list[Entry]) -> Restarted:
     return parted
 
 
-def entries_of(court: Court) -> list[Entry]:
+def entries_of(court: Court) -> list[LedgerEntry]:
     with TemporaryDirectory() as folder:
         return Notary(court, Path(folder) / "n").entries
 

@@ -6,16 +6,16 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from engine.core.stats.anomaly_score import MOST_SURPRISE, Strangeness
-from engine.core.stats.sample import LARGEST
-from engine.core.stats.time_to_limit import Runway
+from engine.core.stats.anomaly_score import MAX_SCORE, AnomalyScorer
+from engine.core.stats.sample import MAX_MAGNITUDE
+from engine.core.stats.time_to_limit import TimeToLimitForecaster
 
 series = st.lists(st.integers(-50, 50), min_size=60, max_size=160)
 anything = st.lists(st.floats(allow_nan=True, allow_infinity=True), max_size=120)
 
 
 def scores(values: list[float]) -> list[float]:
-    judge = Strangeness()
+    judge = AnomalyScorer()
     return [judge.score(value) for value in values]
 
 
@@ -29,18 +29,18 @@ def test_the_unit_does_not_matter(whole: list[int], unit: float) -> None:
 
 @settings(max_examples=25, deadline=None)
 @given(anything)
-@example([LARGEST, -LARGEST] * 60)
+@example([MAX_MAGNITUDE, -MAX_MAGNITUDE] * 60)
 @example([1e160, 1e308] * 60)
 def test_whatever_comes_is_judged_within_bounds(values: list[float]) -> None:
-    assert all(0.0 <= score <= MOST_SURPRISE for score in scores(values))
+    assert all(0.0 <= score <= MAX_SCORE for score in scores(values))
 
 
 @settings(max_examples=25, deadline=None)
 @given(anything, st.booleans())
-@example([LARGEST, -LARGEST] * 60, True)
+@example([MAX_MAGNITUDE, -MAX_MAGNITUDE] * 60, True)
 @example([1e160, 1e308] * 60, False)
 def test_no_input_breaks_a_forecast(values: list[float], is_above: bool) -> None:
-    runway = Runway(1.0, is_above=is_above)
+    runway = TimeToLimitForecaster(1.0, is_above=is_above)
     for place, value in enumerate(values):
         crossing = runway.step(float(place), value)
         assert crossing is None or crossing.left_s >= 0.0
@@ -49,7 +49,10 @@ def test_no_input_breaks_a_forecast(values: list[float], is_above: bool) -> None
 @settings(max_examples=15, deadline=None)
 @given(st.integers(1, 50), st.sampled_from([0.5, 4.0, 1000.0]))
 def test_a_forecast_does_not_depend_on_unit_or_clock(slope: int, unit: float) -> None:
-    plain, moved = Runway(512.0, is_above=True), Runway(512.0 * unit, is_above=True)
+    plain, moved = (
+        TimeToLimitForecaster(512.0, is_above=True),
+        TimeToLimitForecaster(512.0 * unit, is_above=True),
+    )
     for place in range(260):
         value = 100.0 + 3 * math.sin(place) + max(0, place - 120) * slope / 10
         one = plain.step(10.0 * place, value)

@@ -13,19 +13,19 @@ from websockets.frames import Frame, Opcode
 
 from engine.core.codec import Malformed
 from engine.core.types import AgentId, AuthorId, TraceEvent
-from engine.stream.binary import Kind, decode_changes, encode_changes, pack_header
-from engine.stream.connection import FIRST_DELAY_S, LONGEST_DELAY_S, delay_s
-from engine.stream.extension_columns import LATER
+from engine.stream.binary import BinaryFrameKind, decode_changes, encode_changes, pack_header
+from engine.stream.connection import FIRST_DELAY_S, MAX_DELAY_S, delay_s
+from engine.stream.extension_columns import EXTENSION_SECTION
 from engine.stream.frames import (
     BINARY_OPCODE,
     delta_frame,
     events_frame,
-    framed,
     read_message,
     reply_message,
     snapshot_frame,
     snapshot_payload,
     status_frame,
+    websocket_frame,
 )
 from engine.stream.sections import COLUMNS, Section
 from engine.stream.state import (
@@ -44,22 +44,22 @@ from engine.stream.state import (
     SwarmRow,
     TimelineEntry,
 )
-from engine.stream.state_delta import OutOfOrder, apply, diff, fold, growth
+from engine.stream.state_delta import OutOfOrder, apply, apply_delta, diff, list_delta
 from engine.stream.wire import (
     BINARY,
     JSON,
-    Changes,
-    Command,
+    CommandReply,
     Delta,
-    Event,
-    Events,
     Hello,
     Lane,
-    Reply,
+    LaneEvent,
+    LaneEventBatch,
+    RateStatus,
     Resync,
-    Snapshot,
-    Start,
-    Status,
+    SignedCommand,
+    StartStream,
+    StateChanges,
+    StateSnapshot,
     decode_from_client,
     decode_from_server,
     encode_message,
@@ -179,7 +179,9 @@ def test_a_state_brought_forward_by_the_difference_is_the_new_state(
     changes = diff(old, new)
 
     assert apply(old, changes) == new
-    assert fold(Snapshot(7, 3, old), Delta(7, 3, 4, changes)) == Snapshot(7, 4, new)
+    assert apply_delta(StateSnapshot(7, 3, old), Delta(7, 3, 4, changes)) == StateSnapshot(
+        7, 4, new
+    )
 
 
 @patiently
@@ -203,7 +205,7 @@ def test_the_binary_form_leads_to_the_same_state(old: ScreenState, new: ScreenSt
 @patiently
 @given(states)
 def test_a_snapshot_is_the_change_from_nothing(state: ScreenState) -> None:
-    known = Snapshot(7, 3, state)
+    known = StateSnapshot(7, 3, state)
     payload = snapshot_payload(BINARY, state)
 
     assert read_message(unframed(snapshot_frame(BINARY, known, payload, 5)), None) == known
@@ -212,10 +214,10 @@ def test_a_snapshot_is_the_change_from_nothing(state: ScreenState) -> None:
 @patiently
 @given(states, states, st.sampled_from([BINARY, JSON]))
 def test_a_delta_frame_folds_in_either_form(old: ScreenState, new: ScreenState, form: str) -> None:
-    before, after = Snapshot(7, 3, old), Snapshot(7, 9, new)
+    before, after = StateSnapshot(7, 3, old), StateSnapshot(7, 9, new)
     message = read_message(unframed(delta_frame(form, before, after, 5)), before)
 
-    assert (fold(before, message) if isinstance(message, Delta) else message) == after
+    assert (apply_delta(before, message) if isinstance(message, Delta) else message) == after
 
 
 # What the rows of the binary form had when the first screens came out. Those take no row that has more,
@@ -237,7 +239,7 @@ def test_rows_keep_the_columns_that_the_first_screens_know() -> None:
     assert {part: len(names) for part, names in COLUMNS.items()} == FIRST_WIDTHS
     assert [len(row) for row in body[Section.AGENTS][2]] == [1 + FIRST_WIDTHS["agents"]]
     assert [len(row) for row in body[Section.TIMELINE][1]] == [FIRST_WIDTHS["timeline"]]
-    assert body[LATER] == [
+    assert body[EXTENSION_SECTION] == [
         [Section.AGENTS, "a", "convicted", True],
         [Section.TIMELINE, 0, "about", ["payments"]],
     ]
@@ -248,16 +250,20 @@ def test_columns_and_sections_of_a_later_engine_are_passed_over() -> None:
     body = msgspec.msgpack.decode(
         encode_changes(ScreenState(), ScreenState(1, agents={"a": agent}))
     )
-    body[LATER] = [[Section.AGENTS, "a", "mood", "calm"], [99, 0, "x", 1]]
+    body[EXTENSION_SECTION] = [[Section.AGENTS, "a", "mood", "calm"], [99, 0, "x", 1]]
 
     changes = decode_changes(ScreenState(), msgspec.msgpack.encode(body))
 
     assert changes.agents == {"a": agent}
 
 
-@pytest.mark.parametrize("known", [Snapshot(8, 3, ScreenState()), Snapshot(7, 4, ScreenState())])
-def test_a_binary_delta_on_another_state_is_refused(known: Snapshot) -> None:
-    frame = delta_frame(BINARY, Snapshot(7, 3, ScreenState()), Snapshot(7, 5, story()[1]), 5)
+@pytest.mark.parametrize(
+    "known", [StateSnapshot(8, 3, ScreenState()), StateSnapshot(7, 4, ScreenState())]
+)
+def test_a_binary_delta_on_another_state_is_refused(known: StateSnapshot) -> None:
+    frame = delta_frame(
+        BINARY, StateSnapshot(7, 3, ScreenState()), StateSnapshot(7, 5, story()[1]), 5
+    )
 
     with pytest.raises(OutOfOrder):
         read_message(unframed(frame), known)
@@ -271,22 +277,22 @@ def test_events_status_and_replies_survive_either_form(form: str) -> None:
     traced = TraceEvent(
         AgentId(AuthorId("a")), AgentId(AuthorId("b")), "PREPARE", 1, 2, b"12345678", 3, 4
     )
-    events = Events(
+    events = LaneEventBatch(
         7,
         4,
         9,
         (
-            Event(Lane.TIMELINE, "shop/checkout#1", timeline=entry),
-            Event(Lane.LEDGER, ledger=batch),
-            Event(Lane.TRACE, trace=traced),
+            LaneEvent(Lane.TIMELINE, "shop/checkout#1", timeline=entry),
+            LaneEvent(Lane.LEDGER, ledger=batch),
+            LaneEvent(Lane.TRACE, trace=traced),
         ),
     )
-    reply = Reply("anna-1", False, "no")
+    reply = CommandReply("anna-1", False, "no")
 
     assert read_message(unframed(events_frame(form, events, 5)), None) == events
-    assert read_message(unframed(status_frame(form, 7, Status(5, "slow"), 5)), None) == Status(
-        5, "slow"
-    )
+    assert read_message(
+        unframed(status_frame(form, 7, RateStatus(5, "slow"), 5)), None
+    ) == RateStatus(5, "slow")
     said = reply_message(form, 7, reply, 5)
     assert read_message(said if form == BINARY else said.decode(), None) == reply
 
@@ -295,14 +301,16 @@ def test_events_status_and_replies_survive_either_form(form: str) -> None:
 def test_a_frame_is_what_the_library_makes(size: int) -> None:
     payload = bytes(size)
 
-    assert framed(payload, BINARY_OPCODE) == Frame(Opcode.BINARY, payload).serialize(mask=False)
+    assert websocket_frame(payload, BINARY_OPCODE) == Frame(Opcode.BINARY, payload).serialize(
+        mask=False
+    )
 
 
 @settings(max_examples=100, deadline=None)
 @given(st.data())
 def test_a_damaged_binary_frame_is_a_message_or_malformed(data: st.DataObject) -> None:
     old, new = story()[3], story()[-1]
-    whole = unframed(delta_frame(BINARY, Snapshot(1, 2, old), Snapshot(1, 3, new), 5))
+    whole = unframed(delta_frame(BINARY, StateSnapshot(1, 2, old), StateSnapshot(1, 3, new), 5))
     assert isinstance(whole, bytes)
     frame = bytearray(whole)
     for _ in range(data.draw(st.integers(1, 4))):
@@ -311,7 +319,7 @@ def test_a_damaged_binary_frame_is_a_message_or_malformed(data: st.DataObject) -
 
     for damaged in (bytes(frame), bytes(frame[:cut])):
         try:
-            read_message(damaged, Snapshot(1, 2, old))
+            read_message(damaged, StateSnapshot(1, 2, old))
         except (Malformed, OutOfOrder):
             continue
 
@@ -319,7 +327,9 @@ def test_a_damaged_binary_frame_is_a_message_or_malformed(data: st.DataObject) -
 @given(st.integers(1, 5), st.binary(max_size=200))
 def test_any_bytes_behind_a_header_are_a_message_or_malformed(kind: int, body: bytes) -> None:
     try:
-        read_message(pack_header(Kind(kind), 1, 3, 2, 5) + body, Snapshot(1, 2, story()[-1]))
+        read_message(
+            pack_header(BinaryFrameKind(kind), 1, 3, 2, 5) + body, StateSnapshot(1, 2, story()[-1])
+        )
     except (Malformed, OutOfOrder):
         return
 
@@ -341,7 +351,7 @@ def test_a_tick_in_which_a_fifth_of_fifty_agents_change_is_small() -> None:
         ScreenState(1_790_000_000_000, agents=agents),
         ScreenState(1_790_000_000_100, agents=moved),
     )
-    frame = delta_frame(BINARY, Snapshot(1, 2, old), Snapshot(1, 3, new), 5)
+    frame = delta_frame(BINARY, StateSnapshot(1, 2, old), StateSnapshot(1, 3, new), 5)
 
     assert len(frame) <= 512
 
@@ -351,7 +361,7 @@ def test_a_tick_in_which_a_fifth_of_fifty_agents_change_is_small() -> None:
 def test_nothing_changed_is_an_empty_difference_and_keeps_every_row(state: ScreenState) -> None:
     changes = diff(state, state)
 
-    assert changes == Changes(at_ms=state.at_ms)
+    assert changes == StateChanges(at_ms=state.at_ms)
     assert changes.only_time
     assert apply(state, changes).services is state.services
 
@@ -360,29 +370,31 @@ def test_nothing_changed_is_an_empty_difference_and_keeps_every_row(state: Scree
 def test_a_list_grows_to_the_new_one_by_dropping_and_appending(
     old: tuple[int, ...], new: tuple[int, ...]
 ) -> None:
-    dropped, appended = growth(old, new)
+    dropped, appended = list_delta(old, new)
 
     assert old[dropped:] + appended == new
 
 
 def test_a_list_that_grew_by_one_travels_as_one() -> None:
-    assert growth((1, 2, 3), (1, 2, 3, 4)) == (0, (4,))
-    assert growth((1, 2, 3), (2, 3, 4)) == (1, (4,))
-    assert growth((1, 2, 3), ()) == (3, ())
+    assert list_delta((1, 2, 3), (1, 2, 3, 4)) == (0, (4,))
+    assert list_delta((1, 2, 3), (2, 3, 4)) == (1, (4,))
+    assert list_delta((1, 2, 3), ()) == (3, ())
 
 
 @pytest.mark.parametrize(("epoch", "base"), [(8, 3), (7, 2), (7, 4)])
 def test_a_delta_on_another_state_is_refused(epoch: int, base: int) -> None:
     with pytest.raises(OutOfOrder):
-        fold(Snapshot(7, 3, ScreenState()), Delta(epoch, base, 5, Changes(at_ms=1)))
+        apply_delta(
+            StateSnapshot(7, 3, ScreenState()), Delta(epoch, base, 5, StateChanges(at_ms=1))
+        )
 
 
 def test_a_whole_incident_folds_to_its_last_frame() -> None:
     frames = story()
-    shown = Snapshot(1, 0, frames[0])
+    shown = StateSnapshot(1, 0, frames[0])
 
     for seq, (old, new) in enumerate(pairwise(frames)):
-        shown = fold(shown, Delta(1, seq, seq + 1, diff(old, new)))
+        shown = apply_delta(shown, Delta(1, seq, seq + 1, diff(old, new)))
 
     assert shown.state == frames[-1]
 
@@ -399,7 +411,7 @@ def test_bytes_from_anywhere_are_a_message_or_malformed(data: bytes | str) -> No
 @settings(max_examples=60, deadline=None)
 @given(st.data())
 def test_a_damaged_message_is_a_message_or_malformed(data: st.DataObject) -> None:
-    whole = bytearray(encode_message(Snapshot(1, 2, story()[-1])))
+    whole = bytearray(encode_message(StateSnapshot(1, 2, story()[-1])))
     for _ in range(data.draw(st.integers(1, 4))):
         whole[data.draw(st.integers(0, len(whole) - 1))] = data.draw(st.integers(0, 255))
 
@@ -409,19 +421,23 @@ def test_a_damaged_message_is_a_message_or_malformed(data: st.DataObject) -> Non
         return
 
 
-@pytest.mark.parametrize("message", [Hello("p", 1), Reply("c", False, "no"), Reply("c", True)])
-def test_what_the_server_says_survives_the_wire(message: Hello | Reply) -> None:
+@pytest.mark.parametrize(
+    "message", [Hello("p", 1), CommandReply("c", False, "no"), CommandReply("c", True)]
+)
+def test_what_the_server_says_survives_the_wire(message: Hello | CommandReply) -> None:
     assert decode_from_server(encode_message(message)) == message
 
 
-@pytest.mark.parametrize("message", [Start(), Resync(), Command("c", b"\x00\xff")])
-def test_what_a_screen_says_survives_the_wire(message: Start | Resync | Command) -> None:
+@pytest.mark.parametrize("message", [StartStream(), Resync(), SignedCommand("c", b"\x00\xff")])
+def test_what_a_screen_says_survives_the_wire(
+    message: StartStream | Resync | SignedCommand,
+) -> None:
     assert decode_from_client(encode_message(message)) == message
 
 
 def test_an_oversized_command_is_malformed() -> None:
     with pytest.raises(Malformed, match="command of 20000 bytes"):
-        decode_from_client(encode_message(Command("c", bytes(20_000))))
+        decode_from_client(encode_message(SignedCommand("c", bytes(20_000))))
     with pytest.raises(Malformed, match="over the limit"):
         decode_from_client(b" " * 70_000)
 
@@ -430,5 +446,5 @@ def test_an_oversized_command_is_malformed() -> None:
 def test_waiting_doubles_up_to_a_limit_and_is_jittered(attempt: int, seed: int) -> None:
     delay = delay_s(attempt, random.Random(seed))
 
-    assert FIRST_DELAY_S / 2 <= delay <= LONGEST_DELAY_S
+    assert FIRST_DELAY_S / 2 <= delay <= MAX_DELAY_S
     assert delay <= FIRST_DELAY_S * math.ldexp(1, min(attempt - 1, 20))

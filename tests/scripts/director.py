@@ -17,6 +17,7 @@ from engine.consensus.effects import (
     Effect,
     Event,
     Execute,
+    PacketTrace,
     Persist,
     Receive,
     ReportEvidence,
@@ -24,27 +25,26 @@ from engine.consensus.effects import (
     Serve,
     Submit,
     Tick,
-    Trace,
 )
 from engine.consensus.messages import (
     Commit,
     Entries,
     Packet,
     Prepare,
-    Proposal,
+    ProposalPacket,
     Vote,
     decode_packet,
     encode_packet,
 )
 from engine.consensus.replica import Replica
-from engine.consensus.resume import Resume
-from engine.consensus.settings import Settings
+from engine.consensus.resume import ReplicaStartState
+from engine.consensus.settings import ConsensusSettings
 from engine.core.codec import encode
 from tests.scripts.wording import FIRST, Wording
 from tests.unit.consensus.speaking import Speaker
 
 if TYPE_CHECKING:
-    from engine.core.types import Entry
+    from engine.core.types import LedgerEntry
 
 STEP_MS = 50
 MOST_ROUNDS = 40
@@ -67,7 +67,7 @@ class Machine:
 
     def __init__(self) -> None:
         self.records: list[AnyRecord] = []
-        self.entries: list[Entry] = []
+        self.entries: list[LedgerEntry] = []
         self.replica: Replica | None = None
 
 
@@ -96,7 +96,9 @@ class Director:
         n, f = given["n"], given["f"]
         self.speaker = Speaker(n, f)
         self.quorum = given.get("quorum", self.speaker.committee.quorum)
-        self.settings = Settings(checkpoint_period=given.get("period", 64), batch_submissions=4)
+        self.settings = ConsensusSettings(
+            checkpoint_period=given.get("period", 64), batch_submissions=4
+        )
         self.wording = Wording(self.speaker.committee, self.speaker.digest(()))
         self.machines = [Machine() for _ in range(n)]
         self.wire: list[Posted] = []
@@ -114,7 +116,7 @@ class Director:
             clients.note(entry)
             chain = chain_after(chain, entry, committee.cluster, committee.epoch)
         agent = members.ids[place]
-        resume = Resume((len(machine.entries), chain), clients, machine.records)
+        resume = ReplicaStartState((len(machine.entries), chain), clients, machine.records)
         machine.replica = Replica(committee, agent, members.signers[agent], self.settings, resume)
         self._step(place, Tick(self.now_ms))
         self.said.clear()
@@ -158,7 +160,7 @@ class Director:
         digest, it, liar = self.speaker.digest(batch), self.speaker, int(by)
         packet: Packet
         if kind == "pre-prepare":
-            packet = Proposal(it.pre_prepare(view, number, digest, by=liar), batch)
+            packet = ProposalPacket(it.pre_prepare(view, number, digest, by=liar), batch)
         else:
             vote = Prepare if kind == "prepare" else Commit
             packet = Vote(it.sign(vote(*it.head, liar, view, number, digest)))
@@ -273,7 +275,7 @@ class Director:
                 done.append(f"EXECUTES #{effect.entry.sequence_number} {words}")
             case ReportEvidence():
                 done.append(self.wording.evidence(effect.evidence))
-            case Trace() if effect.refused:
+            case PacketTrace() if effect.refused:
                 done.append(f"refused, {effect.refused}")
             case _:
                 pass
@@ -282,7 +284,7 @@ class Director:
         self, source: int, targets: Iterable[int], frame: bytes, done: list[str], whom: str = ""
     ) -> None:
         packet = decode_packet(frame)
-        if isinstance(packet, Proposal):
+        if isinstance(packet, ProposalPacket):
             message = self.speaker.committee.read(packet.frame)
             self.wording.learn(getattr(message, "digest", b""), packet.batch)
         self.wire += [Posted(source, target, frame) for target in targets if target != source]

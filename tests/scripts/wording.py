@@ -1,7 +1,7 @@
 """How a transcript says a message: short, and with batches by the letters of their submissions."""
 
 from engine.consensus.committee import Committee
-from engine.consensus.evidence import Evidence
+from engine.consensus.evidence import ByzantineEvidence
 from engine.consensus.messages import (
     AnyMessage,
     Batches,
@@ -11,14 +11,14 @@ from engine.consensus.messages import (
     Fetch,
     FetchBatches,
     NewView,
-    Ordered,
+    OrderedReply,
     Packet,
     Prepare,
     PrePrepare,
-    Proposal,
-    Relay,
-    Stable,
-    Status,
+    ProposalPacket,
+    RelayPacket,
+    ReplicaStatusMessage,
+    StableCheckpointPacket,
     ViewChange,
     Vote,
 )
@@ -52,9 +52,9 @@ class Wording:
     def packet(self, packet: Packet) -> str:
         """One packet."""
         match packet:
-            case Vote() | Proposal():
+            case Vote() | ProposalPacket():
                 return self.message(self._committee.read(packet.frame))
-            case Relay():
+            case RelayPacket():
                 return f"relay of {len(packet.submissions)}"
             case Fetch():
                 return f"fetch from #{packet.first}"
@@ -65,7 +65,7 @@ class Wording:
                 return f"fetch-batches {' '.join(map(self.batch, packet.digests))}"
             case Batches():
                 return f"batches ({len(packet.batches)})"
-            case Stable():
+            case StableCheckpointPacket():
                 return f"stable #{packet.checkpoint.sequence_number}"
 
     def message(self, message: AnyMessage) -> str:
@@ -75,7 +75,7 @@ class Wording:
             case PrePrepare() | Prepare() | Commit():
                 place = f"v{message.view} #{message.sequence_number}"
                 return f"{word} {place} {self.batch(message.digest)}"
-            case Checkpoint() | Ordered():
+            case Checkpoint() | OrderedReply():
                 return f"{word} #{message.sequence_number}"
             case ViewChange():
                 shown = [self._shown(proof.pre_prepare) for proof in message.prepared]
@@ -85,7 +85,7 @@ class Wording:
             case NewView():
                 begins = [self._shown(frame) for frame in message.pre_prepares]
                 return f"{word} v{message.view}, begins with {', '.join(begins) or 'nothing'}"
-            case Status():
+            case ReplicaStatusMessage():
                 return f"{word} v{message.view} at #{message.executed}"
 
     def _shown(self, frame: bytes) -> str:
@@ -93,6 +93,6 @@ class Wording:
         assert isinstance(header, PrePrepare)
         return f"#{header.sequence_number} {self.batch(header.digest)} of v{header.view}"
 
-    def evidence(self, evidence: Evidence) -> str:
+    def evidence(self, evidence: ByzantineEvidence) -> str:
         """What somebody is accused of."""
         return f"evidence of {evidence.kind} against {evidence.culprit.removeprefix('agent-')}"

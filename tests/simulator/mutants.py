@@ -13,22 +13,21 @@ from types import FunctionType
 
 import msgspec
 
-from engine.consensus import digests, restore, view_change
-from engine.consensus import epoch_proof as charter_proof
+from engine.consensus import digests, epoch_proof, restore, view_change
 from engine.consensus.catch_up import CatchUp
 from engine.consensus.checkpoint import Checkpoints
-from engine.consensus.cluster.epoch_changes import Changes
-from engine.consensus.cluster.next_epoch import Ordered
+from engine.consensus.cluster.epoch_changes import EpochChanges
+from engine.consensus.cluster.next_epoch import PendingEpoch
 from engine.consensus.committee import Committee
 from engine.consensus.epochs import Epochs
 from engine.consensus.execution import Execution
 from engine.consensus.log import Log, certificate_of
-from engine.consensus.messages import Commit, NewView, Stable, Vote
-from engine.consensus.ordering import Ordering
+from engine.consensus.messages import Commit, NewView, StableCheckpointPacket, Vote
+from engine.consensus.ordering import NormalCaseProtocol
 from engine.consensus.replica import Replica
-from engine.consensus.state import State
-from engine.consensus.view_changer import Succession
-from lab.simulator.fault_simulation import Storm
+from engine.consensus.state import ReplicaState
+from engine.consensus.view_changer import ViewChanger
+from lab.simulator.fault_simulation import FaultSimulation
 from tests.court import AGENTS
 from tests.simulator import test_attacks as attacks
 from tests.simulator import test_scenarios_clients as clients
@@ -81,7 +80,7 @@ def applied(mutant: Mutant) -> Generator[None]:
 def storms(n: int = 5, f: int = 1, first: int = 0) -> None:
     """Up to ``SEEDS`` storms."""
     for seed in range(first, first + SEEDS):
-        Storm(n, f, seed).run()
+        FaultSimulation(n, f, seed).run()
 
 
 def unsigned_votes() -> None:
@@ -118,7 +117,7 @@ def checkpoints_and_a_view_change() -> None:
 def a_stable_checkpoint_that_is_none() -> None:
     """Replica 4 shows a checkpoint of its own making before the others get there."""
     stage = Stage(liars=[4])
-    stage.say(4, Stable(stage.speaker.stable(8, bytes(32), voters=3)))
+    stage.say(4, StableCheckpointPacket(stage.speaker.stable(8, bytes(32), voters=3)))
     for counter in range(1, 13):
         stage.at(30 * counter, partial(stage.ask, counter))
     assert stage.decides(*range(1, 13))
@@ -147,7 +146,7 @@ MUTANTS = (
     ),
     Mutant(
         "no digest check",
-        Ordering.on_proposal,
+        NormalCaseProtocol.on_proposal,
         "if s.digest_of(proposal.batch) != header.digest:",
         "if False:",
         partial(
@@ -157,21 +156,21 @@ MUTANTS = (
     ),
     Mutant(
         "no prepare phase",
-        Ordering._prepare,
+        NormalCaseProtocol._prepare,
         "wanted = s.committee.quorum - 1",
         "wanted = 1",
         partial(storms),
     ),
     Mutant(
         "no write-ahead",
-        State.persist,
+        ReplicaState.persist,
         "self.out.append(Persist(records))",
         "pass",
         attacks.test_a_restarted_replica_repeats_its_vote_instead_of_making_another,
     ),
     Mutant(
         "a view of one's own",
-        Succession._gather,
+        ViewChanger._gather,
         "len(votes) >= s.committee.quorum",
         "len(votes) >= 1",
         leader.test_a_silent_leader_is_replaced_within_one_timeout,
@@ -192,14 +191,14 @@ MUTANTS = (
     ),
     Mutant(
         "what was prepared is forgotten",
-        Succession.start,
+        ViewChanger.start,
         "if slot.proof is not None and",
         "if False and",
         partial(views.test_a_value_that_one_replica_committed_survives_its_leader, 4),
     ),
     Mutant(
         "repeated submissions are taken",
-        Ordering._check_batch,
+        NormalCaseProtocol._check_batch,
         'raise Refused("batch repeats a submission")',
         "continue",
         partial(
@@ -226,21 +225,21 @@ MUTANTS = (
     ),
     Mutant(
         "a vote that nobody signed hides the signed one",
-        Ordering._counts,
+        NormalCaseProtocol._counts,
         "kept.frame == frame or",
         "True or",
         lambda: unchecked.test_a_vote_that_nobody_signed_makes_no_quorum(Commit),
     ),
     Mutant(
         "who takes a vote back is not accused",
-        Ordering._counts,
+        NormalCaseProtocol._counts,
         "s.accuse(kept.frame, frame)",
         "pass",
         lambda: unchecked.test_a_late_vote_convicts_who_contradicts_it(unchecked.Backup(Commit)),
     ),
     Mutant(
         "commits of less than a quorum",
-        Ordering._commit,
+        NormalCaseProtocol._commit,
         "quorum = s.committee.quorum",
         "quorum = s.committee.quorum - 1",
         partial(storms),
@@ -282,21 +281,21 @@ MUTANTS = (
     ),
     Mutant(
         "new views are believed",
-        view_change.plan_of,
+        view_change.verify_new_view,
         "if headers != wanted:",
         "if False:",
         views.test_a_new_view_that_drops_what_was_prepared_is_refused_and_proves_the_lie,
     ),
     Mutant(
         "new views of less than a quorum",
-        view_change.plan_of,
+        view_change.verify_new_view,
         "if len(votes) < committee.quorum:",
         "if False:",
         new_view_without_a_quorum,
     ),
     Mutant(
         "one is enough to join a view",
-        Succession._join,
+        ViewChanger._join,
         ">= s.committee.weak_quorum",
         ">= 1",
         views.test_one_replica_that_spams_view_changes_moves_nobody,
@@ -310,7 +309,7 @@ MUTANTS = (
     ),
     Mutant(
         "no timeout",
-        Succession._overdue,
+        ViewChanger._overdue,
         "return stalled or",
         "return False and",
         leader.test_a_silent_leader_is_replaced_within_one_timeout,
@@ -324,7 +323,7 @@ MUTANTS = (
     ),
     Mutant(
         "liars are not reported",
-        State.report,
+        ReplicaState.report,
         "self.out.append(ReportEvidence(evidence))",
         "pass",
         leader.test_an_equivocating_leader_split_two_and_two_decides_nothing_and_is_convicted,
@@ -380,7 +379,7 @@ MUTANTS = (
     ),
     Mutant(
         "the leader proposes over what the view began with",
-        Succession._enter,
+        ViewChanger._enter,
         "s.next_number = s.plan_stable + len(plan.slots) + 1",
         "s.next_number = s.plan_stable + 1",
         partial(views.test_a_value_that_one_replica_committed_survives_its_leader, 5),
@@ -394,7 +393,7 @@ MUTANTS = (
     ),
     Mutant(
         "an epoch ends with the next checkpoint",
-        Changes.boundary.fget,  # type: ignore[attr-defined]
+        EpochChanges.boundary.fget,  # type: ignore[attr-defined]
         "due = self.first + 2 * self.period",
         "due = self.first + 1",
         partial(
@@ -405,7 +404,7 @@ MUTANTS = (
     ),
     Mutant(
         "anybody may replace anybody",
-        Changes._may_order,
+        EpochChanges._may_order,
         "return author in now.operators and duties.get(author, Duty.GOVERN) is Duty.GOVERN",
         "return True",
         partial(
@@ -418,7 +417,7 @@ MUTANTS = (
     ),
     Mutant(
         "a key that nobody holds is ordered in",
-        Changes._objection_to_holder,
+        EpochChanges._objection_to_holder,
         "if not self.verifier.verify(public_key, Domain.CLAIM, body, claimed):",
         "if False:",
         charters.test_a_claim_for_another_epoch_proves_nothing,
@@ -432,14 +431,14 @@ MUTANTS = (
     ),
     Mutant(
         "a policy lasts for one epoch",
-        Ordered.ordered_so_far.fget,
+        PendingEpoch.ordered_so_far.fget,
         "due = amendments_of(self.constitution)",
         "due = Amendments()",
         charters.test_the_policy_of_an_epoch_stays_in_those_after_it,
     ),
     Mutant(
         "a charter is believed",
-        charter_proof.succeeding,
+        epoch_proof.next_committee,
         "check_stable(StableCheckpoint(*charter.base, began.proof), committee)",
         "pass",
         epochs.test_a_charter_is_believed_with_a_quorum_of_the_old_epoch_and_nothing_less,
@@ -467,7 +466,7 @@ MUTANTS = (
     ),
     Mutant(
         "an epoch begins without its quorum's word",
-        State.is_over.fget,  # type: ignore[attr-defined]
+        ReplicaState.is_over.fget,  # type: ignore[attr-defined]
         "return self.superseded or self.checkpoints.stable.sequence_number >= last",
         "return True",
         epochs.test_no_replica_leaves_an_epoch_that_no_quorum_has_settled,

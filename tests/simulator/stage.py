@@ -8,32 +8,32 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from engine.consensus.cluster.epoch_changes import claim
-from engine.consensus.committee import Refused
-from engine.consensus.evidence import Evidence, verify_evidence
+from engine.consensus.committee import FrameRejected
+from engine.consensus.evidence import ByzantineEvidence, verify_evidence
 from engine.consensus.messages import (
     AnyMessage,
     Commit,
     Packet,
-    Proposal,
+    ProposalPacket,
     ViewChange,
     Vote,
     decode_packet,
     encode_packet,
 )
-from engine.consensus.settings import Settings
+from engine.consensus.settings import ConsensusSettings
 from engine.core.codec import Malformed, decode, encode
 from engine.core.signing import Domain
 from engine.core.types import (
     AgentId,
+    AgentKeyReplaced,
     CommandId,
-    Convicted,
-    Entry,
-    Replaced,
+    EquivocationProven,
+    LedgerEntry,
     Signed,
     Submission,
 )
 from lab.simulator.checker import Checker, Violation
-from lab.simulator.cluster import SETTINGS, Cluster, Node
+from lab.simulator.cluster import SETTINGS, Node, SimulatedCluster
 from lab.simulator.members import OPERATOR, Members
 from tests.unit.consensus.speaking import Speaker
 
@@ -51,10 +51,10 @@ def message_in(frame: bytes, speaker: Speaker) -> AnyMessage | Packet | None:
         packet = decode_packet(frame)
     except Malformed:
         return None
-    if isinstance(packet, (Vote, Proposal)):
+    if isinstance(packet, (Vote, ProposalPacket)):
         try:
             return speaker.committee.read(packet.frame)
-        except Refused:
+        except FrameRejected:
             return packet  # Of a later epoch than the one that the speaker speaks in.
     return packet
 
@@ -62,24 +62,26 @@ def message_in(frame: bytes, speaker: Speaker) -> AnyMessage | Packet | None:
 class Court(Checker):
     """A checker that keeps the evidence."""
 
-    def __init__(self, members: Members, settings: Settings, quorum: int | None) -> None:
+    def __init__(self, members: Members, settings: ConsensusSettings, quorum: int | None) -> None:
         super().__init__(members, settings, quorum)
-        self.accusations: list[Evidence] = []
-        self.first: list[Entry] = []
+        self.accusations: list[ByzantineEvidence] = []
+        self.first: list[LedgerEntry] = []
 
-    def executed(self, agent: AgentId, entry: Entry, head: tuple[int, bytes], chain: bytes) -> None:
+    def executed(
+        self, agent: AgentId, entry: LedgerEntry, head: tuple[int, bytes], chain: bytes
+    ) -> None:
         """Keep the first entries and check all."""
         if entry.sequence_number == 1:
             self.first.append(entry)
         super().executed(agent, entry, head, chain)
 
-    def accused(self, evidence: Evidence) -> None:
+    def accused(self, evidence: ByzantineEvidence) -> None:
         """Check and keep it."""
         super().accused(evidence)
         self.accusations.append(evidence)
 
 
-class Stage(Cluster):
+class Stage(SimulatedCluster):
     """A cluster under direction."""
 
     def __init__(
@@ -91,7 +93,7 @@ class Stage(Cluster):
         liars: Sequence[int] = (),
         puppets: bool = True,
         quorum: int | None = None,
-        settings: Settings = SETTINGS,
+        settings: ConsensusSettings = SETTINGS,
     ) -> None:
         """``liars`` are places; with ``puppets`` the scenario plays them, else their replicas run."""
         super().__init__(n, f, seed, quorum=quorum, settings=settings)
@@ -121,14 +123,16 @@ class Stage(Cluster):
         return self.members.ids.index(agent)
 
     @property
-    def accusations(self) -> list[Evidence]:
+    def accusations(self) -> list[ByzantineEvidence]:
         """Evidence that honest replicas reported."""
         return self._court.accusations
 
-    def conviction(self, evidence: Evidence, by: int) -> bytes:
+    def conviction(self, evidence: ByzantineEvidence, by: int) -> bytes:
         """The submission by which an agent has evidence ordered."""
         author = self.members.ids[by]
-        operation = Convicted(evidence.culprit, evidence.kind, evidence.first, evidence.second)
+        operation = EquivocationProven(
+            evidence.culprit, evidence.kind, evidence.first, evidence.second
+        )
         genesis = self.members.genesis
         payload = encode(Submission(genesis.cluster, genesis.epoch, author, 1, (operation,)))
         signature = self.members.signers[author].sign(Domain.SUBMISSION, payload)
@@ -148,11 +152,11 @@ class Stage(Cluster):
         """The views of the honest replicas that run."""
         return [node.replica.view for node in self.honest() if node.replica is not None]
 
-    def diverging(self) -> list[Entry]:
+    def diverging(self) -> list[LedgerEntry]:
         """What honest replicas committed first, the one that broke agreement included."""
         return self._court.first
 
-    def proves(self, evidence: Evidence) -> bool:
+    def proves(self, evidence: ByzantineEvidence) -> bool:
         """Whether anyone with the genesis alone is convinced."""
         members = self.members
         return verify_evidence(evidence, members.genesis, members.verifier, self.settings.window)
@@ -220,10 +224,10 @@ class Stage(Cluster):
         self.checker.submitted.update(batch)
         return batch
 
-    def proposal(self, batch: tuple[bytes, ...], number: int = 1, view: int = 0) -> Proposal:
+    def proposal(self, batch: tuple[bytes, ...], number: int = 1, view: int = 0) -> ProposalPacket:
         """What the primary of ``view`` says to put a batch at a number."""
         digest = self.speaker.digest(batch)
-        return Proposal(self.speaker.pre_prepare(view, number, digest), batch)
+        return ProposalPacket(self.speaker.pre_prepare(view, number, digest), batch)
 
     def commit(self, by: int, batch: tuple[bytes, ...], number: int = 1, view: int = 0) -> Vote:
         """A COMMIT for a batch."""
@@ -248,7 +252,9 @@ class Stage(Cluster):
         agent = self.members.ids[place]
         successor = self.succeed(agent)
         claimed = claim(agent, self.checker.law.council.genesis, successor.signer)
-        order = Replaced(CommandId(f"r{counter}"), agent, successor.signer.public_key, claimed)
+        order = AgentKeyReplaced(
+            CommandId(f"r{counter}"), agent, successor.signer.public_key, claimed
+        )
         self.submit(self.members.signed(OPERATOR, counter, order, epoch=self.epoch))
         return successor
 

@@ -4,22 +4,29 @@ from functools import partial
 
 import pytest
 
-from engine.consensus.effects import Receive, Tick, Voted
+from engine.consensus.effects import Receive, Tick, VoteRecord
 from engine.consensus.evidence import subject_of
-from engine.consensus.messages import Commit, Prepare, PrePrepare, Proposal, Vote, encode_packet
+from engine.consensus.messages import (
+    Commit,
+    Prepare,
+    PrePrepare,
+    ProposalPacket,
+    Vote,
+    encode_packet,
+)
 from engine.core.codec import encode
 from lab.simulator.checker import Violation
-from lab.simulator.cluster import Cluster, Node
-from lab.simulator.fault_simulation import Storm
+from lab.simulator.cluster import Node, SimulatedCluster
+from lab.simulator.fault_simulation import FaultSimulation
 from lab.simulator.members import OPERATOR
 from tests.unit.consensus.speaking import Speaker
 
 CUT = [frozenset((f"agent-{a}", f"agent-{b}")) for a in (1, 2) for b in (3, 4)]
 
 
-def _split_brain(quorum: int | None) -> tuple[Cluster, Node]:
+def _split_brain(quorum: int | None) -> tuple[SimulatedCluster, Node]:
     """Replica 0 leads and signs two histories: one for agents 1 and 2, one for 3 and 4."""
-    cluster = Cluster(5, 1, seed=1, quorum=quorum)
+    cluster = SimulatedCluster(5, 1, seed=1, quorum=quorum)
     liar = cluster.nodes[cluster.members.ids[0]][0]
     liar.replica = None
     cluster.checker.byzantine.add(liar.agent)
@@ -31,7 +38,7 @@ def _split_brain(quorum: int | None) -> tuple[Cluster, Node]:
         cluster.checker.submitted.add(submission)
         digest = speaker.digest((submission,))
         lies = (
-            Proposal(speaker.pre_prepare(0, 1, digest), (submission,)),
+            ProposalPacket(speaker.pre_prepare(0, 1, digest), (submission,)),
             Vote(speaker.sign(Commit(*speaker.head, 0, 0, 1, digest))),
         )
         for place in group:
@@ -59,7 +66,7 @@ def test_the_right_quorum_holds_and_the_traitor_is_convicted_once_the_honest_can
 
 @pytest.mark.parametrize("n", [4, 5, 7])
 def test_when_the_primary_is_killed_the_next_view_goes_on(n: int) -> None:
-    cluster = Cluster(n, (n - 1) // 3, seed=n)
+    cluster = SimulatedCluster(n, (n - 1) // 3, seed=n)
     cluster.submit(cluster.members.submission(1))
     assert cluster.run(1000, until=lambda: (OPERATOR, 1) in cluster.checker.counted())
 
@@ -75,7 +82,7 @@ def test_when_the_primary_is_killed_the_next_view_goes_on(n: int) -> None:
 
 @pytest.mark.parametrize("seed", range(20))
 def test_a_replica_killed_between_any_two_effects_never_signs_a_second_vote(seed: int) -> None:
-    cluster = Cluster(4, 1, seed)
+    cluster = SimulatedCluster(4, 1, seed)
     for round_ in range(30):
         node = cluster.random.choice(cluster.all_nodes())
         submission = cluster.members.submission(round_ + 1)
@@ -92,7 +99,7 @@ def test_a_replica_killed_between_any_two_effects_never_signs_a_second_vote(seed
 
 
 def test_a_restarted_replica_repeats_its_vote_instead_of_making_another() -> None:
-    cluster = Cluster(4, 1, seed=3)
+    cluster = SimulatedCluster(4, 1, seed=3)
     node = cluster.nodes[cluster.members.ids[1]][0]
     speaker = Speaker(4, 1)
     offers = [cluster.members.submission(counter) for counter in (1, 2)]
@@ -102,20 +109,20 @@ def test_a_restarted_replica_repeats_its_vote_instead_of_making_another() -> Non
 
     for submission in offers:
         header = speaker.pre_prepare(0, 1, speaker.digest((submission,)))
-        proposal = encode(Proposal(header, (submission,)))
+        proposal = encode(ProposalPacket(header, (submission,)))
         node.step(Receive(cluster.members.ids[0], proposal))
         cluster.crash(node)
         cluster.restart(node)
         node.step(Tick(cluster.now_ms))
 
-    votes = [speaker.committee.read(it.frame) for it in node.records if isinstance(it, Voted)]
+    votes = [speaker.committee.read(it.frame) for it in node.records if isinstance(it, VoteRecord)]
     assert [subject_of(vote) for vote in votes] == [("prepare", 0, 1)]
     assert isinstance(votes[0], Prepare)
     assert votes[0].digest == speaker.digest((offers[0],))
 
 
 def test_a_forged_vote_accuses_nobody() -> None:
-    cluster = Cluster(4, 1, seed=4)
+    cluster = SimulatedCluster(4, 1, seed=4)
     node = cluster.nodes[cluster.members.ids[1]][0]
     speaker = Speaker(4, 1)
     digests = (bytes([1] * 32), bytes([2] * 32))
@@ -128,7 +135,7 @@ def test_a_forged_vote_accuses_nobody() -> None:
 
 
 def test_a_submission_that_reached_one_replica_only_is_ordered_once() -> None:
-    cluster = Cluster(5, 1, seed=5)
+    cluster = SimulatedCluster(5, 1, seed=5)
     submission = cluster.members.submission(1)
 
     cluster.submit(submission, [cluster.nodes[cluster.members.ids[3]][0]])
@@ -140,7 +147,7 @@ def test_a_submission_that_reached_one_replica_only_is_ordered_once() -> None:
 
 
 def test_a_replica_cut_off_over_many_checkpoints_catches_up_and_votes_again() -> None:
-    cluster = Cluster(4, 1, seed=6)
+    cluster = SimulatedCluster(4, 1, seed=6)
     late = cluster.nodes[cluster.members.ids[3]][0]
     cluster.crash(late)
     for counter in range(1, 121):
@@ -157,7 +164,7 @@ def test_a_replica_cut_off_over_many_checkpoints_catches_up_and_votes_again() ->
 
 
 def test_one_seed_gives_one_history() -> None:
-    first, second = (Storm(5, 1, 77).run() for _ in range(2))
+    first, second = (FaultSimulation(5, 1, 77).run() for _ in range(2))
 
     assert first.checker.canonical == second.checker.canonical
     assert first.now_ms == second.now_ms
@@ -165,7 +172,7 @@ def test_one_seed_gives_one_history() -> None:
 
 def test_a_header_alone_is_enough_to_convict() -> None:
     speaker = Speaker()
-    cluster = Cluster(5, 1, seed=8)
+    cluster = SimulatedCluster(5, 1, seed=8)
     node = cluster.nodes[cluster.members.ids[1]][0]
     liar = cluster.members.ids[0]
     cluster.checker.byzantine.add(liar)
@@ -173,7 +180,7 @@ def test_a_header_alone_is_enough_to_convict() -> None:
     first = speaker.pre_prepare(0, 1, speaker.digest((submission,)))
     second = speaker.sign(PrePrepare(*speaker.head, 0, 0, 1, bytes(32)))
 
-    node.step(Receive(liar, encode(Proposal(first, (submission,)))))
+    node.step(Receive(liar, encode(ProposalPacket(first, (submission,)))))
     node.step(Receive(cluster.members.ids[2], second))
 
     assert cluster.checker.convicted == {liar}

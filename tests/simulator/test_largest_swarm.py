@@ -1,13 +1,13 @@
 """The largest swarm that is allowed decides, and changes its primary when that one dies."""
 
-from engine.consensus.cluster.quorum import MOST_AGENTS
+from engine.consensus.cluster.quorum import MAX_AGENTS
 from engine.consensus.settings import settings_for
-from lab.simulator.cluster import Cluster
+from lab.simulator.cluster import SimulatedCluster
 
 
 def test_the_largest_swarm_outlives_its_primary() -> None:
-    f = (MOST_AGENTS - 1) // 3
-    cluster = Cluster(MOST_AGENTS, f, 1, settings=settings_for(MOST_AGENTS, f))
+    f = (MAX_AGENTS - 1) // 3
+    cluster = SimulatedCluster(MAX_AGENTS, f, 1, settings=settings_for(MAX_AGENTS, f))
     first, *others = cluster.honest()
 
     def executed() -> int:

@@ -5,16 +5,16 @@ import pytest
 import main
 from engine.consensus.effects import Receive, Tick
 from engine.consensus.messages import Packet, Vote, encode_packet
-from lab.simulator.model_checker import TRAITORS, Explorer
-from lab.simulator.snapshot import canonical, copied
+from lab.simulator.model_checker import BYZANTINE_REPLICAS, ModelChecker
+from lab.simulator.snapshot import copy_replica, replica_digest
 from tests.unit.consensus.backup import Backup
 
 MOST = 10_000
 
 
-@pytest.mark.parametrize("traitor", TRAITORS[:2])
+@pytest.mark.parametrize("traitor", BYZANTINE_REPLICAS[:2])
 def test_no_order_of_messages_in_a_view_breaks_anything(traitor: int) -> None:
-    found = Explorer(traitor, views=1).run(MOST)
+    found = ModelChecker(traitor, views=1).run(MOST)
 
     assert (found.violation, found.left) == ("", 0)
     # A traitor that leads may have either decided, a backup cannot change what is.
@@ -22,14 +22,14 @@ def test_no_order_of_messages_in_a_view_breaks_anything(traitor: int) -> None:
 
 
 def test_the_states_nearest_to_the_beginning_of_two_views_break_nothing() -> None:
-    found = Explorer(traitor=2).run(most=300)
+    found = ModelChecker(traitor=2).run(most=300)
 
     assert not found.violation
     assert found.left > 0
 
 
 def test_a_quorum_of_two_of_four_is_caught_with_the_shortest_way_there() -> None:
-    found = Explorer(traitor=0, quorum=2, views=1).run(MOST)
+    found = ModelChecker(traitor=0, quorum=2, views=1).run(MOST)
 
     assert found.violation == "agreement: a and b are decided at one place"
     assert found.path == (
@@ -46,23 +46,23 @@ def test_a_quorum_of_two_of_four_is_caught_with_the_shortest_way_there() -> None
 def _hear(backup: Backup, *packets: tuple[int, Packet]) -> bytes:
     for by, packet in packets:
         backup.hear(by, packet)
-    return canonical(backup.replica)
+    return replica_digest(backup.replica)
 
 
 def test_a_copy_goes_its_own_way() -> None:
     backup = Backup()
     backup.hear(0, backup.proposal(1, backup.submission(1)))
-    before, copy = canonical(backup.replica), copied(backup.replica)
+    before, copy = replica_digest(backup.replica), copy_replica(backup.replica)
     digest = backup.speaker.digest((backup.submission(1),))
 
     for by in (2, 3):
         backup.hear(by, Vote(backup.speaker.prepare(by, 0, 1, digest)))
 
-    assert canonical(copy) == before != canonical(backup.replica)
+    assert replica_digest(copy) == before != replica_digest(backup.replica)
     for by in (2, 3):
         packet = Vote(backup.speaker.prepare(by, 0, 1, digest))
         copy.step(Receive(backup.speaker.members.ids[by], encode_packet(packet)))
-    assert canonical(copy) == canonical(backup.replica)
+    assert replica_digest(copy) == replica_digest(backup.replica)
     assert copy.phase == "prepared"
 
 
@@ -83,7 +83,7 @@ def test_the_command_says_what_it_left_out(capsys: pytest.CaptureFixture[str]) -
 
     printed = capsys.readouterr().out
     assert "1 traitor, 1 place of the log, 2 submissions, views: 2" in printed
-    assert printed.count("NOT exhaustive") == len(TRAITORS)
+    assert printed.count("NOT exhaustive") == len(BYZANTINE_REPLICAS)
 
 
 @pytest.mark.parametrize(

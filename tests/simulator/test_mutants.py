@@ -2,12 +2,12 @@
 
 import pytest
 
-from engine.consensus.checkpoint import Diverged
-from engine.consensus.messages import PrePrepare, Proposal
-from engine.consensus.ordering import Ordering
+from engine.consensus.checkpoint import ReplicaDiverged
+from engine.consensus.messages import PrePrepare, ProposalPacket
+from engine.consensus.ordering import NormalCaseProtocol
 from lab.simulator.checker import Violation
 from lab.simulator.cluster import Node
-from lab.simulator.fault_simulation import Storm
+from lab.simulator.fault_simulation import FaultSimulation
 from tests.simulator.mutants import (
     MUTANTS,
     OWN_KILLERS,
@@ -20,7 +20,7 @@ from tests.simulator.mutants import (
 
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda it: it.name)
 def test_a_mutant_is_killed(mutant: Mutant) -> None:
-    with applied(mutant), pytest.raises((AssertionError, Diverged, ValueError)):
+    with applied(mutant), pytest.raises((AssertionError, ReplicaDiverged, ValueError)):
         mutant.killer()
 
 
@@ -37,8 +37,8 @@ def _caught(first: int, quorum: int | None = None) -> str:
     """What storms say, from the seed on where the mutant was caught when this was made."""
     for seed in range(first, first + SEEDS):
         try:
-            Storm(5, 1, seed, quorum=quorum).run()
-        except (Violation, Diverged) as error:
+            FaultSimulation(5, 1, seed, quorum=quorum).run()
+        except (Violation, ReplicaDiverged) as error:
             return str(error)
     return "survived"
 
@@ -62,15 +62,17 @@ def test_losing_the_vote_log_is_caught_by_storms(monkeypatch: pytest.MonkeyPatch
 def test_preparing_whatever_the_primary_says_last_is_caught_by_storms(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    on_proposal = Ordering.on_proposal
+    on_proposal = NormalCaseProtocol.on_proposal
 
-    def gullible(ordering: Ordering, proposal: Proposal, header: PrePrepare) -> None:
+    def gullible(
+        ordering: NormalCaseProtocol, proposal: ProposalPacket, header: PrePrepare
+    ) -> None:
         slot = ordering._state.slot(header.sequence_number)
         if slot is not None:
             slot.header = slot.first_header = None
             slot.own.pop("prepare", None)
         on_proposal(ordering, proposal, header)
 
-    monkeypatch.setattr(Ordering, "on_proposal", gullible)
+    monkeypatch.setattr(NormalCaseProtocol, "on_proposal", gullible)
 
     assert "signed two different" in _caught(35)

@@ -5,11 +5,11 @@ import random
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from engine.consensus.effects import Acknowledge, Receive, Submit, Trace
-from engine.consensus.messages import Ordered, Relay
+from engine.consensus.effects import Acknowledge, PacketTrace, Receive, Submit
+from engine.consensus.messages import OrderedReply, RelayPacket
 from engine.core.codec import encode
 from engine.core.signing import Domain
-from engine.core.types import CommandId, Frozen, Signed, Submission
+from engine.core.types import AutomationFrozen, CommandId, Signed, Submission
 from lab.simulator.members import OPERATOR
 from tests.simulator.stage import Stage
 from tests.unit.consensus.speaking import Speaker
@@ -34,13 +34,13 @@ def test_what_was_said_in_another_view_or_cluster_is_dropped() -> None:
         for node in stage.honest()[1:]:
             assert node.replica is not None
             *_, last = node.replica.step(Receive(stage.members.ids[source], frame))
-            assert isinstance(last, Trace)
+            assert isinstance(last, PacketTrace)
             refusals.add(last.refused)
     replica = stranger.node(1).replica
     assert replica is not None
     *_, last = replica.step(Receive(stranger.members.ids[2], vote))
 
-    assert isinstance(last, Trace)
+    assert isinstance(last, PacketTrace)
     assert last.refused == "of another cluster"
     assert "of an old view" in refusals
     assert [node.head for node in stage.honest()] == before
@@ -61,14 +61,14 @@ def test_a_submission_said_to_many_and_again_after_a_view_change_is_executed_onc
     effects = again.step(Submit(stage.members.submission(1)))
 
     told = [stage.speaker.committee.open(it.frame) for it in effects if isinstance(it, Acknowledge)]
-    assert [it.submissions for it in told if isinstance(it, Ordered)] == [((OPERATOR, 1),)]
-    assert [it.sequence_number for it in told if isinstance(it, Ordered)] == [1]
+    assert [it.submissions for it in told if isinstance(it, OrderedReply)] == [((OPERATOR, 1),)]
+    assert [it.sequence_number for it in told if isinstance(it, OrderedReply)] == [1]
     assert stage.orders(stage.node(3)).count((OPERATOR, 1)) == 1
 
 
 def _second_meaning(stage: Stage, counter: int) -> bytes:
     genesis = stage.members.genesis
-    operation = Frozen(CommandId("something else"))
+    operation = AutomationFrozen(CommandId("something else"))
     payload = encode(Submission(genesis.cluster, genesis.epoch, OPERATOR, counter, (operation,)))
     frame = encode(Signed(payload, stage.members.operator.sign(Domain.SUBMISSION, payload)))
     stage.checker.submitted.add(frame)
@@ -98,7 +98,7 @@ def test_a_signature_is_good_for_all_replicas_or_for_none() -> None:
     for node in stage.honest():
         assert node.replica is not None
         effects = node.replica.step(Submit(forged))
-        refused += [it.refused for it in effects if isinstance(it, Trace)]
+        refused += [it.refused for it in effects if isinstance(it, PacketTrace)]
     assert refused == ["signature of the submission does not fit"] * 5
     stage.run(2000)
     assert set(stage.views()) == {0}
@@ -118,7 +118,7 @@ def _spoken() -> list[bytes]:
     kinds: dict[tuple[int, bytes], bytes] = {}
     for _, _, frame in stage.posted:
         kinds.setdefault((len(frame) // 64, frame[:12]), frame)
-    kinds.setdefault((0, b"relay"), encode(Relay((stage.members.submission(60),))))
+    kinds.setdefault((0, b"relay"), encode(RelayPacket((stage.members.submission(60),))))
     return list(kinds.values())
 
 
@@ -156,5 +156,5 @@ def test_a_frame_beyond_the_limit_is_refused_unread() -> None:
 
     for frame in (bomb, noise):
         *_, last = replica.step(Receive(stage.members.ids[2], frame))
-        assert isinstance(last, Trace)
+        assert isinstance(last, PacketTrace)
         assert last.refused

@@ -4,11 +4,11 @@ from functools import partial
 
 import pytest
 
-from engine.consensus.cluster.epoch_changes import Charter
-from engine.consensus.committee import Committee, Refused
-from engine.consensus.effects import Began, Event, Receive, Trace
-from engine.consensus.epoch_proof import succeeding
-from engine.consensus.messages import Checkpoint, Stable, StableCheckpoint, Vote
+from engine.consensus.cluster.epoch_changes import EpochConfig
+from engine.consensus.committee import Committee, FrameRejected
+from engine.consensus.effects import EpochStartProof, Event, PacketTrace, Receive
+from engine.consensus.epoch_proof import next_committee
+from engine.consensus.messages import Checkpoint, StableCheckpoint, StableCheckpointPacket, Vote
 from engine.core.codec import encode
 from lab.simulator.node import Node
 from tests.simulator.stage import Stage, message_in
@@ -18,14 +18,14 @@ def last_refusal(node: Node, peer: int, frame: bytes, stage: Stage) -> str:
     """Why a replica takes a frame from ``peer`` for nothing; empty when it takes it."""
     assert node.replica is not None
     effects = node.replica.step(Receive(stage.members.ids[peer], frame))
-    return next(it.refused for it in effects if isinstance(it, Trace) and it.refused)
+    return next(it.refused for it in effects if isinstance(it, PacketTrace) and it.refused)
 
 
-def refusal_of(began: Began, committee: Committee) -> str:
+def refusal_of(began: EpochStartProof, committee: Committee) -> str:
     """Why a charter is not believed; empty when it is."""
     try:
-        succeeding(began, committee)
-    except Refused as error:
+        next_committee(began, committee)
+    except FrameRejected as error:
         return str(error)
     return ""
 
@@ -123,7 +123,7 @@ def test_the_replaced_key_counts_for_nothing_in_the_new_epoch() -> None:
         replica = stage.node(1).replica
         assert replica is not None
         effects = replica.step(Receive(stage.members.ids[4], frame))
-        assert {it.refused for it in effects if isinstance(it, Trace)} == {wanted}
+        assert {it.refused for it in effects if isinstance(it, PacketTrace)} == {wanted}
 
 
 def test_the_replaced_machine_learns_it_and_takes_no_further_part() -> None:
@@ -150,7 +150,7 @@ def test_a_hand_over_that_too_few_signed_moves_nobody(signers: int) -> None:
         boundary, bytes(32), stage.speaker.stable(boundary, bytes(32), voters=signers).proof
     )
 
-    refused = last_refusal(stage.node(1), 4, encode(Stable(forged)), stage)
+    refused = last_refusal(stage.node(1), 4, encode(StableCheckpointPacket(forged)), stage)
 
     assert refused == "checkpoint proof without a quorum"
     assert stage.reaches(1)
@@ -166,18 +166,18 @@ def test_a_charter_is_believed_with_a_quorum_of_the_old_epoch_and_nothing_less()
     began = replica.handover
     assert began is not None
     charter = began.charter
-    stolen = Charter(
+    stolen = EpochConfig(
         **{name: getattr(charter, name) for name in charter.__struct_fields__ if name != "agents"},
         agents=(charter.agents[0], *charter.agents[2:], charter.agents[1]),
     )
 
-    assert succeeding(began, founding).genesis == charter
+    assert next_committee(began, founding).genesis == charter
     attempts = (
-        (Began(charter, began.proof[:3]), founding),
-        (Began(charter, (*began.proof[:3], began.proof[0])), founding),
-        (Began(stolen, began.proof), founding),
-        (Began(charter, ()), founding),
-        (began, succeeding(began, founding)),
+        (EpochStartProof(charter, began.proof[:3]), founding),
+        (EpochStartProof(charter, (*began.proof[:3], began.proof[0])), founding),
+        (EpochStartProof(stolen, began.proof), founding),
+        (EpochStartProof(charter, ()), founding),
+        (began, next_committee(began, founding)),
     )
     assert [refusal_of(*attempt) for attempt in attempts] == [
         "checkpoint proof without a quorum",

@@ -8,9 +8,16 @@ import pytest
 
 from engine.consensus.effects import AnyRecord, Tick
 from engine.consensus.evidence import conflict
-from engine.consensus.messages import Checkpoint, Entries, Fetch, Stable, Status, Vote
+from engine.consensus.messages import (
+    Checkpoint,
+    Entries,
+    Fetch,
+    ReplicaStatusMessage,
+    StableCheckpointPacket,
+    Vote,
+)
 from engine.consensus.vote_log import VoteLog
-from engine.core.types import Entry
+from engine.core.types import LedgerEntry
 from lab.simulator.members import OPERATOR
 from tests.simulator.stage import Stage, Violation, message_in
 
@@ -154,15 +161,15 @@ def test_a_replica_that_was_away_takes_no_state_from_a_liar() -> None:
 
     genuine = stage.node(0).entries
     forged = tuple(
-        Entry(it.sequence_number, it.view, (stage.members.submission(99),), it.commits)
+        LedgerEntry(it.sequence_number, it.view, (stage.members.submission(99),), it.commits)
         for it in genuine[:8]
     )
     stage.restart(late)
     for round_ in range(20):
-        boast = Status(*stage.speaker.head, 6, 0, True, 1000 + round_, LIE, 0)
+        boast = ReplicaStatusMessage(*stage.speaker.head, 6, 0, True, 1000 + round_, LIE, 0)
         stage.say(6, Vote(stage.speaker.sign(boast)), 3)
         stage.say(6, Entries(forged), 3)
-        stage.say(6, Stable(stage.speaker.stable(8, LIE, voters=4)), 3)
+        stage.say(6, StableCheckpointPacket(stage.speaker.stable(8, LIE, voters=4)), 3)
         stage.run(100)
 
     assert stage.decides(*range(1, 31))
@@ -188,7 +195,7 @@ def test_a_wrong_checkpoint_stops_no_other_and_two_are_proof() -> None:
     assert stage.node(0).head[0] >= 8
     stage.run(3000)
     said = [message_in(frame, stage.speaker) for _, _, frame in stage.posted]
-    assert max(it.stable for it in said if isinstance(it, Status)) == 8
+    assert max(it.stable for it in said if isinstance(it, ReplicaStatusMessage)) == 8
     assert stage.culprits() == {4}
     assert stage.accusations[0].kind == "double-checkpoint"
 

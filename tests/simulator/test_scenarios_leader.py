@@ -8,9 +8,9 @@ import pytest
 
 from engine.consensus.effects import Receive
 from engine.consensus.inbox import Inbox
-from engine.consensus.messages import Commit, Prepare, PrePrepare, Proposal, Relay, Vote
-from engine.consensus.runtime import ROUND
-from engine.consensus.settings import Settings
+from engine.consensus.messages import Commit, Prepare, PrePrepare, ProposalPacket, RelayPacket, Vote
+from engine.consensus.runtime import MESSAGES_PER_ROUND
+from engine.consensus.settings import ConsensusSettings
 from engine.core.types import AgentId
 from lab.simulator.node import Node
 from tests.simulator.stage import Stage, message_in
@@ -91,7 +91,7 @@ def test_strategic_delay_is_answered_by_progress_or_a_new_view_never_by_blame(
     assert stage.decides(*range(1, 9), within_ms=8000)
 
     assert not stage.accusations
-    assert delay_ms < Settings().request_timeout_ms or set(stage.views()) != {0}
+    assert delay_ms < ConsensusSettings().request_timeout_ms or set(stage.views()) != {0}
 
 
 def test_forged_signatures_cost_the_victim_nothing() -> None:
@@ -130,7 +130,7 @@ class Busy(Stage):
             self._round(node, inbox)
 
     def _round(self, node: Node, inbox: Inbox[AgentId]) -> None:
-        taken = list(inbox.take(ROUND))
+        taken = list(inbox.take(MESSAGES_PER_ROUND))
         if not taken:
             self._at_work.discard(node.agent)
         for peer, frame, _ in taken:
@@ -261,21 +261,21 @@ def test_a_leader_that_starves_one_author_is_replaced() -> None:
 
     assert stage.decides(99, *range(1, 61))
     assert min(stage.views()) >= 1
-    assert any(isinstance(message_in(it, stage.speaker), Relay) for _, _, it in stage.posted)
+    assert any(isinstance(message_in(it, stage.speaker), RelayPacket) for _, _, it in stage.posted)
 
 
-def _repeated(stage: Stage) -> Proposal:
+def _repeated(stage: Stage) -> ProposalPacket:
     (one,) = stage.offer(1)
     return stage.proposal((one, one))
 
 
-def _unsigned(stage: Stage) -> Proposal:
+def _unsigned(stage: Stage) -> ProposalPacket:
     (one,) = stage.offer(1)
     return stage.proposal((one[:-1] + bytes([one[-1] ^ 1]),))
 
 
-def _of_another_batch(stage: Stage) -> Proposal:
-    return Proposal(stage.proposal(stage.offer(1)).frame, stage.offer(2))
+def _of_another_batch(stage: Stage) -> ProposalPacket:
+    return ProposalPacket(stage.proposal(stage.offer(1)).frame, stage.offer(2))
 
 
 @pytest.mark.parametrize(
@@ -284,7 +284,7 @@ def _of_another_batch(stage: Stage) -> Proposal:
     ids=["garbage", "repeated", "unsigned", "of another digest"],
 )
 def test_a_leader_that_proposes_what_nobody_asked_for_gets_no_vote(
-    lie: Callable[[Stage], Proposal],
+    lie: Callable[[Stage], ProposalPacket],
 ) -> None:
     """Scenario 10: it is refused, and the next leader serves the author."""
     stage = Stage(liars=[0])
@@ -328,7 +328,7 @@ def test_a_backup_that_the_leader_omits_catches_up_from_the_others() -> None:
 @pytest.mark.parametrize(("n", "f"), [(7, 2), (13, 4)])
 def test_as_many_faulty_leaders_in_a_row_as_there_can_be_cost_as_many_views(n: int, f: int) -> None:
     """Scenario 13: decided in view f, and the pauses between are bounded."""
-    settings = Settings(checkpoint_period=4, in_flight=4)
+    settings = ConsensusSettings(checkpoint_period=4, in_flight=4)
     stage = Stage(n, f, liars=range(f), settings=settings)
     stage.ask(1)
 

@@ -5,20 +5,20 @@ from typing import NamedTuple
 
 import pytest
 
-from engine.consensus.effects import AnyRecord, Renounced
-from engine.consensus.evidence import Evidence, conflict
+from engine.consensus.effects import AnyRecord, MinViewRecord
+from engine.consensus.evidence import ByzantineEvidence, conflict
 from engine.consensus.messages import (
     AnyMessage,
     Commit,
     NewView,
     Prepare,
     PrePrepare,
-    Proposal,
+    ProposalPacket,
     ViewChange,
     Vote,
     decode_packet,
 )
-from engine.core.types import Entry
+from engine.core.types import LedgerEntry
 from lab.simulator.node import Node
 from tests.simulator.stage import Stage
 
@@ -30,7 +30,7 @@ class Disk(NamedTuple):
     """What a backup holds of one machine."""
 
     records: list[AnyRecord]
-    entries: list[Entry]
+    entries: list[LedgerEntry]
     head: tuple[int, bytes]
 
 
@@ -41,7 +41,7 @@ def backed_up(node: Node) -> Disk:
 def restore(node: Node, disk: Disk, view: int = NEW_VIEW) -> None:
     """Have a dead machine begin with the disk of a backup."""
     node.die()
-    node.records = [*disk.records, Renounced(view)]
+    node.records = [*disk.records, MinViewRecord(view)]
     node.entries, node.head = list(disk.entries), disk.head
     node.restart()
 
@@ -56,7 +56,7 @@ def signed_votes(stage: Stage) -> dict[tuple[object, ...], set[bytes]]:
     found: dict[tuple[object, ...], set[bytes]] = {}
     for _, _, frame in stage.posted:
         packet = decode_packet(frame)
-        if isinstance(packet, (Vote, Proposal)):
+        if isinstance(packet, (Vote, ProposalPacket)):
             message: AnyMessage = stage.speaker.committee.read(packet.frame)
             if isinstance(message, VOTES):
                 subject = (message.kind, message.replica, *message.place[:2])
@@ -64,7 +64,9 @@ def signed_votes(stage: Stage) -> dict[tuple[object, ...], set[bytes]]:
     return found
 
 
-def contradictions(stage: Stage, frames: dict[tuple[object, ...], set[bytes]]) -> list[Evidence]:
+def contradictions(
+    stage: Stage, frames: dict[tuple[object, ...], set[bytes]]
+) -> list[ByzantineEvidence]:
     pairs = [(one, other) for same in frames.values() for one in same for other in same]
     found = [conflict(one, other, stage.speaker.committee) for one, other in pairs if one < other]
     return [it for it in found if it is not None]

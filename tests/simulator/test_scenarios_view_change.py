@@ -4,12 +4,12 @@ from functools import partial
 
 import pytest
 
-from engine.consensus.effects import Receive, Trace
+from engine.consensus.effects import PacketTrace, Receive
 from engine.consensus.messages import (
     Commit,
     NewView,
     Prepare,
-    Prepared,
+    PreparedCertificate,
     PrePrepare,
     ViewChange,
     Vote,
@@ -57,8 +57,10 @@ def test_a_value_that_one_replica_committed_survives_its_leader(n: int) -> None:
 def _lies_about_what_was_prepared(stage: Stage) -> dict[str, ViewChange]:
     it = stage.speaker
     good = it.prepared(0, 1, LIE)
-    forged = Prepared(good.pre_prepare, (good.prepares[0][:-1] + b"?", *good.prepares[1:]))
-    mixed = Prepared(good.pre_prepare, it.prepared(0, 2, LIE).prepares)
+    forged = PreparedCertificate(
+        good.pre_prepare, (good.prepares[0][:-1] + b"?", *good.prepares[1:])
+    )
+    mixed = PreparedCertificate(good.pre_prepare, it.prepared(0, 2, LIE).prepares)
     return {
         "signature does not fit": it.view_change(4, 1, forged),
         "without a quorum": it.view_change(4, 1, it.prepared(0, 1, LIE, backups=2)),
@@ -66,7 +68,7 @@ def _lies_about_what_was_prepared(stage: Stage) -> dict[str, ViewChange]:
         "has not left": it.view_change(4, 1, it.prepared(1, 1, LIE)),
         "out of order or outside": it.view_change(4, 1, it.prepared(0, 99, LIE)),
         "wrong primary": it.view_change(
-            4, 1, Prepared(it.pre_prepare(0, 1, LIE, by=4), good.prepares)
+            4, 1, PreparedCertificate(it.pre_prepare(0, 1, LIE, by=4), good.prepares)
         ),
         "checkpoint proof": it.view_change(4, 1, stable=it.stable(8, LIE, voters=3)),
     }
@@ -80,7 +82,7 @@ def test_a_forged_or_stale_proof_in_a_view_change_is_refused(why: str) -> None:
     replica = stage.node(1).replica
     assert replica is not None
     *_, last = replica.step(Receive(stage.members.ids[4], encode_packet(lie)))
-    assert isinstance(last, Trace)
+    assert isinstance(last, PacketTrace)
     assert why in last.refused
 
     stage.lose(PrePrepare, of=[0])

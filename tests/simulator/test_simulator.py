@@ -9,12 +9,12 @@ import pytest
 
 import main
 from engine.consensus.cluster.quorum import quorum_of
-from engine.consensus.effects import Voted
-from engine.incidents.message_trace import Trace
-from lab.simulator.adversary import WAYS
-from lab.simulator.coverage import FLOOR, KINDS, Coverage
-from lab.simulator.fault_simulation import Storm
-from lab.simulator.independent import Notary, smallest_quorum
+from engine.consensus.effects import VoteRecord
+from engine.incidents.message_trace import MessageTrace
+from lab.simulator.adversary import ATTACKS
+from lab.simulator.coverage import FLOOR, KINDS, SimulationCoverage
+from lab.simulator.fault_simulation import FaultSimulation
+from lab.simulator.independent import IndependentVerifier, smallest_quorum
 from lab.simulator.members import Members
 from lab.simulator.seed_runner import play
 from lab.simulator.shrink import shrink
@@ -51,20 +51,20 @@ def test_the_same_seed_gives_the_same_trace_under_any_hash_seed(hash_seed: str) 
 
 
 def test_an_item_is_left_out_without_changing_the_others() -> None:
-    whole = Storm(5, 1, SEED).scenario
-    part = Storm(5, 1, SEED, only=frozenset({0, 2})).scenario
+    whole = FaultSimulation(5, 1, SEED).scenario
+    part = FaultSimulation(5, 1, SEED, only=frozenset({0, 2})).scenario
 
     assert part.items == (whole.items[0], whole.items[2])
 
 
 def test_every_way_of_lying_is_drawn() -> None:
-    drawn = {item.way for seed in range(200) for item in Storm(7, 2, seed).scenario.items}
+    drawn = {item.way for seed in range(200) for item in FaultSimulation(7, 2, seed).scenario.items}
 
-    assert set(WAYS) <= drawn
+    assert set(ATTACKS) <= drawn
 
 
 def test_agents_open_certify_and_mend_an_incident_in_the_storm() -> None:
-    storm = Storm(5, 1, SEED)
+    storm = FaultSimulation(5, 1, SEED)
 
     law = storm.run().checker.law
 
@@ -78,9 +78,9 @@ def test_agents_open_certify_and_mend_an_incident_in_the_storm() -> None:
 
 @pytest.mark.parametrize("share", [0.0, 0.01, 0.5, 0.999])
 def test_a_torn_write_is_forgotten_and_nothing_before_it(share: float) -> None:
-    records = [Voted(b"first"), Voted(b"second")]
+    records = [VoteRecord(b"first"), VoteRecord(b"second")]
 
-    assert reread(records, torn([Voted(b"third")], share)) == records
+    assert reread(records, torn([VoteRecord(b"third")], share)) == records
 
 
 # --- the independent check -----------------------------------------------------------------------
@@ -96,7 +96,7 @@ def test_the_quorum_found_by_trying_is_the_quorum(n: int) -> None:
 def test_the_independent_check_takes_what_a_quorum_committed_and_nothing_less() -> None:
     speaker = Speaker(5, 1)
     members = Members(5, 1)
-    notary = Notary(members.genesis, members.verifier)
+    notary = IndependentVerifier(members.genesis, members.verifier)
     submission = members.submission(1)
 
     assert not notary.objection_to_entry(speaker.entry(1, submission))
@@ -125,7 +125,7 @@ def test_shrinking_ends_after_so_many_runs() -> None:
 
 
 def test_what_was_visited_too_seldom_is_named() -> None:
-    coverage = Coverage()
+    coverage = SimulationCoverage()
     for seed in range(100):
         marks = set(KINDS) if seed < 100 * FLOOR else set()
         coverage.add(marks - ({"conviction"} if seed == 0 else set()))
@@ -155,7 +155,7 @@ def test_a_trace_is_kept_for_screens_and_never_overwritten(
 
     assert main.main(command) == 0
     assert "no violation" in capsys.readouterr().out
-    trace = Trace(file)
+    trace = MessageTrace(file)
     events = trace.read(1, 1000)
     trace.close()
     assert {"pre-prepare", "prepare", "commit"} <= {event.kind for event in events}

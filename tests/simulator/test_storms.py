@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.simulator.coverage import Coverage
+from lab.simulator.coverage import SimulationCoverage
 from lab.simulator.seed_runner import play, size_of
 
 SEEDS = 1000
@@ -18,7 +18,7 @@ CHUNK = 100
 def test_no_storm_breaks_agreement_or_stops_progress_and_every_chunk_visits_enough(
     first: int,
 ) -> None:
-    coverage = Coverage()
+    coverage = SimulationCoverage()
     for seed in range(first, first + CHUNK):
         played = play(seed, size_of(seed))
         assert not played.violation, f"seed {seed}, n = {played.n}: {played.violation}"

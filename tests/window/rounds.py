@@ -3,7 +3,7 @@
 import random
 from collections.abc import Iterator, Sequence
 
-from controlroom.window.timeline import Sent
+from controlroom.window.timeline import TimedMessage
 from engine.core.types import AgentId, AuthorId, TraceEvent
 
 FIVE = ("detection-1", "diagnosis-1", "prediction-1", "resolution-1", "communication-1")
@@ -15,7 +15,7 @@ class Writer:
     """Numbers records as a timeline does."""
 
     def __init__(self, seed: int = 1) -> None:
-        self.records: list[Sent] = []
+        self.records: list[TimedMessage] = []
         self.chance = random.Random(seed)
 
     def say(
@@ -27,7 +27,7 @@ class Writer:
             AgentId(AuthorId(sender)), AgentId(AuthorId(receiver)), kind, *at, digest,
             int(sent_s * 1e9), int(received_s * 1e9), refused,
         )  # fmt: skip
-        self.records.append(Sent(received_s, len(self.records) + 1, sent_s, event))
+        self.records.append(TimedMessage(received_s, len(self.records) + 1, sent_s, event))
 
     def round(
         self, t_s: float, sequence_number: int, primary: str, view: int = 0,

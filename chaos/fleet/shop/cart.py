@@ -6,18 +6,18 @@ import redis.asyncio
 from aiohttp import web
 from redis.exceptions import RedisError
 
-from chaos.fleet.calls import Caller, CallFailed
-from chaos.fleet.service_log import Logbook
+from chaos.fleet.calls import CallFailed, ShopServiceClient
+from chaos.fleet.service_log import ShopServiceLog
 from chaos.fleet.wiring import LOOPBACK, Wiring
 
 MAX_ENTRIES = 20
-KEEP_S = 600
+CART_TTL_S = 600
 MAX_CONNECTIONS = 8
 MAX_BODY_BYTES = 1_024
-FIRST_DATABASE = "0"
+DEFAULT_DATABASE = "0"
 
 
-class Cart:
+class CartService:
     """Handles ``GET`` and ``POST /carts/CUSTOMER``."""
 
     background = None
@@ -25,7 +25,7 @@ class Cart:
     def __init__(self, wiring: Wiring) -> None:
         """Use the Redis server in ``wiring``, through the link proxy."""
         self._wiring = wiring
-        self._database = FIRST_DATABASE
+        self._database = DEFAULT_DATABASE
         self._port = wiring.link("cart", "redis")
         self._redis = self._connected()
 
@@ -56,7 +56,7 @@ class Cart:
 
     async def use(self, database: str, standby: Collection[str]) -> None:
         """Switch to the Redis database numbered ``database``, and to the route that ``standby`` selects."""
-        place = (database or FIRST_DATABASE, self._wiring.link("cart", "redis", standby))
+        place = (database or DEFAULT_DATABASE, self._wiring.link("cart", "redis", standby))
         if place != (self._database, self._port):
             self._database, self._port = place
             former, self._redis = self._redis, self._connected()
@@ -81,7 +81,7 @@ class Cart:
             async with self._redis.pipeline(transaction=False) as pipeline:
                 pipeline.lpush(name, entry)
                 pipeline.ltrim(name, 0, MAX_ENTRIES - 1)
-                pipeline.expire(name, KEEP_S)
+                pipeline.expire(name, CART_TTL_S)
                 await pipeline.execute()
         except TimeoutError:
             raise CallFailed("redis", "timed out") from None
@@ -90,6 +90,6 @@ class Cart:
         return web.json_response({"state": "kept"})
 
 
-def open_part(wiring: Wiring, _: Caller, __: Logbook) -> Cart:
+def open_part(wiring: Wiring, _: ShopServiceClient, __: ShopServiceLog) -> CartService:
     """Create the cart service's business logic."""
-    return Cart(wiring)
+    return CartService(wiring)

@@ -4,19 +4,19 @@ from collections.abc import Collection, Iterable
 
 from aiohttp import web
 
-from chaos.fleet.calls import Caller
-from chaos.fleet.service_log import Logbook
-from chaos.fleet.shop.order import item_of
-from chaos.fleet.shop.store import Store
+from chaos.fleet.calls import ShopServiceClient
+from chaos.fleet.service_log import ShopServiceLog
+from chaos.fleet.shop.order import parse_item
+from chaos.fleet.shop.store import ShopDatabaseClient
 from chaos.fleet.wiring import Wiring
 
 
-class Catalog:
+class CatalogService:
     """Handles ``GET /items/N``."""
 
     background = None
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: ShopDatabaseClient) -> None:
         self._store = store
 
     def routes(self) -> Iterable[web.RouteDef]:
@@ -36,13 +36,13 @@ class Catalog:
         await self._store.use(database, standby)
 
     async def _item(self, request: web.Request) -> web.Response:
-        item = item_of(request)
+        item = parse_item(request)
         row = await self._store.row("select name, price from items where id = $1", item)
         if row is None:
             raise web.HTTPNotFound
         return web.json_response({"item": item, "name": row["name"], "price": row["price"]})
 
 
-def open_part(wiring: Wiring, _: Caller, __: Logbook) -> Catalog:
+def open_part(wiring: Wiring, _: ShopServiceClient, __: ShopServiceLog) -> CatalogService:
     """Create the catalog service's business logic."""
-    return Catalog(Store("catalog", wiring))
+    return CatalogService(ShopDatabaseClient("catalog", wiring))

@@ -5,25 +5,25 @@ from collections.abc import Collection, Iterable
 import msgspec
 from aiohttp import web
 
-from chaos.fleet.calls import Caller
-from chaos.fleet.service_log import Logbook
-from chaos.fleet.shop.order import Order, item_of, order_in
+from chaos.fleet.calls import ShopServiceClient
+from chaos.fleet.service_log import ShopServiceLog
+from chaos.fleet.shop.order import ShopOrder, parse_item, parse_order
 from chaos.fleet.shop.stage import REQUEST_ID_KEY
 from chaos.fleet.wiring import Wiring
 
 
-class Basket(msgspec.Struct, frozen=True):
+class CartEntry(msgspec.Struct, frozen=True):
     """The entry that the gateway sends to the cart service."""
 
     item: int
 
 
-class Gateway:
+class GatewayService:
     """Handles ``GET /browse/N`` and ``POST /checkout``."""
 
     background = None
 
-    def __init__(self, caller: Caller) -> None:
+    def __init__(self, caller: ShopServiceClient) -> None:
         """Call the other services through ``caller``."""
         self._caller = caller
 
@@ -41,21 +41,21 @@ class Gateway:
         """Do nothing, because the gateway has no database."""
 
     async def _browse(self, request: web.Request) -> web.Response:
-        item = item_of(request)
+        item = parse_item(request)
         found = await self._caller.get("catalog", f"/items/{item}", request[REQUEST_ID_KEY])
         return web.json_response({"item": item, "price": found.price})
 
     async def _checkout(self, request: web.Request) -> web.Response:
-        order = order_in(await request.read())
+        order = parse_order(await request.read())
         request_id = request[REQUEST_ID_KEY]
         found = await self._caller.get("catalog", f"/items/{order.item}", request_id)
-        basket = Basket(order.item)
+        basket = CartEntry(order.item)
         await self._caller.post("cart", f"/carts/{order.customer}", request_id, basket)
-        priced = Order(order.order, order.item, order.customer, found.price)
+        priced = ShopOrder(order.order, order.item, order.customer, found.price)
         done = await self._caller.post("orders", "/orders", request_id, priced)
         return web.json_response({"order": order.order, "state": done.state})
 
 
-def open_part(_: Wiring, caller: Caller, __: Logbook) -> Gateway:
+def open_part(_: Wiring, caller: ShopServiceClient, __: ShopServiceLog) -> GatewayService:
     """Create the gateway service's business logic."""
-    return Gateway(caller)
+    return GatewayService(caller)

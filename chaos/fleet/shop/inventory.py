@@ -5,10 +5,10 @@ from collections.abc import Collection, Iterable
 
 from aiohttp import web
 
-from chaos.fleet.calls import Caller, CallFailed, Declined
-from chaos.fleet.service_log import Logbook
-from chaos.fleet.shop.order import item_of, order_in
-from chaos.fleet.shop.store import Declines, Store
+from chaos.fleet.calls import CallDeclined, CallFailed, ShopServiceClient
+from chaos.fleet.service_log import ShopServiceLog
+from chaos.fleet.shop.order import parse_item, parse_order
+from chaos.fleet.shop.store import ConstraintViolation, ShopDatabaseClient
 from chaos.fleet.wiring import Wiring
 
 RELEASE_EVERY_S = 5.0
@@ -31,10 +31,10 @@ returning i.id
 """
 
 
-class Inventory:
+class InventoryService:
     """Handles ``POST /reservations`` and ``GET /stock/N``."""
 
-    def __init__(self, store: Store, log: Logbook) -> None:
+    def __init__(self, store: ShopDatabaseClient, log: ShopServiceLog) -> None:
         self._store = store
         self._log = log
 
@@ -55,17 +55,17 @@ class Inventory:
         await self._store.use(database, standby)
 
     async def _reserve(self, request: web.Request) -> web.Response:
-        order = order_in(await request.read())
+        order = parse_order(await request.read())
         try:
             await self._store.row(RESERVE, order.order, order.item)
-        except Declines as error:
+        except ConstraintViolation as error:
             # Stock cannot fall below zero, so for a sold-out item the reservation is rolled back
             # too.
-            raise Declined(f"not reserved: {error}") from None
+            raise CallDeclined(f"not reserved: {error}") from None
         return web.json_response({"state": "reserved"})
 
     async def _stock(self, request: web.Request) -> web.Response:
-        row = await self._store.row("select stock from items where id = $1", item_of(request))
+        row = await self._store.row("select stock from items where id = $1", parse_item(request))
         if row is None:
             raise web.HTTPNotFound
         return web.json_response({"stock": row["stock"]})
@@ -83,6 +83,6 @@ class Inventory:
                 )
 
 
-def open_part(wiring: Wiring, _: Caller, log: Logbook) -> Inventory:
+def open_part(wiring: Wiring, _: ShopServiceClient, log: ShopServiceLog) -> InventoryService:
     """Create the inventory service's business logic."""
-    return Inventory(Store("inventory", wiring), log)
+    return InventoryService(ShopDatabaseClient("inventory", wiring), log)

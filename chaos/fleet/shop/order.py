@@ -5,12 +5,12 @@ import re
 import msgspec
 from aiohttp import web
 
-ITEMS = 500
+ITEM_COUNT = 500
 """Number of items in the shop. They are numbered from 1."""
 NAME = re.compile(r"[a-z0-9-]{1,40}\Z")
 
 
-class Order(msgspec.Struct, frozen=True):
+class ShopOrder(msgspec.Struct, frozen=True):
     """A customer's order. ``order`` is the order ID, which the customer chooses."""
 
     order: str
@@ -19,10 +19,10 @@ class Order(msgspec.Struct, frozen=True):
     price: int = 0
 
 
-_decoder = msgspec.json.Decoder(Order)
+_decoder = msgspec.json.Decoder(ShopOrder)
 
 
-def order_in(body: bytes) -> Order:
+def parse_order(body: bytes) -> ShopOrder:
     """Parse the order in a request body. Respond with 400 if it is invalid."""
     try:
         order = _decoder.decode(body)
@@ -35,7 +35,7 @@ def order_in(body: bytes) -> Order:
     return order
 
 
-def item_of(request: web.Request) -> int:
+def parse_item(request: web.Request) -> int:
     """Parse the item number in a request's path. Respond with 404 if it is invalid."""
     text = request.match_info["item"]
     if not (text.isascii() and text.isdigit() and len(text) <= 6):

@@ -11,17 +11,17 @@ from collections.abc import Collection, Iterable
 
 from aiohttp import web
 
-from chaos.fleet.calls import Caller, CallFailed, Declined
-from chaos.fleet.service_log import Logbook
-from chaos.fleet.shop.order import Order, order_in
+from chaos.fleet.calls import CallDeclined, CallFailed, ShopServiceClient
+from chaos.fleet.service_log import ShopServiceLog
+from chaos.fleet.shop.order import ShopOrder, parse_order
 from chaos.fleet.shop.stage import REQUEST_ID_KEY
-from chaos.fleet.shop.store import Declines, Store
+from chaos.fleet.shop.store import ConstraintViolation, ShopDatabaseClient
 from chaos.fleet.wiring import Wiring
 
 RECONCILE_EVERY_S = 1.0
 ABANDONED_AFTER_S = 3
 """Age at which a pending order counts as abandoned. It exceeds every request timeout."""
-RECONCILE_AT_ONCE = 20
+RECONCILE_BATCH = 20
 
 OPEN = """
 insert into orders (id, item, state) values ($1, $2, 'pending')
@@ -44,10 +44,12 @@ order by o.created_at limit $2
 """
 
 
-class Orders:
+class OrdersService:
     """Handles ``POST /orders`` and ``GET /orders/ID``."""
 
-    def __init__(self, store: Store, caller: Caller, log: Logbook) -> None:
+    def __init__(
+        self, store: ShopDatabaseClient, caller: ShopServiceClient, log: ShopServiceLog
+    ) -> None:
         """Store orders in ``store``, and call inventory and payments through ``caller``."""
         self._store = store
         self._caller = caller
@@ -77,25 +79,25 @@ class Orders:
         return web.json_response({"state": row["state"]})
 
     async def _place(self, request: web.Request) -> web.Response:
-        order = order_in(await request.read())
+        order = parse_order(await request.read())
         try:
             row = await self._store.row(OPEN, order.order, order.item)
-        except Declines as error:
-            raise Declined(f"no such item: {error}") from None
+        except ConstraintViolation as error:
+            raise CallDeclined(f"no such item: {error}") from None
         if row is None or row["item"] != order.item:
-            raise Declined("this id belongs to another order")
+            raise CallDeclined("this id belongs to another order")
         state = row["state"]
         if state == "pending":
             state = await self._advance(order, request[REQUEST_ID_KEY])
         if state == "cancelled":
-            raise Declined("cancelled")
+            raise CallDeclined("cancelled")
         return web.json_response({"state": state})
 
-    async def _advance(self, order: Order, request_id: str) -> str:
+    async def _advance(self, order: ShopOrder, request_id: str) -> str:
         """Reserve, charge and confirm a pending order. Return its resulting state."""
         try:
             await self._caller.post("inventory", "/reservations", request_id, order)
-        except Declined:
+        except CallDeclined:
             await self._store.row(CANCEL, order.order)
             return await self._state(order.order)
         await self._caller.post("payments", "/charges", request_id, order)
@@ -115,18 +117,18 @@ class Orders:
         while True:
             await asyncio.sleep(RECONCILE_EVERY_S)
             try:
-                for row in await self._store.rows(ABANDONED, ABANDONED_AFTER_S, RECONCILE_AT_ONCE):
-                    order = Order(row["id"], row["item"], "", row["price"])
+                for row in await self._store.rows(ABANDONED, ABANDONED_AFTER_S, RECONCILE_BATCH):
+                    order = ShopOrder(row["id"], row["item"], "", row["price"])
                     state = await self._advance(order, secrets.token_hex(8))
                     self._log.write("info", "order reconciled", state=state)
             except CallFailed as error:
                 self._log.write(
                     "warning", "reconciling failed", callee=error.callee, reason=error.reason
                 )
-            except Declined:
+            except CallDeclined:
                 self._log.write("warning", "reconciling declined")
 
 
-def open_part(wiring: Wiring, caller: Caller, log: Logbook) -> Orders:
+def open_part(wiring: Wiring, caller: ShopServiceClient, log: ShopServiceLog) -> OrdersService:
     """Create the orders service's business logic."""
-    return Orders(Store("orders", wiring), caller, log)
+    return OrdersService(ShopDatabaseClient("orders", wiring), caller, log)

@@ -4,21 +4,21 @@ from collections.abc import Collection, Iterable
 
 from aiohttp import web
 
-from chaos.fleet.calls import Caller
-from chaos.fleet.service_log import Logbook
-from chaos.fleet.shop.order import order_in
-from chaos.fleet.shop.store import Store
+from chaos.fleet.calls import ShopServiceClient
+from chaos.fleet.service_log import ShopServiceLog
+from chaos.fleet.shop.order import parse_order
+from chaos.fleet.shop.store import ShopDatabaseClient
 from chaos.fleet.wiring import Wiring
 
 CHARGE = "insert into charges (order_id, amount) values ($1, $2) on conflict do nothing"
 
 
-class Payments:
+class PaymentsService:
     """Handles ``POST /charges`` and ``GET /charges/ORDER``."""
 
     background = None
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: ShopDatabaseClient) -> None:
         self._store = store
 
     def routes(self) -> Iterable[web.RouteDef]:
@@ -38,7 +38,7 @@ class Payments:
         await self._store.use(database, standby)
 
     async def _charge(self, request: web.Request) -> web.Response:
-        order = order_in(await request.read())
+        order = parse_order(await request.read())
         await self._store.row(CHARGE, order.order, order.price)
         return web.json_response({"state": "charged"})
 
@@ -50,6 +50,6 @@ class Payments:
         return web.json_response({"price": row["amount"]})
 
 
-def open_part(wiring: Wiring, _: Caller, __: Logbook) -> Payments:
+def open_part(wiring: Wiring, _: ShopServiceClient, __: ShopServiceLog) -> PaymentsService:
     """Create the payments service's business logic."""
-    return Payments(Store("payments", wiring))
+    return PaymentsService(ShopDatabaseClient("payments", wiring))

@@ -7,8 +7,8 @@ from typing import Protocol, cast
 
 from aiohttp import web
 
-from chaos.fleet.calls import Caller
-from chaos.fleet.service_log import Logbook
+from chaos.fleet.calls import ShopServiceClient
+from chaos.fleet.service_log import ShopServiceLog
 from chaos.fleet.wiring import Wiring
 
 REQUEST_ID_KEY = "request_id"
@@ -17,7 +17,7 @@ REQUEST_ID_KEY = "request_id"
 Background = Callable[[], Awaitable[None]]
 
 
-class Part(Protocol):
+class ShopServiceLogic(Protocol):
     """The business logic of one shop service."""
 
     def routes(self) -> Iterable[web.RouteDef]:
@@ -45,18 +45,20 @@ class Part(Protocol):
         ...
 
 
-class Stage:
+class ShopServiceHost:
     """Runs a service's business logic and its background task."""
 
-    def __init__(self, part: Part) -> None:
+    def __init__(self, part: ShopServiceLogic) -> None:
         self._part = part
         self._background: asyncio.Task[None] | None = None
 
     @classmethod
-    def of(cls, name: str, wiring: Wiring, caller: Caller, log: Logbook) -> "Stage":
+    def of(
+        cls, name: str, wiring: Wiring, caller: ShopServiceClient, log: ShopServiceLog
+    ) -> "ShopServiceHost":
         """Create the host for the service ``name``, importing only that service's module."""
         module = importlib.import_module(f"chaos.fleet.shop.{name}")
-        return cls(cast(Part, module.open_part(wiring, caller, log)))
+        return cls(cast(ShopServiceLogic, module.open_part(wiring, caller, log)))
 
     async def open(self) -> list[web.RouteDef]:
         """Open the database client, start the background task and return the HTTP routes."""

@@ -10,17 +10,17 @@ from chaos.fleet.calls import CallFailed
 from chaos.fleet.wiring import DATABASE, LOOPBACK, Wiring
 
 MAX_CONNECTIONS = 4
-WITHIN_S = 1.0
+TIMEOUT_S = 1.0
 
 Row = Any
 """An asyncpg row. asyncpg has no type hints."""
 
 
-class Declines(Exception):
+class ConstraintViolation(Exception):
     """The database rejected a statement because it violates an integrity constraint."""
 
 
-class Store:
+class ShopDatabaseClient:
     """One service's small PostgreSQL connection pool, which goes through the link proxy."""
 
     def __init__(self, service: str, wiring: Wiring) -> None:
@@ -46,7 +46,7 @@ class Store:
             self._database, self._port = place
             former, self._pool = self._pool, await self._connected()
             try:
-                async with asyncio.timeout(2 * WITHIN_S):
+                async with asyncio.timeout(2 * TIMEOUT_S):
                     await former.close()  # Waits for running queries to finish.
             except TimeoutError:
                 former.terminate()
@@ -62,8 +62,8 @@ class Store:
             min_size=0,
             max_size=MAX_CONNECTIONS,
             max_inactive_connection_lifetime=60,
-            timeout=WITHIN_S,
-            command_timeout=WITHIN_S,
+            timeout=TIMEOUT_S,
+            command_timeout=TIMEOUT_S,
         )
 
     async def row(self, statement: str, *arguments: object) -> Row | None:
@@ -71,7 +71,7 @@ class Store:
 
         Raises:
             CallFailed: The database is unreachable, too slow or failing.
-            Declines: The statement violates an integrity constraint.
+            ConstraintViolation: The statement violates an integrity constraint.
         """
         rows = await self.rows(statement, *arguments)
         return rows[0] if rows else None
@@ -79,10 +79,10 @@ class Store:
     async def rows(self, statement: str, *arguments: object) -> list[Row]:
         """Run one statement and return all rows. Raises the same errors as ``row``."""
         try:
-            async with self._pool.acquire(timeout=WITHIN_S) as connection:
+            async with self._pool.acquire(timeout=TIMEOUT_S) as connection:
                 return list(await connection.fetch(statement, *arguments))
         except asyncpg.IntegrityConstraintViolationError as error:
-            raise Declines(type(error).__name__) from None
+            raise ConstraintViolation(type(error).__name__) from None
         except asyncpg.InvalidAuthorizationSpecificationError as error:
             raise CallFailed("postgres", "connection failed", str(error)) from None
         except TimeoutError:

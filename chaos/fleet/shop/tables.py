@@ -19,9 +19,9 @@ create table charges (order_id text primary key, amount int not null);
 """
 ROLES = ("catalog", "inventory", "orders", "payments")
 """The database role of each service. Each has the privileges of the tables' owner."""
-OUTSIDER = "reports"
+EXTERNAL_ROLE = "reports"
 """The database role of an external reporting client that is not part of the shop."""
-GOODS = """
+INSERT_ITEMS = """
 insert into items
     select n, 'item ' || n, 100 + n % 900, $2 from generate_series(1, $1::int) n
 """

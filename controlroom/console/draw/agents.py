@@ -3,12 +3,12 @@
 from controlroom.console.draw.text import (
     ENGINE,
     Column,
-    Line,
-    Role,
-    Span,
+    StyledLine,
+    TextRole,
+    TextSpan,
     clean,
-    fitting,
-    head_line,
+    columns_that_fit,
+    header_line,
     health_span,
     table_line,
 )
@@ -16,9 +16,9 @@ from engine.stream.state import AgentRow, Health, ScreenState
 
 CROWN = "♛"
 _VOTES = {
-    "accept": Span("✓ accept", Role.OK),
-    "reject": Span("✗ reject", Role.BROKEN),
-    "abstain": Span("– abstain", Role.DIM),
+    "accept": TextSpan("✓ accept", TextRole.OK),
+    "reject": TextSpan("✗ reject", TextRole.BROKEN),
+    "abstain": TextSpan("– abstain", TextRole.DIM),
 }
 _COLUMNS = (
     Column("health", 9, 7),
@@ -31,18 +31,18 @@ _COLUMNS = (
 SILENT_S = 3.0
 
 
-def council_lines(state: ScreenState, width: int) -> tuple[Line, list[Line]]:
+def agent_lines(state: ScreenState, width: int) -> tuple[StyledLine, list[StyledLine]]:
     """Return the table header and one line per agent."""
     longest = max((len(agent) for agent in state.agents), default=9)
     at = max((len(agent.place) for agent in state.agents.values()), default=0)
     away = (Column("at", min(16, max(at, len(ENGINE))), 3),) if at else ()
-    columns = fitting((Column("agent", min(24, longest + 2), 9), *_COLUMNS, *away), width)
-    asked = state.incident is not None and bool(state.incident.plan) and not _settled(state)
+    columns = columns_that_fit((Column("agent", min(24, longest + 2), 9), *_COLUMNS, *away), width)
+    asked = state.incident is not None and bool(state.incident.plan) and not _is_decided(state)
     lines = [
         table_line(agent.id, _cells(agent, asked=asked), columns, width)
         for agent in state.agents.values()
     ]
-    return head_line(columns, width), lines
+    return header_line(columns, width), lines
 
 
 def swarm_summary(state: ScreenState) -> str:
@@ -60,34 +60,38 @@ def ready_agents(state: ScreenState) -> int:
     return sum(agent.health is Health.OK for agent in state.agents.values())
 
 
-def _settled(state: ScreenState) -> bool:
+def _is_decided(state: ScreenState) -> bool:
     return state.incident is not None and bool(
         state.incident.certificate or state.incident.closed_ms
     )
 
 
-def _cells(agent: AgentRow, *, asked: bool) -> dict[str, Span]:
-    waiting = Span("… asked" if asked else "", Role.DIM)
+def _cells(agent: AgentRow, *, asked: bool) -> dict[str, TextSpan]:
+    waiting = TextSpan("… asked" if asked else "", TextRole.DIM)
     return {
-        "agent": Span(
+        "agent": TextSpan(
             f"{CROWN if agent.primary else ' '} {clean(agent.id)}",
-            Role.STRONG if agent.primary else Role.PLAIN,
+            TextRole.STRONG if agent.primary else TextRole.PLAIN,
         ),
-        "at": Span(clean(agent.place) or ENGINE, Role.DIM),
+        "at": TextSpan(clean(agent.place) or ENGINE, TextRole.DIM),
         "health": health_span(agent.health),
         "vote": _VOTES.get(agent.vote, waiting),
-        "replica": Span(
-            clean(agent.phase), Role.WARN if agent.phase == "view-change" else Role.PLAIN
+        "replica": TextSpan(
+            clean(agent.phase), TextRole.WARN if agent.phase == "view-change" else TextRole.PLAIN
         ),
-        "log": Span(str(agent.executed)),
-        "restarts": Span(
+        "log": TextSpan(str(agent.executed)),
+        "restarts": TextSpan(
             str(agent.restarts) if agent.restarts else "·",
-            Role.WARN if agent.restarts else Role.DIM,
+            TextRole.WARN if agent.restarts else TextRole.DIM,
         ),
-        "heard": _heard(agent.age_s),
+        "heard": _last_seen_cell(agent.age_s),
     }
 
 
-def _heard(age_s: float) -> Span:
+def _last_seen_cell(age_s: float) -> TextSpan:
     # Show "now" for every age below the threshold, so that a healthy row does not flicker.
-    return Span(f"{age_s:.0f} s", Role.WARN) if age_s >= SILENT_S else Span("now", Role.DIM)
+    return (
+        TextSpan(f"{age_s:.0f} s", TextRole.WARN)
+        if age_s >= SILENT_S
+        else TextSpan("now", TextRole.DIM)
+    )

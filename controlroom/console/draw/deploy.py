@@ -7,19 +7,19 @@ from controlroom.console.draw.text import (
     GLYPHS,
     ROLES,
     Column,
-    Line,
-    Role,
-    Span,
+    StyledLine,
+    TextRole,
+    TextSpan,
     clean,
     clock,
-    fitting,
-    head_line,
+    columns_that_fit,
+    header_line,
     health_span,
     table_line,
     wrapped,
 )
-from controlroom.shared.deploys import rows_of
-from controlroom.shared.row_accessors import ended_badly, has_drifted, health_of
+from controlroom.shared.deploys import environment_rows
+from controlroom.shared.row_accessors import deploy_failed, has_drifted, split_health
 from engine.stream.state import DeployRow, ScreenState
 
 __all__ = ["environment_lines", "list_lines", "run_lines", "top_text"]
@@ -35,78 +35,97 @@ _COLUMNS = (
 )
 
 
-def environment_lines(state: ScreenState, width: int) -> tuple[Line, list[Line]]:
+def environment_lines(state: ScreenState, width: int) -> tuple[StyledLine, list[StyledLine]]:
     """Return the table header and one line per environment."""
-    columns = fitting(_COLUMNS, width)
-    lines = [table_line(row.environment, _cells(row), columns, width) for row in rows_of(state)]
-    return head_line(columns, width), lines or [
-        Line(
-            "", (Span("this engine deploys nothing: it was started without a deployer", Role.DIM),)
+    columns = columns_that_fit(_COLUMNS, width)
+    lines = [
+        table_line(row.environment, _cells(row), columns, width) for row in environment_rows(state)
+    ]
+    return header_line(columns, width), lines or [
+        StyledLine(
+            "",
+            (
+                TextSpan(
+                    "this engine deploys nothing: it was started without a deployer", TextRole.DIM
+                ),
+            ),
         )
     ]
 
 
-def run_lines(row: DeployRow | None, width: int, zone: tzinfo | None) -> list[Line]:
+def run_lines(row: DeployRow | None, width: int, zone: tzinfo | None) -> list[StyledLine]:
     """Return the status lines of the selected environment's latest run and of each of its stacks."""
-    said = [Line("said", (Span(text, Role.DIM),)) for text in _told(row.said, width)] if row else []
+    said = (
+        [
+            StyledLine("said", (TextSpan(text, TextRole.DIM),))
+            for text in _wrap_clean(row.said, width)
+        ]
+        if row
+        else []
+    )
     if row is None or not row.phase:
         nothing = "no run yet: a applies" if row is not None else "choose an environment"
-        return said or [Line("", (Span(nothing, Role.DIM),))]
-    working = Span(" at work", Role.ACCENT) if row.busy else Span("")
-    role = Role.BROKEN if ended_badly(row) else Role.STRONG
+        return said or [StyledLine("", (TextSpan(nothing, TextRole.DIM),))]
+    working = TextSpan(" at work", TextRole.ACCENT) if row.busy else TextSpan("")
+    role = TextRole.BROKEN if deploy_failed(row) else TextRole.STRONG
     when = clock(row.began_ms, zone)
-    head = (Span(f"run {row.run} since {when} "), Span(f"{row.phase}", role), working)
-    lines = [Line("run", head)]
+    head = (TextSpan(f"run {row.run} since {when} "), TextSpan(f"{row.phase}", role), working)
+    lines = [StyledLine("run", head)]
     if row.plan:
         named = ", typing its name" if row.needs_name else ""
         text = f"plan {row.plan[:12]} waits: a approves{named}"
-        lines.append(Line("plan", (Span(text, Role.WARN),)))
-    lines += [Line("why", (Span(text, Role.WARN),)) for text in _told(row.reason, width)]
+        lines.append(StyledLine("plan", (TextSpan(text, TextRole.WARN),)))
+    lines += [
+        StyledLine("why", (TextSpan(text, TextRole.WARN),))
+        for text in _wrap_clean(row.reason, width)
+    ]
     return lines + said + list_lines(row.stacks, width)
 
 
-def list_lines(entries: Iterable[str], width: int, nothing: str = "") -> list[Line]:
+def list_lines(entries: Iterable[str], width: int, nothing: str = "") -> list[StyledLine]:
     """Render entries that start with a health status, as a status symbol followed by wrapped text."""
     lines = []
     for number, entry in enumerate(entries):
-        health, text = health_of(entry)
+        health, text = split_health(entry)
         first = True
         for part in wrapped(clean(text), width - 2):
-            glyph = Span(f"{GLYPHS[health]} " if first else "  ", ROLES[health])
-            lines.append(Line(f"{number}", (glyph, Span(part))))
+            glyph = TextSpan(f"{GLYPHS[health]} " if first else "  ", ROLES[health])
+            lines.append(StyledLine(f"{number}", (glyph, TextSpan(part))))
             first = False
-    return lines or [Line("", (Span(nothing, Role.DIM),))]
+    return lines or [StyledLine("", (TextSpan(nothing, TextRole.DIM),))]
 
 
-def top_text(state: ScreenState, chosen: str) -> tuple[Span, ...]:
+def top_text(state: ScreenState, chosen: str) -> tuple[TextSpan, ...]:
     """Return the top line, which names the target so that nobody deploys to the wrong one."""
     row = state.deploys.get(chosen)
     if row is None:
-        return (Span(" DEPLOY ", Role.STRONG),)
+        return (TextSpan(" DEPLOY ", TextRole.STRONG),)
     return (
-        Span(" DEPLOY ", Role.STRONG),
-        Span(f" {clean(row.target)} ", Role.ACCENT),
+        TextSpan(" DEPLOY ", TextRole.STRONG),
+        TextSpan(f" {clean(row.target)} ", TextRole.ACCENT),
         health_span(row.health),
     )
 
 
-def _cells(row: DeployRow) -> dict[str, Span]:
+def _cells(row: DeployRow) -> dict[str, TextSpan]:
     phase = row.phase or "no run"
-    role = Role.BROKEN if ended_badly(row) else Role.ACCENT if row.busy else Role.PLAIN
+    role = (
+        TextRole.BROKEN if deploy_failed(row) else TextRole.ACCENT if row.busy else TextRole.PLAIN
+    )
     drifted = has_drifted(row)
     return {
-        "environment": Span(clean(row.environment), Role.STRONG),
+        "environment": TextSpan(clean(row.environment), TextRole.STRONG),
         "health": health_span(row.health),
-        "run": Span(str(row.run) if row.run else "–"),
-        "stands at": Span(f"{'▸ ' if row.busy else ''}{clean(phase)}", role),
-        "drift": Span(
+        "run": TextSpan(str(row.run) if row.run else "–"),
+        "stands at": TextSpan(f"{'▸ ' if row.busy else ''}{clean(phase)}", role),
+        "drift": TextSpan(
             f"▲ {clean(row.drift)}" if drifted else row.drift or "–",
-            Role.WARN if drifted else Role.DIM,
+            TextRole.WARN if drifted else TextRole.DIM,
         ),
-        "build": Span(clean(row.build) or "–"),
-        "target": Span(clean(row.target), Role.DIM),
+        "build": TextSpan(clean(row.build) or "–"),
+        "target": TextSpan(clean(row.target), TextRole.DIM),
     }
 
 
-def _told(text: str, width: int) -> list[str]:
+def _wrap_clean(text: str, width: int) -> list[str]:
     return wrapped(clean(text), width) if text else []

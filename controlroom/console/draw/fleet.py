@@ -5,32 +5,32 @@ from collections.abc import Mapping
 from controlroom.console.draw.text import (
     ENGINE,
     Column,
-    Line,
-    Role,
-    Span,
+    StyledLine,
+    TextRole,
+    TextSpan,
     clean,
-    fitting,
-    head_line,
+    columns_that_fit,
+    header_line,
     health_span,
     milliseconds,
     percent,
     table_line,
 )
 from controlroom.shared.row_accessors import suspect_of
-from controlroom.shared.user_health import served
+from controlroom.shared.user_health import user_facing_health
 from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow
 
 FAILING_SHARE = 0.01
 """Error rate from which calls count as affecting the caller."""
 BROKEN_SHARE = 0.1
-HERE = "◆ starts here"
+ORIGIN_LABEL = "◆ starts here"
 
-LONGEST_NAME = 24
+MAX_NAME_WIDTH = 24
 
 
 def fleet_lines(
     state: ScreenState, width: int, *, ailing_first: bool = False
-) -> tuple[Line, list[Line]]:
+) -> tuple[StyledLine, list[StyledLine]]:
     """Return the table header and one line per service, as a call tree.
 
     A service with a single caller is listed below that caller. ``ailing_first`` moves unhealthy
@@ -50,7 +50,7 @@ def fleet_lines(
     for prefix, name in rows:
         cells = _service_cells(prefix, state.services[name], causes.get(name, ""))
         lines.append(table_line(name, cells, columns, width))
-    return head_line(columns, width), lines
+    return header_line(columns, width), lines
 
 
 def _columns(
@@ -59,7 +59,7 @@ def _columns(
     """Return the columns, with names as wide as needed and the cause column only if it has content."""
     names = [prefix + name for prefix, name in rows] + _outside_callers(state)
     columns = [
-        Column("service", min(LONGEST_NAME, max(map(len, names), default=9)), 9),
+        Column("service", min(MAX_NAME_WIDTH, max(map(len, names), default=9)), 9),
         Column("health", 9, 9),
         Column("calls/s", 7, 3, right=True),
         Column("fail", 6, 6, right=True),
@@ -69,12 +69,12 @@ def _columns(
     if at:
         columns.append(Column("at", min(16, max(at, len(ENGINE))), 2))
     told = [
-        _suffering(service, causes.get(name, "")).text for name, service in state.services.items()
+        _cause_cell(service, causes.get(name, "")).text for name, service in state.services.items()
     ]
     wanted = max(map(len, told), default=0)
     if wanted:
         columns.append(Column("suffers from", 0, 9))
-    return fitting(columns, width, least=min(LONGEST_NAME, wanted))
+    return columns_that_fit(columns, width, least=min(MAX_NAME_WIDTH, wanted))
 
 
 def _has_percentiles(state: ScreenState) -> bool:
@@ -90,7 +90,7 @@ def causes_of(
     recently. The search follows measured failures and stops at the ``diagnosed`` service, because
     the root cause may show no symptoms itself, such as a database whose callers wait for a lock.
     """
-    ailing = [name for name, service in services.items() if _ails(service)]
+    ailing = [name for name, service in services.items() if _is_unhealthy(service)]
     found = {name: _cause_below(name, services, links, diagnosed, {name}) for name in ailing}
     return found | ({diagnosed: diagnosed} if diagnosed in found.values() else {})
 
@@ -105,12 +105,12 @@ def _cause_below(
     if name == diagnosed:
         return name
     below = [
-        (link.callee == diagnosed, _ails(callee), link.errors, link.p95_ms, link.callee)
+        (link.callee == diagnosed, _is_unhealthy(callee), link.errors, link.p95_ms, link.callee)
         for link in links.values()
         if link.caller == name
         and link.callee not in seen
         and (callee := services.get(link.callee)) is not None
-        and (_ails(callee) or link.errors >= FAILING_SHARE or link.callee == diagnosed)
+        and (_is_unhealthy(callee) or link.errors >= FAILING_SHARE or link.callee == diagnosed)
     ]
     if not below:
         return name
@@ -119,13 +119,13 @@ def _cause_below(
     return _cause_below(worst, services, links, diagnosed, seen)
 
 
-def _ails(service: ServiceRow) -> bool:
+def _is_unhealthy(service: ServiceRow) -> bool:
     return service.health in (Health.WARN, Health.BROKEN)
 
 
 def _outside_callers(state: ScreenState) -> list[str]:
     callers = {link.caller for link in state.links.values()} - set(state.services)
-    return sorted(callers) or (["users"] if served(state) else [])
+    return sorted(callers) or (["users"] if user_facing_health(state) else [])
 
 
 def _tree(state: ScreenState) -> list[tuple[str, str]]:
@@ -160,29 +160,33 @@ def _tree(state: ScreenState) -> list[tuple[str, str]]:
     return rows
 
 
-def _service_cells(prefix: str, service: ServiceRow, cause: str) -> dict[str, Span]:
+def _service_cells(prefix: str, service: ServiceRow, cause: str) -> dict[str, TextSpan]:
     return {
-        "service": Span(prefix + clean(service.name), Role.STRONG if cause else Role.PLAIN),
+        "service": TextSpan(
+            prefix + clean(service.name), TextRole.STRONG if cause else TextRole.PLAIN
+        ),
         "health": health_span(service.health),
-        "at": Span(clean(service.place) or ENGINE, Role.DIM),
+        "at": TextSpan(clean(service.place) or ENGINE, TextRole.DIM),
         "calls/s": _rate(service.rate),
         "fail": _failing(service.errors),
         "p95": _time(service.p95_ms),
         "mean": _time(service.mean_ms),
-        "suffers from": _suffering(service, cause),
+        "suffers from": _cause_cell(service, cause),
     }
 
 
-def _suffering(service: ServiceRow, cause: str) -> Span:
+def _cause_cell(service: ServiceRow, cause: str) -> TextSpan:
     note = clean(service.note)
     if not cause:
-        return Span(note, Role.DIM)
+        return TextSpan(note, TextRole.DIM)
     if cause == service.name:
-        return Span(f"◆ {note}" if note else HERE, Role.BROKEN)
-    return Span(f"◂ {cause}", Role.WARN)
+        return TextSpan(f"◆ {note}" if note else ORIGIN_LABEL, TextRole.BROKEN)
+    return TextSpan(f"◂ {cause}", TextRole.WARN)
 
 
-def _outside_cells(caller: str, state: ScreenState, causes: Mapping[str, str]) -> dict[str, Span]:
+def _outside_cells(
+    caller: str, state: ScreenState, causes: Mapping[str, str]
+) -> dict[str, TextSpan]:
     links = [link for link in state.links.values() if link.caller == caller]
     rate = sum(link.rate for link in links)
     failing = sum(link.rate * link.errors for link in links) / rate if rate else 0.0
@@ -190,33 +194,33 @@ def _outside_cells(caller: str, state: ScreenState, causes: Mapping[str, str]) -
     health = Health.OK if rate else Health.UNKNOWN
     if failing >= FAILING_SHARE:
         health = Health.BROKEN if failing >= BROKEN_SHARE else Health.WARN
-    users = served(state)
+    users = user_facing_health(state)
     if users is not None and (not links or any(it.health is not None for it in links)):
         health, failing = users.health, float(users.health is Health.BROKEN)
     return {
-        "service": Span(clean(caller), Role.ACCENT),
+        "service": TextSpan(clean(caller), TextRole.ACCENT),
         "health": health_span(health),
         "calls/s": _rate(rate),
         "fail": _failing(failing),
         "p95": _time(max((link.p95_ms for link in links), default=0.0)),
         "mean": _time(max((link.mean_ms for link in links), default=0.0)),
-        "suffers from": Span(
-            f"◂ {suffered[0]}" if suffered and health is not Health.OK else "", Role.WARN
+        "suffers from": TextSpan(
+            f"◂ {suffered[0]}" if suffered and health is not Health.OK else "", TextRole.WARN
         ),
     }
 
 
-def _rate(rate: float) -> Span:
+def _rate(rate: float) -> TextSpan:
     if rate == 0:
-        return Span("·", Role.DIM)
-    return Span(f"{rate:.0f}" if rate >= 100 else f"{rate:.1f}")
+        return TextSpan("·", TextRole.DIM)
+    return TextSpan(f"{rate:.0f}" if rate >= 100 else f"{rate:.1f}")
 
 
-def _time(value_ms: float) -> Span:
-    return Span(milliseconds(value_ms)) if value_ms else Span("·", Role.DIM)
+def _time(value_ms: float) -> TextSpan:
+    return TextSpan(milliseconds(value_ms)) if value_ms else TextSpan("·", TextRole.DIM)
 
 
-def _failing(share: float) -> Span:
+def _failing(share: float) -> TextSpan:
     if share < FAILING_SHARE:
-        return Span("·" if share == 0 else percent(share), Role.DIM)
-    return Span(percent(share), Role.BROKEN if share >= BROKEN_SHARE else Role.WARN)
+        return TextSpan("·" if share == 0 else percent(share), TextRole.DIM)
+    return TextSpan(percent(share), TextRole.BROKEN if share >= BROKEN_SHARE else TextRole.WARN)

@@ -5,19 +5,19 @@ from datetime import UTC, datetime, tzinfo
 
 from controlroom.console.draw.text import (
     Column,
-    Line,
-    Role,
-    Span,
+    StyledLine,
+    TextRole,
+    TextSpan,
+    cell_width,
     clean,
     clock,
-    fitting,
-    head_line,
-    length_of,
-    span_of_time,
+    columns_that_fit,
+    format_short_duration,
+    header_line,
     table_line,
 )
 from controlroom.shared.playback import Playback
-from controlroom.shared.store import LinkStatus, Store
+from controlroom.shared.store import LinkStatus, ScreenStore
 from engine.stream.past_incidents import PastIncident
 
 _COLUMNS = (
@@ -28,58 +28,60 @@ _COLUMNS = (
     Column("what", 0, 8),
     Column("repair", 26, 3),
 )
-_WELL = frozenset({"recovered", "subsided", "ended by people", "ended by itself or by people"})
+_RESOLVED_STATUSES = frozenset(
+    {"recovered", "subsided", "ended by people", "ended by itself or by people"}
+)
 _KEYS = ("[ ] moment   { } event   p plays   escape: the list", "[ ] { } move, p plays", "[ ] move")
 """Key hints, longest first. The longest one that fits is shown."""
 
 
 def past_lines(
     rows: Sequence[PastIncident], width: int, zone: tzinfo | None = None
-) -> tuple[Line, list[Line]]:
+) -> tuple[StyledLine, list[StyledLine]]:
     """Return the table header and one line per incident."""
-    columns = fitting(_COLUMNS, width, least=20)
-    return head_line(columns, width), [
+    columns = columns_that_fit(_COLUMNS, width, least=20)
+    return header_line(columns, width), [
         table_line(row.key, _cells(row, zone), columns, width) for row in rows
     ]
 
 
-def _cells(row: PastIncident, zone: tzinfo | None) -> dict[str, Span]:
+def _cells(row: PastIncident, zone: tzinfo | None) -> dict[str, TextSpan]:
     began = datetime.fromtimestamp(row.opened_ms / 1_000, UTC).astimezone(zone)
-    took = span_of_time(row.closed_ms - row.opened_ms) if row.closed_ms else "open"
-    role = Role.OK if row.status in _WELL else Role.BROKEN
+    took = format_short_duration(row.closed_ms - row.opened_ms) if row.closed_ms else "open"
+    role = TextRole.OK if row.status in _RESOLVED_STATUSES else TextRole.BROKEN
     return {
-        "#": Span(clean(row.number)),
-        "began": Span(f"{began:%Y-%m-%d %H:%M}", Role.DIM),
-        "took": Span(took),
-        "status": Span(f"{'●' if role is Role.OK else '■'} {clean(row.status)}", role),
-        "what": Span(clean(row.title), Role.STRONG),
-        "repair": Span(clean(row.done), Role.PLAIN if row.repair else Role.DIM),
+        "#": TextSpan(clean(row.number)),
+        "began": TextSpan(f"{began:%Y-%m-%d %H:%M}", TextRole.DIM),
+        "took": TextSpan(took),
+        "status": TextSpan(f"{'●' if role is TextRole.OK else '■'} {clean(row.status)}", role),
+        "what": TextSpan(clean(row.title), TextRole.STRONG),
+        "repair": TextSpan(clean(row.done), TextRole.PLAIN if row.repair else TextRole.DIM),
     }
 
 
-def now_span(store: Store) -> Span:
+def now_span(store: ScreenStore) -> TextSpan:
     """Return the live incident status to show in the History mode. Empty during a replay."""
     if store.status(0) is LinkStatus.REPLAY:
-        return Span("")
+        return TextSpan("")
     incident = store.live.incident
     if incident is None or incident.closed_ms:
-        return Span("now: ● no incident", Role.OK)
-    return Span(f"now: ✖ {clean(incident.title)} is {clean(incident.status)}", Role.BROKEN)
+        return TextSpan("now: ● no incident", TextRole.OK)
+    return TextSpan(f"now: ✖ {clean(incident.title)} is {clean(incident.status)}", TextRole.BROKEN)
 
 
-def list_top(found: int, of: int, said: str, store: Store, width: int) -> Line:
+def list_top(found: int, of: int, said: str, store: ScreenStore, width: int) -> StyledLine:
     """Return the top line with the incident count, or with the progress message ``said`` if set."""
     count = f"{of} incident{'' if of == 1 else 's'}"
     count = count if found == of else f"{found} of {count}"
-    left = (Span(" HISTORY  ", Role.ACCENT), Span(said or count))
+    left = (TextSpan(" HISTORY  ", TextRole.ACCENT), TextSpan(said or count))
     right = now_span(store)
-    gap = max(1, width - length_of((*left, right)) - 1)
-    return Line("top", (*left, Span(" " * gap), right))
+    gap = max(1, width - cell_width((*left, right)) - 1)
+    return StyledLine("top", (*left, TextSpan(" " * gap), right))
 
 
 def scrub_lines(
-    playback: Playback, store: Store, width: int, zone: tzinfo | None = None
-) -> list[Line]:
+    playback: Playback, store: ScreenStore, width: int, zone: tzinfo | None = None
+) -> list[StyledLine]:
     """Return the playback bar with its key hints, plus a line about the live incident, if any."""
     glyph = "▶" if playback.playing else "‖"
     at = clock(playback.shown.at_ms, zone)
@@ -88,8 +90,13 @@ def scrub_lines(
     size = max(4, min(60, width - len(told) - len(keys) - 3))
     here = round((size - 1) * playback.place / max(1, playback.last))
     bar = "━" * here + "●" + "─" * (size - 1 - here)
-    lines = [Line("scrub", (Span(told, Role.ACCENT), Span(bar), Span(f"  {keys}", Role.DIM)))]
+    lines = [
+        StyledLine(
+            "scrub",
+            (TextSpan(told, TextRole.ACCENT), TextSpan(bar), TextSpan(f"  {keys}", TextRole.DIM)),
+        )
+    ]
     now = now_span(store)
-    if now.role is Role.BROKEN:
-        lines.append(Line("now", (Span(" "), now)))
+    if now.role is TextRole.BROKEN:
+        lines.append(StyledLine("now", (TextSpan(" "), now)))
     return lines

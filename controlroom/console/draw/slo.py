@@ -5,22 +5,22 @@ from datetime import tzinfo
 from controlroom.console.draw.text import (
     GLYPHS,
     ROLES,
-    Line,
-    Role,
-    Span,
+    StyledLine,
+    TextRole,
+    TextSpan,
     clean,
+    format_short_duration,
     percent,
-    span_of_time,
     wrapped,
 )
 from controlroom.console.draw.timeline import mark_of
-from controlroom.shared.user_health import served
+from controlroom.shared.user_health import user_facing_health
 from engine.stream.state import ScreenState, SloRow
 
 _BLOCKS = " ▁▂▃▄▅▆▇█"
-_SCALE = 5
+_SCALE_WIDTH = 5
 """Width in cells of the y-axis labels on the left."""
-_FACTS = 13
+_STATS_WIDTH = 13
 """Width in cells of the statistics on the right."""
 SECONDS = 120
 """Length of the time axis in seconds, regardless of how much data exists."""
@@ -31,58 +31,70 @@ def slo_title(slo: SloRow | None, width: int) -> str:
     """Return the chart's title, which includes the time covered by one column."""
     if slo is None:
         return "SLO: no probe"
-    seconds = seconds_a_column(width)
+    seconds = seconds_per_column(width)
     each = "second by second" if seconds == 1 else f"worst of each {seconds} s"
     return f"{clean(slo.subject)} failing, {each}"
 
 
 def slo_lines(
     state: ScreenState, width: int, height: int, zone: tzinfo | None = None
-) -> list[Line]:
+) -> list[StyledLine]:
     """Return a chart of the error rate, with statistics beside it and a time axis below.
 
     If no SLO probe counts requests, return the status of the synthetic probe instead.
     """
     slo = state.slo
     if slo is None:
-        return _promise_lines(state, width, zone)[: max(0, height)]
+        return _probe_lines(state, width, zone)[: max(0, height)]
     if height < 3 or width < 30:
         return []
-    seconds = seconds_a_column(width)
+    seconds = seconds_per_column(width)
     columns = -(-SECONDS // seconds)
     known = worst_by_column(slo.history[-SECONDS:], seconds)[-columns:]
     unknown = " " * (columns - len(known))
     bars = max(1, height - 2)
-    facts = _facts(slo)
+    facts = _stats(slo)
     lines = []
     for level in range(bars - 1, -1, -1):
         scale = "100 %" if level == bars - 1 else ("  0 %" if level == 0 else "     ")
         chart = unknown + "".join(_block(value, level, bars) for value in known)
-        fact = facts[bars - 1 - level] if bars - 1 - level < len(facts) else Span("")
-        lines.append(Line("", (Span(scale, Role.DIM), Span(chart, Role.BROKEN), Span("  "), fact)))
+        fact = facts[bars - 1 - level] if bars - 1 - level < len(facts) else TextSpan("")
+        lines.append(
+            StyledLine(
+                "",
+                (
+                    TextSpan(scale, TextRole.DIM),
+                    TextSpan(chart, TextRole.BROKEN),
+                    TextSpan("  "),
+                    fact,
+                ),
+            )
+        )
     base = _marks(state, columns, len(known), seconds)
-    lines.append(Line("", (Span(" " * _SCALE), *base)))
-    lines.append(Line("", (Span(" " * _SCALE + _axis(columns, seconds), Role.DIM),)))
+    lines.append(StyledLine("", (TextSpan(" " * _SCALE_WIDTH), *base)))
+    lines.append(
+        StyledLine("", (TextSpan(" " * _SCALE_WIDTH + _axis(columns, seconds), TextRole.DIM),))
+    )
     return lines
 
 
-def _promise_lines(state: ScreenState, width: int, zone: tzinfo | None) -> list[Line]:
-    users = served(state)
+def _probe_lines(state: ScreenState, width: int, zone: tzinfo | None) -> list[StyledLine]:
+    users = user_facing_health(state)
     if users is None:
         return []
     said = f"{GLYPHS[users.health]} {clean(users.in_words(zone))}"
     more = users.remedy or (f"asked as one of them: {users.asked}" if users.asked else "")
     return [
-        Line("", (Span(line, role),))
-        for words, role in ((said, ROLES[users.health]), (clean(more), Role.DIM))
+        StyledLine("", (TextSpan(line, role),))
+        for words, role in ((said, ROLES[users.health]), (clean(more), TextRole.DIM))
         if words
         for line in wrapped(words, width)
     ]
 
 
-def seconds_a_column(width: int) -> int:
+def seconds_per_column(width: int) -> int:
     """Return the number of seconds that one column must cover for the chart to fit into ``width``."""
-    room = max(1, width - _SCALE - _FACTS - 2)
+    room = max(1, width - _SCALE_WIDTH - _STATS_WIDTH - 2)
     return -(-SECONDS // room)
 
 
@@ -105,26 +117,26 @@ def _block(failed: int, level: int, levels: int) -> str:
     return _BLOCKS[max(0, min(8, eighths - 8 * level))]
 
 
-def _facts(slo: SloRow) -> list[Span]:
-    word = Span("● green", Role.OK) if slo.green else Span("✖ red", Role.BROKEN)
+def _stats(slo: SloRow) -> list[TextSpan]:
+    word = TextSpan("● green", TextRole.OK) if slo.green else TextSpan("✖ red", TextRole.BROKEN)
     return [
         word,
-        Span(f"for {span_of_time(slo.held_ms)}"),
-        Span(f"{percent(slo.success)} good"),
-        Span("in last 10 s", Role.DIM),
+        TextSpan(f"for {format_short_duration(slo.held_ms)}"),
+        TextSpan(f"{percent(slo.success)} good"),
+        TextSpan("in last 10 s", TextRole.DIM),
     ]
 
 
-def _marks(state: ScreenState, columns: int, known: int, seconds: int) -> list[Span]:
+def _marks(state: ScreenState, columns: int, known: int, seconds: int) -> list[TextSpan]:
     """Return the chart's base line, with the timeline's symbols at the times of key events.
 
     The line is drawn only under the columns that have data.
     """
-    row = [Span(" ")] * (columns - known) + [Span("─", Role.DIM)] * known
+    row = [TextSpan(" ")] * (columns - known) + [TextSpan("─", TextRole.DIM)] * known
     for entry in state.timeline:
         place = columns - 1 - (state.at_ms - entry.at_ms) // 1000 // seconds
         if entry.kind in _MARKED and 0 <= place < columns:
-            row[place] = Span(*mark_of(entry))
+            row[place] = TextSpan(*mark_of(entry))
     return row
 
 

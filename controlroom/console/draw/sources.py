@@ -7,13 +7,13 @@ from engine.stream.state import ScreenState, ServiceRow, SourceRow
 
 __all__ = ["sources_text"]
 
-NOTHING = "this fleet is the demonstration's: its agents look at everything themselves"
+NO_SOURCES_TEXT = "this fleet is the demonstration's: its agents look at everything themselves"
 
 
 def sources_text(state: ScreenState, zone: tzinfo | None) -> str:
     """Return each source's last activity and accepted and dropped counts, then each service's sources."""
     if not state.sources:
-        return NOTHING
+        return NO_SOURCES_TEXT
     sources = [_source(row, zone) for row in state.sources.values()]
     services = [_service(row) for row in state.services.values() if row.seen_by is not None]
     return "\n".join([*sources, "", *services])

@@ -11,7 +11,7 @@ from rich.cells import cell_len, set_cell_size
 from engine.stream.state import Health
 
 
-class Role(StrEnum):
+class TextRole(StrEnum):
     """The semantic role of a piece of text. The theme maps each role to a colour."""
 
     PLAIN = "plain"
@@ -24,18 +24,18 @@ class Role(StrEnum):
     BROKEN = "broken"
 
 
-class Span(NamedTuple):
+class TextSpan(NamedTuple):
     """A piece of text with a single role."""
 
     text: str
-    role: Role = Role.PLAIN
+    role: TextRole = TextRole.PLAIN
 
 
-class Line(NamedTuple):
+class StyledLine(NamedTuple):
     """One line of styled text. Lines with the same key form one item and are selected together."""
 
     key: str
-    spans: tuple[Span, ...]
+    spans: tuple[TextSpan, ...]
 
     @property
     def text(self) -> str:
@@ -45,10 +45,10 @@ class Line(NamedTuple):
 
 GLYPHS = {Health.OK: "●", Health.WARN: "▲", Health.BROKEN: "✖", Health.UNKNOWN: "○"}
 ROLES = {
-    Health.OK: Role.OK,
-    Health.WARN: Role.WARN,
-    Health.BROKEN: Role.BROKEN,
-    Health.UNKNOWN: Role.DIM,
+    Health.OK: TextRole.OK,
+    Health.WARN: TextRole.WARN,
+    Health.BROKEN: TextRole.BROKEN,
+    Health.UNKNOWN: TextRole.DIM,
 }
 
 
@@ -56,9 +56,9 @@ ENGINE = "engine"
 """Display name of the node on which the engine runs."""
 
 
-def health_span(health: Health) -> Span:
+def health_span(health: Health) -> TextSpan:
     """Render a health status as a coloured symbol and word."""
-    return Span(f"{GLYPHS[health]} {health.value}", ROLES[health])
+    return TextSpan(f"{GLYPHS[health]} {health.value}", ROLES[health])
 
 
 def clean(text: str) -> str:
@@ -66,7 +66,7 @@ def clean(text: str) -> str:
     return "".join(letter if letter.isprintable() else "·" for letter in text)
 
 
-def fitted(text: str, width: int, *, right: bool = False) -> str:
+def fit_to_width(text: str, width: int, *, right: bool = False) -> str:
     """Pad or truncate ``text`` to exactly ``width`` cells. Truncated text ends in an ellipsis."""
     if width <= 0:
         return ""
@@ -80,10 +80,12 @@ def fitted(text: str, width: int, *, right: bool = False) -> str:
 def wrapped(text: str, width: int) -> list[str]:
     """Wrap ``text`` to lines of at most ``width`` cells. Returns at least one line."""
     lines = textwrap.wrap(text, max(8, width), break_on_hyphens=False) or [""]
-    return [fitted(line, width).rstrip() if cell_len(line) > width else line for line in lines]
+    return [
+        fit_to_width(line, width).rstrip() if cell_len(line) > width else line for line in lines
+    ]
 
 
-def within(text: str, width: int, most: int) -> list[str]:
+def wrap_and_elide(text: str, width: int, most: int) -> list[str]:
     """Wrap ``text`` to at most ``most`` lines.
 
     Text that is too long is cut in the middle, because the reason is usually at the end.
@@ -97,7 +99,7 @@ def within(text: str, width: int, most: int) -> list[str]:
     return lines[:most]
 
 
-def length_of(spans: Iterable[Span]) -> int:
+def cell_width(spans: Iterable[TextSpan]) -> int:
     """Return the total width of ``spans`` in terminal cells."""
     return sum(cell_len(span.text) for span in spans)
 
@@ -113,7 +115,7 @@ class Column(NamedTuple):
     right: bool = False
 
 
-def fitting(columns: Sequence[Column], width: int, least: int = 10) -> list[Column]:
+def columns_that_fit(columns: Sequence[Column], width: int, least: int = 10) -> list[Column]:
     """Return the columns that fit into ``width``, dropping the least important ones first.
 
     Args:
@@ -131,22 +133,24 @@ def fitting(columns: Sequence[Column], width: int, least: int = 10) -> list[Colu
     return kept
 
 
-def head_line(columns: Sequence[Column], width: int) -> Line:
+def header_line(columns: Sequence[Column], width: int) -> StyledLine:
     """Return the header line with the titles of ``columns``."""
-    cells = {column.title: Span(column.title, Role.HEAD) for column in columns}
+    cells = {column.title: TextSpan(column.title, TextRole.HEAD) for column in columns}
     return table_line("", cells, columns, width)
 
 
-def table_line(key: str, cells: dict[str, Span], columns: Sequence[Column], width: int) -> Line:
+def table_line(
+    key: str, cells: dict[str, TextSpan], columns: Sequence[Column], width: int
+) -> StyledLine:
     """Lay out one table row. ``cells`` maps column titles to their content."""
     fixed = sum(column.width for column in columns) + len(columns) - 1
-    spans: list[Span] = []
+    spans: list[TextSpan] = []
     for place, column in enumerate(columns):
-        cell = cells.get(column.title, Span(""))
+        cell = cells.get(column.title, TextSpan(""))
         room = column.width or max(0, width - fixed)
-        text = fitted(cell.text, room, right=column.right)
-        spans.append(Span(text if place == len(columns) - 1 else text + " ", cell.role))
-    return Line(key, tuple(spans))
+        text = fit_to_width(cell.text, room, right=column.right)
+        spans.append(TextSpan(text if place == len(columns) - 1 else text + " ", cell.role))
+    return StyledLine(key, tuple(spans))
 
 
 def clock(at_ms: int, zone: tzinfo | None = None) -> str:
@@ -154,7 +158,7 @@ def clock(at_ms: int, zone: tzinfo | None = None) -> str:
     return datetime.fromtimestamp(at_ms / 1000, UTC).astimezone(zone).strftime("%H:%M:%S")
 
 
-def span_of_time(ms: int) -> str:
+def format_short_duration(ms: int) -> str:
     """Format a duration compactly for the top line: ``41 s``, ``2:05 min`` or ``1:02 h``."""
     seconds = max(0, ms) // 1000
     if seconds < 100:

@@ -9,22 +9,22 @@ from PySide6.QtWidgets import QWidget
 from pyvistaqt import QtInteractor
 from vtkmodules.vtkRenderingCore import vtkRenderer
 
-from controlroom.window.qt.graphics import Drawing
-from controlroom.window.scene.camera import Eye
+from controlroom.window.qt.graphics import RenderSettings
+from controlroom.window.scene.camera import SceneCamera
 from controlroom.window.scene.model import Buffers
-from controlroom.window.scene.offscreen import Studio
-from controlroom.window.scene.vtk_actors import Stage, point_camera
+from controlroom.window.scene.offscreen import OffscreenRenderer
+from controlroom.window.scene.vtk_actors import SceneActors, point_camera
 
 
 class Canvas(Protocol):
     """A widget that shows the scene."""
 
     renderer: vtkRenderer
-    stage: Stage
+    stage: SceneActors
     shown: Any
     """Qt signal that is emitted when a frame is on screen."""
 
-    def show_frame(self, eye: Eye) -> None:
+    def show_frame(self, eye: SceneCamera) -> None:
         """Render the scene buffers from the camera ``eye``."""
         ...
 
@@ -33,19 +33,19 @@ class Canvas(Protocol):
         ...
 
 
-class CardCanvas(QtInteractor):
+class GpuCanvas(QtInteractor):
     """Canvas on which the GPU renders directly into the window.
 
     Always call ``update()``, because ``render()`` would draw each frame twice.
     """
 
-    def __init__(self, parent: QWidget, buffers: Buffers, drawing: Drawing) -> None:
+    def __init__(self, parent: QWidget, buffers: Buffers, drawing: RenderSettings) -> None:
         super().__init__(parent, auto_update=False, multi_samples=drawing.samples)
-        self.stage = Stage(self.renderer, buffers, plain=drawing.plain)
+        self.stage = SceneActors(self.renderer, buffers, plain=drawing.plain)
         self.shown = self.frameSwapped
         self._over = False
 
-    def show_frame(self, eye: Eye) -> None:
+    def show_frame(self, eye: SceneCamera) -> None:
         """Render the scene buffers from the camera ``eye``."""
         point_camera(self.renderer, eye)
         self.stage.refresh()
@@ -63,16 +63,16 @@ class CardCanvas(QtInteractor):
         self.close()
 
 
-class PaintedCanvas(QWidget):
+class SoftwareCanvas(QWidget):
     """Canvas on which the CPU renders to an image, which Qt paints like any other widget."""
 
     shown = Signal()
 
-    def __init__(self, parent: QWidget, buffers: Buffers, drawing: Drawing) -> None:
+    def __init__(self, parent: QWidget, buffers: Buffers, drawing: RenderSettings) -> None:
         super().__init__(parent)
         self.setAttribute(Qt.WidgetAttribute.WA_OpaquePaintEvent)
         self._most_pixels = drawing.most_pixels
-        self._studio = Studio(buffers, 1, 1, drawing.samples, plain=drawing.plain)
+        self._studio = OffscreenRenderer(buffers, 1, 1, drawing.samples, plain=drawing.plain)
         self.renderer, self.stage = self._studio.renderer, self._studio.stage
         self._image = QImage()
         self._fresh = False
@@ -82,7 +82,7 @@ class PaintedCanvas(QWidget):
         """The most recently rendered image."""
         return self._image
 
-    def show_frame(self, eye: Eye) -> None:
+    def show_frame(self, eye: SceneCamera) -> None:
         """Render the scene buffers from the camera ``eye``."""
         size = drawn_size(self.size() * self.devicePixelRatioF(), self._most_pixels)
         self._studio.resize(size.width(), size.height())

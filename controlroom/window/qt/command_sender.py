@@ -5,33 +5,37 @@ from collections.abc import Callable
 from PySide6.QtCore import QObject, Signal
 from PySide6.QtWidgets import QWidget
 
-from controlroom.shared import command_rules as orders
-from controlroom.shared.command_signing import Hand, PlainOrder, PlanOrder
-from controlroom.window.qt.dialogs import Box, Line, Question
+from controlroom.shared import command_rules
+from controlroom.shared.command_signing import (
+    CommandBuilder,
+    OperatorCommandSigner,
+    PlanCommandBuilder,
+)
+from controlroom.window.qt.dialogs import ConfirmDialog, OverlayDialog, TextInputDialog
 from controlroom.window.session import Session
 from engine.core.types import MAX_TEXT, IncidentKey
-from engine.stream.commands import Shown
-from engine.stream.link import NotFound
-from engine.stream.wire import Command, Reply
+from engine.stream.commands import DisplayedPlan
+from engine.stream.link import EngineUnavailable
+from engine.stream.wire import CommandReply, SignedCommand
 
-REPLAYED = "this is a replay: nothing can be ordered"
-Say = Callable[[str, bool], None]
+REPLAY_MESSAGE = "this is a replay: nothing can be ordered"
+ToastCallback = Callable[[str, bool], None]
 """Callback that shows a message to the user. The flag is True for success and False for an error."""
 
 
-class Commanding(QObject):
+class WindowCommandSender(QObject):
     """Sender of all commands from the window to the engine."""
 
-    opened = Signal(Box)
+    opened = Signal(OverlayDialog)
     """Emitted when a dialog opens and takes the keyboard focus."""
 
     def __init__(
         self,
         ground: QWidget,
         session: Session,
-        hand: Hand,
-        send: Callable[[Command], None],
-        say: Say,
+        hand: OperatorCommandSigner,
+        send: Callable[[SignedCommand], None],
+        say: ToastCallback,
     ) -> None:
         """Create the sender. Dialogs open over the widget ``ground``, and ``send`` delivers commands."""
         super().__init__(ground)
@@ -41,7 +45,7 @@ class Commanding(QObject):
         self._send = send
         self.say = say
         """Callback that shows a message to the user."""
-        self.question: Question | None = None
+        self.question: ConfirmDialog | None = None
 
     def give(self, action: str) -> None:
         """Run the command that belongs to a button or key, asking for confirmation where needed."""
@@ -49,25 +53,25 @@ class Commanding(QObject):
             return
         live = self._session.store.live
         match action:
-            case "approve" if orders.can_answer(live):
+            case "approve" if command_rules.can_approve(live):
                 self._about_plan(
                     "Approve this plan?", "approval", lambda by, it, now: by.approve(it, now)
                 )
-            case "refuse" if orders.can_refuse(live):
+            case "refuse" if command_rules.can_refuse(live):
                 self._about_plan(
                     "Refuse this plan?", "refusal", lambda by, it, now: by.refuse(it, now)
                 )
-            case "undo" if orders.can_undo(live):
+            case "undo" if command_rules.can_undo(live):
                 self._about_plan("Undo this plan?", "undo", lambda by, it, now: by.undo(it, now))
-            case "take-over" if orders.can_take_over(live):
+            case "take-over" if command_rules.can_take_over(live):
                 self._about_plan(
                     "Take this incident over? The swarm then only watches.",
                     "take-over",
                     lambda by, it, now: by.take_over(it, now),
                 )
             case "freeze":
-                self._turn(frozen=orders.is_frozen(live))
-            case "acknowledge" if orders.can_take_over(live) and live.incident is not None:
+                self._turn(frozen=command_rules.is_frozen(live))
+            case "acknowledge" if command_rules.can_take_over(live) and live.incident is not None:
                 incident = IncidentKey(live.incident.key)
                 self.leave("word", lambda by, now: by.acknowledge(incident, now))
             case "note" if live.incident is not None:
@@ -78,7 +82,7 @@ class Commanding(QObject):
     def may_order(self) -> bool:
         """Check whether commands can be sent. During a replay, also show an error message."""
         if not self._session.live:
-            self.say(REPLAYED, False)
+            self.say(REPLAY_MESSAGE, False)
         return self._session.live
 
     def check(self) -> None:
@@ -86,13 +90,13 @@ class Commanding(QObject):
         if self.question is not None:
             self.question.check(self._session.store.live)
 
-    def tell(self, reply: Reply) -> None:
+    def tell(self, reply: CommandReply) -> None:
         """Show the engine's reply to the user."""
         self.say(*self._hand.told(reply))
 
     # --- confirmation dialogs ---------------------------------------------------------------------
 
-    def _about_plan(self, title: str, what: str, order: PlanOrder) -> None:
+    def _about_plan(self, title: str, what: str, order: PlanCommandBuilder) -> None:
         """Ask for confirmation of a command on the displayed plan, then send the command.
 
         The dialog is invalidated if the incident or the plan changes in the meantime.
@@ -101,17 +105,22 @@ class Commanding(QObject):
         row = self._session.shown.incident
         if row is None:
             return
-        shown = Shown.of(row)
-        if reason := orders.why_void(shown, store.live):
+        shown = DisplayedPlan.of(row)
+        if reason := command_rules.stale_reason(shown, store.live):
             self.say(f"{what}: {reason}; go back to live first", False)
             return
-        question = Question(
-            self._ground, title, orders.described(row), lambda live: orders.why_void(shown, live)
+        question = ConfirmDialog(
+            self._ground,
+            title,
+            command_rules.describe_plan(row),
+            lambda live: command_rules.stale_reason(shown, live),
         )
         self.ask(
             question,
             what,
-            lambda by, now_ms: order(by, orders.as_it_stands(shown, store.live), now_ms),
+            lambda by, now_ms: order(
+                by, command_rules.at_current_version(shown, store.live), now_ms
+            ),
         )
 
     def _turn(self, *, frozen: bool) -> None:
@@ -121,18 +130,18 @@ class Commanding(QObject):
             if frozen
             else "Nothing will be done to the fleet until somebody thaws it. Watching goes on."
         )
-        question = Question(
+        question = ConfirmDialog(
             self._ground,
             title,
             [about],
             lambda live: (
-                "" if orders.is_frozen(live) == frozen else "somebody else has just done so"
+                "" if command_rules.is_frozen(live) == frozen else "somebody else has just done so"
             ),
         )
         what = "thaw" if frozen else "freeze"
         self.ask(question, what, lambda by, now: by.thaw(now) if frozen else by.freeze(now))
 
-    def ask(self, question: Question, what: str, order: PlainOrder) -> None:
+    def ask(self, question: ConfirmDialog, what: str, order: CommandBuilder) -> None:
         """Open the dialog ``question``, and send ``order`` if the user confirms and it is still valid."""
         self.question = question
 
@@ -151,24 +160,24 @@ class Commanding(QObject):
         question.answered.connect(answered)
         self.open(question)
 
-    def open(self, box: Box) -> None:
+    def open(self, box: OverlayDialog) -> None:
         """Show the dialog ``box`` over the window and give it the keyboard focus."""
         self.opened.emit(box)
         box.open()
 
     def _note(self, incident: IncidentKey) -> None:
         title, about = "A note for the record", f"It decides nothing. {incident}"
-        line = Line(self._ground, title, about, MAX_TEXT)
+        line = TextInputDialog(self._ground, title, about, MAX_TEXT)
         line.written.connect(
             lambda words: self.leave("note", lambda by, now: by.note(incident, words, now))
         )
         self.open(line)
 
-    def leave(self, what: str, order: PlainOrder) -> None:
+    def leave(self, what: str, order: CommandBuilder) -> None:
         """Sign and send the command ``order``. ``what`` describes it in messages."""
         try:
             command = self._hand.sign(what, order, self._session.store.epoch)
-        except (NotFound, ValueError) as error:
+        except (EngineUnavailable, ValueError) as error:
             self.say(f"{what} not sent: {error}", False)
             return
         self._send(command)

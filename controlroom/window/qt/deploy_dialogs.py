@@ -2,29 +2,29 @@
 
 from PySide6.QtWidgets import QWidget
 
-from controlroom.shared.command_signing import PlainOrder
+from controlroom.shared.command_signing import CommandBuilder
 from controlroom.shared.deploys import (
-    asks_name,
-    asks_yes,
-    described,
-    meant,
-    row_of,
-    why_not,
-    why_void,
+    deploy_blocker,
+    deploy_stale_reason,
+    describe_deploy,
+    effective_verb,
+    environment_row,
+    needs_confirmation,
+    needs_typed_name,
 )
-from controlroom.shared.store import Store
-from controlroom.window.qt.command_sender import Commanding
-from controlroom.window.qt.dialogs import Line, Question
+from controlroom.shared.store import ScreenStore
+from controlroom.window.qt.command_sender import WindowCommandSender
+from controlroom.window.qt.dialogs import ConfirmDialog, TextInputDialog
 from engine.stream.deploy_commands import DeployVerb
 from engine.stream.state import DeployRow
 
-LONGEST_NAME = 32
+MAX_NAME_CHARS = 32
 
 
-class Deploying:
+class DeployDialogs:
     """Shows deployment confirmations over the widget ``ground`` and sends commands through ``hand``."""
 
-    def __init__(self, hand: Commanding, ground: QWidget, store: Store) -> None:
+    def __init__(self, hand: WindowCommandSender, ground: QWidget, store: ScreenStore) -> None:
         self._hand = hand
         self._ground = ground
         self._store = store
@@ -33,20 +33,23 @@ class Deploying:
         """Send a deployment command for an environment. Risky commands need a confirmation first."""
         if not self._hand.may_order():
             return
-        row = row_of(self._store.live, environment)
-        verb = meant(row, wanted)
-        if (reason := why_not(row, verb)) or row is None:
+        row = environment_row(self._store.live, environment)
+        verb = effective_verb(row, wanted)
+        if (reason := deploy_blocker(row, verb)) or row is None:
             self._hand.say(f"{verb.value}: {reason}", False)
             return
         title = f"{verb.value.capitalize()} {row.environment}?"
-        if asks_name(row, verb):
-            about = "\n".join(described(row, verb))
-            line = Line(self._ground, f"{title} Type its name.", about, LONGEST_NAME)
+        if needs_typed_name(row, verb):
+            about = "\n".join(describe_deploy(row, verb))
+            line = TextInputDialog(self._ground, f"{title} Type its name.", about, MAX_NAME_CHARS)
             line.written.connect(lambda typed: self._named(row, verb, typed))
             self._hand.open(line)
-        elif asks_yes(verb):
-            question = Question(
-                self._ground, title, described(row, verb), lambda live: why_void(row, verb, live)
+        elif needs_confirmation(verb):
+            question = ConfirmDialog(
+                self._ground,
+                title,
+                describe_deploy(row, verb),
+                lambda live: deploy_stale_reason(row, verb, live),
             )
             self._hand.ask(question, *self._signed(row, verb, ""))
         else:
@@ -59,13 +62,13 @@ class Deploying:
             self._hand.say(f"{verb.value} not sent: {typed!r} is another name", False)
 
     def _leave(self, row: DeployRow, verb: DeployVerb, typed: str) -> None:
-        if reason := why_void(row, verb, self._store.live):
+        if reason := deploy_stale_reason(row, verb, self._store.live):
             self._hand.say(f"{verb.value} not sent: {reason}", False)
         else:
             self._hand.leave(*self._signed(row, verb, typed))
 
     @staticmethod
-    def _signed(row: DeployRow, verb: DeployVerb, typed: str) -> tuple[str, PlainOrder]:
+    def _signed(row: DeployRow, verb: DeployVerb, typed: str) -> tuple[str, CommandBuilder]:
         return (
             f"deploy {verb.value} {row.environment}",
             lambda by, now_ms: by.deploy(verb, row.environment, now_ms, plan=row.plan, typed=typed),

@@ -5,14 +5,14 @@ from PySide6.QtWidgets import QFrame, QLabel, QPushButton, QScrollArea, QVBoxLay
 
 from controlroom.shared.deploys import (
     LOCAL,
-    meant,
-    row_of,
-    rows_of,
-    why_not,
+    deploy_blocker,
+    effective_verb,
+    environment_row,
+    environment_rows,
 )
-from controlroom.window.deploy_cards import deploy_card, environment_words
-from controlroom.window.qt.drawer import INSET, WIDE
-from controlroom.window.qt.overlay import Panel
+from controlroom.window.deploy_cards import deploy_card, environment_label
+from controlroom.window.qt.drawer import DRAWER_WIDTH, INSET
+from controlroom.window.qt.overlay import CardPanel
 from engine.stream.deploy_commands import DeployVerb
 from engine.stream.state import ScreenState
 
@@ -23,7 +23,7 @@ _VERBS = (
     (DeployVerb.ROLLBACK, "Roll back"),
     (DeployVerb.DESTROY, "Destroy"),
 )
-_MOST_ENVIRONMENTS = 8
+_MAX_ENVIRONMENTS = 8
 
 
 class DeployDrawer(QFrame):
@@ -35,19 +35,19 @@ class DeployDrawer(QFrame):
     def __init__(self, parent: QWidget, *, replayed: bool) -> None:
         super().__init__(parent)
         self.setObjectName("drawer")
-        self.setFixedWidth(WIDE)
+        self.setFixedWidth(DRAWER_WIDTH)
         self.chosen = LOCAL
         """The selected environment, to which commands apply."""
         self._replayed = replayed
         self._rows = QVBoxLayout(self)
         self._rows.setContentsMargins(INSET, INSET, INSET, INSET)
         self._rows.setSpacing(6)
-        self._environments = [self._button() for _ in range(_MOST_ENVIRONMENTS)]
+        self._environments = [self._button() for _ in range(_MAX_ENVIRONMENTS)]
         for place, button in enumerate(self._environments):
             button.setCheckable(True)
             button.clicked.connect(lambda _=False, place=place: self._choose(place))
             self._rows.addWidget(button)
-        self._card = Panel(self, WIDE - 2 * INSET - 12)
+        self._card = CardPanel(self, DRAWER_WIDTH - 2 * INSET - 12)
         scroll = QScrollArea(self)
         scroll.setFocusPolicy(Qt.FocusPolicy.NoFocus)
         scroll.setHorizontalScrollBarPolicy(Qt.ScrollBarPolicy.ScrollBarAlwaysOff)
@@ -87,22 +87,22 @@ class DeployDrawer(QFrame):
         if said == self._said:
             return
         self._said = said
-        found = rows_of(state)[:_MOST_ENVIRONMENTS]
+        found = environment_rows(state)[:_MAX_ENVIRONMENTS]
         self._names = [row.environment for row in found]
         if self._names and self.chosen not in self._names:
             self.chosen = self._names[0]
         for place, button in enumerate(self._environments):
             button.setVisible(place < len(found))
             if place < len(found):
-                button.setText(environment_words(found[place]))
+                button.setText(environment_label(found[place]))
                 button.setChecked(found[place].environment == self.chosen)
-        row = row_of(state, self.chosen)
+        row = environment_row(state, self.chosen)
         self._card.show_card(deploy_card(row))
         self._card.show()
         for verb, words in _VERBS:
-            really = meant(row, verb)
+            really = effective_verb(row, verb)
             button = self._verbs[verb]
-            button.setEnabled(not self._replayed and not why_not(row, really))
+            button.setEnabled(not self._replayed and not deploy_blocker(row, really))
             button.setText("Approve the plan" if really is DeployVerb.APPROVE else words)
         self._why.setText("This is a replay: nothing can be ordered." if self._replayed else "")
         self._why.setVisible(self._replayed)

@@ -17,17 +17,17 @@ from PySide6.QtWidgets import (
 
 from engine.stream.state import ScreenState
 
-Void = Callable[[ScreenState], str]
+VoidReasonCallback = Callable[[ScreenState], str]
 """Callback that returns why a dialog no longer applies to the live state, or an empty string."""
-WIDE = 460
+DIALOG_WIDTH = 460
 
 
-class Box(QFrame):
+class OverlayDialog(QFrame):
     """Base class of dialogs: a frame centred in its parent that captures all key presses."""
 
     closed = Signal()
 
-    def __init__(self, parent: QWidget, title: str, width: int = WIDE) -> None:
+    def __init__(self, parent: QWidget, title: str, width: int = DIALOG_WIDTH) -> None:
         super().__init__(parent)
         self.setObjectName("box")
         self.setFixedWidth(width)
@@ -73,7 +73,7 @@ class Box(QFrame):
         event.accept()
 
 
-class Question(Box):
+class ConfirmDialog(OverlayDialog):
     """Yes/no dialog. Only Y or the yes button confirms; Enter and Escape decline.
 
     If the state that the dialog refers to changes, the dialog is marked as void and any key declines.
@@ -82,7 +82,11 @@ class Question(Box):
     answered = Signal(bool)
 
     def __init__(
-        self, parent: QWidget, title: str, about: Sequence[str], void: Void | None = None
+        self,
+        parent: QWidget,
+        title: str,
+        about: Sequence[str],
+        void: VoidReasonCallback | None = None,
     ) -> None:
         super().__init__(parent, title)
         self._is_void = void
@@ -128,7 +132,7 @@ class Question(Box):
             self._answer(yes=True)
 
 
-class Choose(Box):
+class OptionListDialog(OverlayDialog):
     """Dialog with options that are selected by digit or button. Enter and Escape cancel."""
 
     chosen = Signal(str)
@@ -158,7 +162,7 @@ class Choose(Box):
             super().keyPressEvent(event)
 
 
-class Line(Box):
+class TextInputDialog(OverlayDialog):
     """Dialog with a one-line text input. It emits nothing if the user cancels or enters no text."""
 
     written = Signal(str)
@@ -186,7 +190,7 @@ class Line(Box):
         event.accept()
 
 
-class KeyHelp(Box):
+class KeyHelp(OverlayDialog):
     """Dialog that lists the key bindings, including the user's custom keys."""
 
     def __init__(

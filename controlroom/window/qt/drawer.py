@@ -5,20 +5,19 @@ from typing import TYPE_CHECKING, NamedTuple
 from PySide6.QtCore import Qt, Signal
 from PySide6.QtWidgets import QFrame, QLabel, QPushButton, QScrollArea, QVBoxLayout, QWidget
 
-from controlroom.shared import command_rules as orders
-from controlroom.shared import drills
+from controlroom.shared import command_rules, drills
 from controlroom.window.cards import Card
-from controlroom.window.qt.overlay import Panel
+from controlroom.window.qt.overlay import CardPanel
 from engine.stream.state import ScreenState
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-WIDE = 372
+DRAWER_WIDTH = 372
 INSET = 12
 
 
-class Order(NamedTuple):
+class CommandButton(NamedTuple):
     """The action, label and enabled state of one of the drawer's buttons."""
 
     action: str
@@ -26,22 +25,26 @@ class Order(NamedTuple):
     allowed: bool
 
 
-def orders_of(live: ScreenState, keys: dict[str, str], *, replayed: bool) -> list[Order]:
+def command_buttons(
+    live: ScreenState, keys: dict[str, str], *, replayed: bool
+) -> list[CommandButton]:
     """Return all command buttons in a fixed order, each enabled if its command is available now."""
-    frozen = orders.is_frozen(live)
+    frozen = command_rules.is_frozen(live)
     found = (
-        ("approve", "Approve the plan", orders.can_answer(live)),
-        ("refuse", "Refuse the plan", orders.can_refuse(live)),
+        ("approve", "Approve the plan", command_rules.can_approve(live)),
+        ("refuse", "Refuse the plan", command_rules.can_refuse(live)),
         ("freeze", "Thaw automation" if frozen else "‖  Freeze all automation", bool(live.swarm)),
-        ("take-over", "Take the incident over", orders.can_take_over(live)),
-        ("undo", "Undo what was done", orders.can_undo(live)),
-        ("acknowledge", "I look after it", orders.can_take_over(live)),
+        ("take-over", "Take the incident over", command_rules.can_take_over(live)),
+        ("undo", "Undo what was done", command_rules.can_undo(live)),
+        ("acknowledge", "I look after it", command_rules.can_take_over(live)),
         ("note", "Write a note", live.incident is not None),
-        ("drill", "⚡  Start a drill", not drills.why_not(live)),
+        ("drill", "⚡  Start a drill", not drills.drill_blocker(live)),
         ("deploy", "Deploy …", bool(live.deploys)),
     )
     return [
-        Order(action, f"{words}   {keys.get(action, '')}".rstrip(), allowed and not replayed)
+        CommandButton(
+            action, f"{words}   {keys.get(action, '')}".rstrip(), allowed and not replayed
+        )
         for action, words, allowed in found
     ]
 
@@ -54,14 +57,14 @@ class Drawer(QFrame):
     def __init__(self, parent: QWidget, keys: dict[str, str], *, replayed: bool) -> None:
         super().__init__(parent)
         self.setObjectName("drawer")
-        self.setFixedWidth(WIDE)
+        self.setFixedWidth(DRAWER_WIDTH)
         self._keys = keys
         self._replayed = replayed
-        self._shown: list[Order] = []
+        self._shown: list[CommandButton] = []
         layout = QVBoxLayout(self)
         layout.setContentsMargins(INSET, INSET, INSET, INSET)
         layout.setSpacing(6)
-        self._card = Panel(self, WIDE - 2 * INSET - 12)
+        self._card = CardPanel(self, DRAWER_WIDTH - 2 * INSET - 12)
         scroll = QScrollArea(self)
         scroll.setFocusPolicy(Qt.FocusPolicy.NoFocus)
         scroll.setHorizontalScrollBarPolicy(Qt.ScrollBarPolicy.ScrollBarAlwaysOff)
@@ -72,7 +75,7 @@ class Drawer(QFrame):
         self._hint.setWordWrap(True)
         layout.addWidget(self._hint)
         self._buttons: dict[str, QPushButton] = {}
-        for order in orders_of(ScreenState(), keys, replayed=replayed):
+        for order in command_buttons(ScreenState(), keys, replayed=replayed):
             button = QPushButton(order.words, self)
             button.setFocusPolicy(Qt.FocusPolicy.NoFocus)
             button.setEnabled(False)
@@ -102,7 +105,7 @@ class Drawer(QFrame):
 
     def allow(self, live: ScreenState) -> None:
         """Enable the buttons of the commands that are available now."""
-        wanted: Sequence[Order] = orders_of(live, self._keys, replayed=self._replayed)
+        wanted: Sequence[CommandButton] = command_buttons(live, self._keys, replayed=self._replayed)
         if wanted == self._shown:
             return
         self._shown = list(wanted)

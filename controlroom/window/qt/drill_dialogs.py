@@ -5,15 +5,15 @@ import time
 from PySide6.QtWidgets import QWidget
 
 from controlroom.shared import drills
-from controlroom.shared.store import Store
-from controlroom.window.qt.command_sender import Commanding
-from controlroom.window.qt.dialogs import Choose, Question
+from controlroom.shared.store import ScreenStore
+from controlroom.window.qt.command_sender import WindowCommandSender
+from controlroom.window.qt.dialogs import ConfirmDialog, OptionListDialog
 
 
-class Rehearsing:
+class DrillDialogs:
     """Shows the drill dialogs over the widget ``ground`` and sends the command through ``hand``."""
 
-    def __init__(self, hand: Commanding, ground: QWidget, store: Store) -> None:
+    def __init__(self, hand: WindowCommandSender, ground: QWidget, store: ScreenStore) -> None:
         self._hand = hand
         self._ground = ground
         self._store = store
@@ -23,11 +23,11 @@ class Rehearsing:
         if not self._hand.may_order():
             return
         live = self._store.live
-        if reason := drills.why_not(live):
+        if reason := drills.drill_blocker(live):
             self._hand.say(f"drill: {reason}", False)
             return
-        found = {offer.name: offer for offer in drills.offers(live)}
-        box = Choose(
+        found = {offer.name: offer for offer in drills.available_drills(live)}
+        box = OptionListDialog(
             self._ground,
             "Start a drill?",
             [(offer.name, offer.summary) for offer in found.values()],
@@ -35,8 +35,10 @@ class Rehearsing:
         box.chosen.connect(lambda name: self._confirm(found[name]))
         self._hand.open(box)
 
-    def _confirm(self, offer: drills.Offer) -> None:
+    def _confirm(self, offer: drills.DrillChoice) -> None:
         seed = drills.seed_of(time.time_ns() // 1_000_000)
-        about = drills.described(offer, seed, self._store.live)
-        question = Question(self._ground, drills.QUESTION, about, drills.why_not)
+        about = drills.describe_drill(offer, seed, self._store.live)
+        question = ConfirmDialog(
+            self._ground, drills.CONFIRMATION_TITLE, about, drills.drill_blocker
+        )
         self._hand.ask(question, "drill", lambda by, now_ms: by.drill(offer.name, seed, now_ms))

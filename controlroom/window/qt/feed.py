@@ -6,34 +6,34 @@ import threading
 from collections import deque
 
 from engine.stream.connection import (
-    Answered,
     Connected,
-    Happened,
+    EventsReceived,
     LinkEvent,
-    Received,
-    Waiting,
+    ReconnectPending,
+    ReplyReceived,
+    StateReceived,
 )
-from engine.stream.link import NotConnected, Wish
-from engine.stream.local_instances import Place
-from engine.stream.remote import Afar
-from engine.stream.wire import Command, Lane, Reply
+from engine.stream.link import NotConnected, StreamSubscription
+from engine.stream.local_instances import EngineLocator
+from engine.stream.remote import RemoteEngine
+from engine.stream.wire import CommandReply, Lane, SignedCommand
 
-NEWEST = 3
+MAX_PENDING_SNAPSHOTS = 3
 """Maximum number of snapshots queued for the next frame. Only the newest are kept."""
-MAX_HAPPENED = 512
+MAX_PENDING_EVENTS = 512
 """Maximum number of queued batches of trace events. Dropped batches are counted."""
-WISH = Wish(hz=20, lanes=(Lane.TRACE,))
-STOP_WITHIN_S = 3.0
+SUBSCRIPTION = StreamSubscription(hz=20, lanes=(Lane.TRACE,))
+STOP_TIMEOUT_S = 3.0
 
 
 class Feed:
     """Runs an engine connection in a daemon thread and queues its events until ``take`` is called."""
 
-    def __init__(self, place: Place | Afar) -> None:
+    def __init__(self, place: EngineLocator | RemoteEngine) -> None:
         """Prepare the feed, which ``start`` starts."""
         self._place = place
-        self._snapshots: deque[Received] = deque(maxlen=NEWEST)
-        self._others: deque[LinkEvent] = deque(maxlen=MAX_HAPPENED)
+        self._snapshots: deque[StateReceived] = deque(maxlen=MAX_PENDING_SNAPSHOTS)
+        self._others: deque[LinkEvent] = deque(maxlen=MAX_PENDING_EVENTS)
         self._loop: asyncio.AbstractEventLoop | None = None
         self._work: asyncio.Task[None] | None = None
         self._ready = threading.Event()
@@ -52,7 +52,7 @@ class Feed:
         """Start the thread and connect to the engine."""
         self._thread = threading.Thread(target=self._run, name="window feed", daemon=True)
         self._thread.start()
-        self._ready.wait(STOP_WITHIN_S)
+        self._ready.wait(STOP_TIMEOUT_S)
 
     def stop(self) -> None:
         """Stop the thread and wait for it to exit."""
@@ -61,20 +61,22 @@ class Feed:
         loop, work = self._loop, self._work
         if loop is not None and work is not None and not loop.is_closed():
             loop.call_soon_threadsafe(work.cancel)
-        self._thread.join(STOP_WITHIN_S)
+        self._thread.join(STOP_TIMEOUT_S)
         self._thread = None
 
-    def take(self) -> tuple[list[Received], list[LinkEvent]]:
+    def take(self) -> tuple[list[StateReceived], list[LinkEvent]]:
         """Return and clear the queued states and the other queued events, each in order of arrival."""
         states = [self._snapshots.popleft() for _ in range(len(self._snapshots))]
         others = [self._others.popleft() for _ in range(len(self._others))]
         return states, others
 
-    def send(self, command: Command) -> None:
+    def send(self, command: SignedCommand) -> None:
         """Send a command asynchronously. The engine's reply or the send error arrives via ``take``."""
         loop = self._loop
         if loop is None or loop.is_closed():
-            self._others.append(Answered(Reply(command.id, accepted=False, reason=_DOWN)))
+            self._others.append(
+                ReplyReceived(CommandReply(command.id, accepted=False, reason=_DOWN))
+            )
             return
         asyncio.run_coroutine_threadsafe(self._send(command), loop)
 
@@ -89,24 +91,26 @@ class Feed:
 
     async def _follow(self) -> None:
         self._loop = asyncio.get_running_loop()
-        self._link = self._place.link(self._happened, WISH)
+        self._link = self._place.link(self._happened, SUBSCRIPTION)
         self._work = asyncio.ensure_future(self._link.run())
         self._ready.set()
         with contextlib.suppress(asyncio.CancelledError):
             await self._work
 
-    async def _send(self, command: Command) -> None:
+    async def _send(self, command: SignedCommand) -> None:
         try:
             await self._link.send(command)
         except NotConnected as error:
-            self._others.append(Answered(Reply(command.id, accepted=False, reason=str(error))))
+            self._others.append(
+                ReplyReceived(CommandReply(command.id, accepted=False, reason=str(error)))
+            )
 
     def _happened(self, event: LinkEvent) -> None:
         match event:
-            case Received():
+            case StateReceived():
                 self._snapshots.append(event)
-            case Connected() | Waiting() | Happened() | Answered():
-                self.dropped += len(self._others) == MAX_HAPPENED
+            case Connected() | ReconnectPending() | EventsReceived() | ReplyReceived():
+                self.dropped += len(self._others) == MAX_PENDING_EVENTS
                 self._others.append(event)
 
 

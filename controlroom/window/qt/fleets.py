@@ -13,15 +13,15 @@ from PySide6.QtCore import Qt, QTimer
 from PySide6.QtGui import QCloseEvent
 from PySide6.QtWidgets import QApplication, QHeaderView, QMainWindow, QTreeWidget, QTreeWidgetItem
 
-from controlroom.shared.fleet_poller import Fleet, FleetPoller
-from controlroom.shared.fleets import WORDS, FleetRow
+from controlroom.shared.fleet_poller import FleetEndpoint, FleetPoller
+from controlroom.shared.fleets import URGENCY_LABELS, FleetRow
 from controlroom.window.qt.fonts import load_fonts
 from controlroom.window.qt.style import SHEET
 
 __all__ = ["FleetsWindow", "run_fleets"]
 
-LOOK_MS = 500
-STOP_WITHIN_S = 3.0
+REFRESH_MS = 500
+STOP_TIMEOUT_S = 3.0
 TITLES = ("stands", "fleet", "since", "asks you", "what")
 _LIST = """
 QTreeWidget { background: #04060d; color: #e6eeff; border: none; font-family: Inter; font-size: 13px; }
@@ -34,7 +34,7 @@ QHeaderView::section { background: #080f1f; color: #8ea3c9; border: none; paddin
 class FleetsWindow(QMainWindow):
     """The fleet list window. Calls ``open_fleet`` when the user activates a row."""
 
-    def __init__(self, watch: FleetPoller, open_fleet: Callable[[Fleet], object]) -> None:
+    def __init__(self, watch: FleetPoller, open_fleet: Callable[[FleetEndpoint], object]) -> None:
         super().__init__()
         self.setWindowTitle("Incident Commander: fleets")
         self.setStyleSheet(SHEET + _LIST)
@@ -58,7 +58,7 @@ class FleetsWindow(QMainWindow):
     def begin(self) -> None:
         """Start polling the fleets and show the window."""
         self._looking.start()
-        self._timer.start(LOOK_MS)
+        self._timer.start(REFRESH_MS)
         self.show()
 
     def closeEvent(self, event: QCloseEvent) -> None:
@@ -66,7 +66,7 @@ class FleetsWindow(QMainWindow):
         self._timer.stop()
         self._stop.set()
         if self._looking.is_alive():
-            self._looking.join(STOP_WITHIN_S)
+            self._looking.join(STOP_TIMEOUT_S)
         super().closeEvent(event)
 
     def paint(self) -> None:
@@ -81,7 +81,7 @@ class FleetsWindow(QMainWindow):
         for row in rows:
             since = f"{datetime.fromtimestamp(row.since_ms / 1_000):%m-%d %H:%M}"  # noqa: DTZ006 -- the viewer's clock
             cells = [
-                WORDS[row.standing],
+                URGENCY_LABELS[row.standing],
                 row.name,
                 since if row.since_ms else "",
                 row.asked,
@@ -104,13 +104,13 @@ class FleetsWindow(QMainWindow):
         watching = asyncio.create_task(self._watch.run())
         while not (self._stop.is_set() or watching.done()):
             self._rows = self._watch.rows()
-            await asyncio.wait({watching}, timeout=LOOK_MS / 1_000)
+            await asyncio.wait({watching}, timeout=REFRESH_MS / 1_000)
         watching.cancel()
         with suppress(asyncio.CancelledError):
             await watching
 
 
-def run_fleets(watch: FleetPoller, words_for: Callable[[Fleet], Sequence[str]]) -> int:
+def run_fleets(watch: FleetPoller, words_for: Callable[[FleetEndpoint], Sequence[str]]) -> int:
     """Show the fleet list until it is closed, and return the exit code.
 
     ``words_for`` returns the command-line arguments that open a fleet's 3D window.
@@ -119,7 +119,7 @@ def run_fleets(watch: FleetPoller, words_for: Callable[[Fleet], Sequence[str]]) 
     load_fonts()
     opened: list[subprocess.Popen[bytes]] = []
 
-    def open_fleet(fleet: Fleet) -> None:
+    def open_fleet(fleet: FleetEndpoint) -> None:
         opened[:] = [it for it in opened if it.poll() is None]
         program = sys.argv[0]
         us = [sys.executable, program] if program.endswith(".py") else [program]

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from PySide6.QtGui import QFont, QFontDatabase
 
-FOLDER = Path(__file__).resolve().parents[3] / "assets" / "fonts"
+FONT_DIR = Path(__file__).resolve().parents[3] / "assets" / "fonts"
 FILES = ("Inter-Regular.otf", "Inter-SemiBold.otf", "JetBrainsMono-Regular.ttf")
 SANS, MONO = "Inter", "JetBrains Mono"
 BODY, SMALL, LARGE, CAPTION, TITLE = 12, 10, 17, 26, 15
@@ -24,9 +24,9 @@ def load_fonts() -> tuple[str, ...]:
     """
     families: list[str] = []
     for name in FILES:
-        number = QFontDatabase.addApplicationFont(str(FOLDER / name))
+        number = QFontDatabase.addApplicationFont(str(FONT_DIR / name))
         if number < 0:
-            raise FontMissing(f"{FOLDER / name}: this font cannot be loaded; restore the file")
+            raise FontMissing(f"{FONT_DIR / name}: this font cannot be loaded; restore the file")
         families += QFontDatabase.applicationFontFamilies(number)
     return tuple(dict.fromkeys(families))
 

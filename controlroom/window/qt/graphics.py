@@ -4,10 +4,10 @@ from typing import NamedTuple
 
 from PySide6.QtGui import QOffscreenSurface, QOpenGLContext
 
-SOFTWARE = ("llvmpipe", "softpipe", "swrast", "software rasterizer")
+SOFTWARE_RENDERERS = ("llvmpipe", "softpipe", "swrast", "software rasterizer")
 """Names of the software renderers (Mesa's CPU drivers)."""
 SMOOTH_SAMPLES = 4
-MOST_PIXELS = 1280 * 720
+MAX_SOFTWARE_PIXELS = 1280 * 720
 """Maximum number of pixels that the CPU renders at low quality.
 
 In a larger window the scene is upscaled, while labels and panels stay sharp.
@@ -15,7 +15,7 @@ In a larger window the scene is upscaled, while labels and panels stay sharp.
 _GL_RENDERER = 0x1F01
 
 
-class Drawing(NamedTuple):
+class RenderSettings(NamedTuple):
     """The settings with which the scene is rendered."""
 
     painted: bool
@@ -32,17 +32,19 @@ class Drawing(NamedTuple):
     """Maximum number of pixels in the rendered scene, or 0 for the window's full resolution."""
 
 
-def drawing(quality: str, renderer: str) -> Drawing:
+def choose_render_settings(quality: str, renderer: str) -> RenderSettings:
     """Return the render settings for a quality level.
 
     Args:
         quality: ``low``, ``high`` or ``auto``. ``auto`` means high unless rendering is in software.
         renderer: The OpenGL renderer's name. An empty name means that there is no GPU.
     """
-    software = not renderer or any(name in renderer.lower() for name in SOFTWARE)
+    software = not renderer or any(name in renderer.lower() for name in SOFTWARE_RENDERERS)
     if quality == "high" or (quality == "auto" and not software):
-        return Drawing(software, SMOOTH_SAMPLES, plain=False, most_pixels=0)
-    return Drawing(software, 0, plain=True, most_pixels=MOST_PIXELS if software else 0)
+        return RenderSettings(software, SMOOTH_SAMPLES, plain=False, most_pixels=0)
+    return RenderSettings(
+        software, 0, plain=True, most_pixels=MAX_SOFTWARE_PIXELS if software else 0
+    )
 
 
 def renderer_name() -> str:

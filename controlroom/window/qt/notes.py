@@ -7,11 +7,11 @@ from PySide6.QtWidgets import QLabel, QWidget
 from controlroom.window.captions import Caption
 from controlroom.window.cards import Card, Row, text
 from controlroom.window.qt.fonts import CAPTION, SMALL, TITLE, font
-from controlroom.window.qt.painting import Sheet, qcolor
+from controlroom.window.qt.painting import ScratchPixmap, qcolor
 from controlroom.window.scene.palette import DIM, INK, Colour
 
 TOAST_MS = 4_000
-CAPTION_HIGH = 132
+CAPTION_HEIGHT = 132
 
 
 class Toast(QLabel):
@@ -45,9 +45,9 @@ class CaptionStrip(QWidget):
     def __init__(self, parent: QWidget) -> None:
         super().__init__(parent)
         self.setAttribute(Qt.WidgetAttribute.WA_TransparentForMouseEvents)
-        self.setFixedHeight(CAPTION_HIGH)
+        self.setFixedHeight(CAPTION_HEIGHT)
         self.caption: Caption | None = None
-        self._sheet = Sheet()
+        self._sheet = ScratchPixmap()
         self._painted: tuple[Caption | None, int] = (None, 0)
         self._pixmap = QPixmap()
         self.hide()
@@ -71,7 +71,7 @@ class CaptionStrip(QWidget):
         if self._painted != (self.caption, self.width()):
             self._painted = (self.caption, self.width())
             self._pixmap = self._sheet.painted(
-                self.width(), CAPTION_HIGH, self.devicePixelRatioF(),
+                self.width(), CAPTION_HEIGHT, self.devicePixelRatioF(),
                 lambda painter: paint_caption(painter, self.caption, self.width()),
             )  # fmt: skip
         painter = QPainter(self)

@@ -18,13 +18,13 @@ from controlroom.window.qt.painting import LabelPainter
 from controlroom.window.qt.panels import Panels
 from controlroom.window.qt.style import SHEET
 from controlroom.window.qt.transport_bar import TransportBar
-from controlroom.window.scene.camera import Eye
-from controlroom.window.scene.labels import labels, placed
-from controlroom.window.scene.model import Frame
-from controlroom.window.scene.offscreen import SMOOTH, Picture, Studio
+from controlroom.window.scene.camera import SceneCamera
+from controlroom.window.scene.labels import labels, place_labels
+from controlroom.window.scene.model import SceneFrame
+from controlroom.window.scene.offscreen import ANTIALIAS_SAMPLES, ImageArray, OffscreenRenderer
 from controlroom.window.session import Session
 
-SETTLES_S = 5.0
+CAMERA_SETTLE_S = 5.0
 """Time after which any camera flight has certainly finished."""
 
 
@@ -39,7 +39,7 @@ def application() -> QApplication:
     return running
 
 
-class Photographer:
+class OffscreenWindow:
     """Renderer that produces images of a session as the window would show it.
 
     Args:
@@ -57,7 +57,7 @@ class Photographer:
         height: int = 800,
         *,
         presenting: bool = False,
-        samples: int = SMOOTH,
+        samples: int = ANTIALIAS_SAMPLES,
     ) -> None:
         self._app = application()
         self._session = session
@@ -71,7 +71,7 @@ class Photographer:
         self._free = self.panels.lay_out()
         self._labels = LabelPainter()
         self._framed = False
-        self.studio = Studio(
+        self.studio = OffscreenRenderer(
             session.scene.buffers, self._free.width(), self._free.height(), samples
         )
 
@@ -80,7 +80,7 @@ class Photographer:
         """The name of the OpenGL renderer."""
         return self.studio.renderer_name
 
-    def picture(self, now_s: float) -> Picture:
+    def picture(self, now_s: float) -> ImageArray:
         """Render the window at time ``now_s`` to an array of shape ``(height, width, 3)``."""
         frame, eye = self.frame(now_s)
         scene = self.studio.picture(eye)
@@ -95,21 +95,21 @@ class Photographer:
         painter.end()
         return pixels_of(self._image)
 
-    def frame(self, now_s: float) -> tuple[Frame, Eye]:
+    def frame(self, now_s: float) -> tuple[SceneFrame, SceneCamera]:
         """Compute the frame and the camera for time ``now_s``."""
         width, height = self._free.width(), self._free.height()
         if not self._framed:
             # The camera needs one frame to learn the size of the ring of agents, and then flies to
             # fit it.
-            self._session.frame(now_s - SETTLES_S, width, height)
-            self._session.frame(now_s - SETTLES_S, width, height)
+            self._session.frame(now_s - CAMERA_SETTLE_S, width, height)
+            self._session.frame(now_s - CAMERA_SETTLE_S, width, height)
             self._framed = True
         return self._session.frame(now_s, width, height)
 
-    def write_labels(self, painter: QPainter, frame: Frame, eye: Eye) -> int:
+    def write_labels(self, painter: QPainter, frame: SceneFrame, eye: SceneCamera) -> int:
         """Paint the labels of ``frame`` outside the panels, and return how many were painted."""
         covered = [_box(it) for it in self.panels.covered()]
-        found = placed(labels(frame, eye), eye, self._labels.measure, covered)
+        found = place_labels(labels(frame, eye), eye, self._labels.measure, covered)
         self._labels.paint(painter, found)
         return len(found)
 
@@ -128,7 +128,7 @@ def _box(it: QRect) -> tuple[float, float, float, float]:
     return float(it.left()), float(it.top()), float(it.right()), float(it.bottom())
 
 
-def pixels_of(image: QImage) -> Picture:
+def pixels_of(image: QImage) -> ImageArray:
     """Convert a ``QImage`` to an RGB array of shape ``(height, width, 3)``."""
     image = image.convertToFormat(QImage.Format.Format_RGB888)
     rows = np.frombuffer(image.constBits(), np.uint8).reshape(image.height(), image.bytesPerLine())

@@ -7,9 +7,9 @@ from PySide6.QtGui import QPainter, QPaintEvent, QPixmap, QRegion
 from PySide6.QtWidgets import QWidget
 
 from controlroom.window.cards import Card
-from controlroom.window.qt.painting import LabelPainter, Sheet, height_of, paint_card
-from controlroom.window.scene.camera import Eye
-from controlroom.window.scene.labels import Label, Placed, placed
+from controlroom.window.qt.painting import LabelPainter, ScratchPixmap, height_of, paint_card
+from controlroom.window.scene.camera import SceneCamera
+from controlroom.window.scene.labels import Label, PlacedLabel, place_labels
 
 
 class LabelLayer(QWidget):
@@ -20,18 +20,20 @@ class LabelLayer(QWidget):
         self.setAttribute(Qt.WidgetAttribute.WA_TransparentForMouseEvents)
         self.setAttribute(Qt.WidgetAttribute.WA_NoSystemBackground)
         self._painter = LabelPainter(self.devicePixelRatioF())
-        self._shown: list[Placed] = []
+        self._shown: list[PlacedLabel] = []
         self._drawn: list[tuple[str, int, int, int]] = []
 
     @property
-    def shown(self) -> Sequence[Placed]:
+    def shown(self) -> Sequence[PlacedLabel]:
         """The labels that are currently displayed."""
         return self._shown
 
-    def show_labels(self, wanted: Sequence[Label], eye: Eye, covered: Sequence[QRect] = ()) -> None:
+    def show_labels(
+        self, wanted: Sequence[Label], eye: SceneCamera, covered: Sequence[QRect] = ()
+    ) -> None:
         """Display as many of the ``wanted`` labels as fit outside the ``covered`` rectangles."""
         taken = [(it.left(), it.top(), it.right(), it.bottom()) for it in covered]
-        found = placed(wanted, eye, self._painter.measure, taken)
+        found = place_labels(wanted, eye, self._painter.measure, taken)
         drawn = [
             (f"{it.label.title}\n{it.label.sub}", round(it.x), round(it.y), round(20 * it.opacity))
             for it in found
@@ -65,7 +67,7 @@ class LabelLayer(QWidget):
         painter.end()
 
 
-class Panel(QWidget):
+class CardPanel(QWidget):
     """Widget that shows one card. The card is cached as a pixmap until its content changes."""
 
     def __init__(self, parent: QWidget, width: int) -> None:
@@ -74,7 +76,7 @@ class Panel(QWidget):
         self.setAttribute(Qt.WidgetAttribute.WA_NoSystemBackground)
         self._wide = width
         self._card: Card | None = None
-        self._sheet = Sheet()
+        self._sheet = ScratchPixmap()
         self._pixmap = QPixmap()
         self.painted = 0
         """Number of times that the pixmap was repainted."""

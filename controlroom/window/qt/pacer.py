@@ -15,10 +15,10 @@ EARLY_S = 0.0015
 """A frame that is due within this time is drawn immediately."""
 HEARTBEAT_MS = 250
 """Interval of the fallback timer, because a hidden window gets no "frame shown" signals."""
-REMEMBERED = 4_096
+MAX_INTERVALS = 4_096
 
 
-class Pacer(QObject):
+class FramePacer(QObject):
     """Timer that calls ``draw`` whenever the next frame is due.
 
     Args:
@@ -34,7 +34,7 @@ class Pacer(QObject):
         self.frame_s = FRAME_S
         """Minimum time between two frames, or 0 for no limit."""
         self.frames = 0
-        self.intervals: deque[float] = deque(maxlen=REMEMBERED)
+        self.intervals: deque[float] = deque(maxlen=MAX_INTERVALS)
         """Seconds between the most recent buffer swaps."""
         self._draw = draw
         self._swapped_s = 0.0

@@ -6,12 +6,12 @@ from collections.abc import Callable, Sequence
 from PySide6.QtCore import QPoint, QPointF, QRect, QRectF, QSize, Qt
 from PySide6.QtGui import QColor, QFontMetricsF, QPainter, QPen, QPixmap
 
-from controlroom.window.cards import Bar, Card, Row, Span, Spark, Text
+from controlroom.window.cards import Bar, Card, CardSpan, CardText, Row, Sparkline
 from controlroom.window.qt.fonts import BODY, LARGE, SMALL, font
-from controlroom.window.scene.labels import Label, Placed
+from controlroom.window.scene.labels import Label, PlacedLabel
 from controlroom.window.scene.palette import BAD, DIM, INK, OK, Colour
 
-PAD, LINE, LINE_LARGE, BAR_HIGH, SPARK_HIGH = 14, 20, 28, 28, 34
+PAD, LINE, LINE_LARGE, BAR_HEIGHT, SPARK_HEIGHT = 14, 20, 28, 28, 34
 _PANEL = QColor(8, 15, 31, 214)
 _EDGE = QColor(120, 152, 214, 62)
 _TRACK = QColor(42, 60, 104)
@@ -25,7 +25,7 @@ def qcolor(colour: Colour, opacity: float = 1.0) -> QColor:
     return QColor(*colour, round(255 * opacity))
 
 
-class Sheet:
+class ScratchPixmap:
     """A reusable pixmap to paint on. Callers get a copy of the result.
 
     This works around a leak in PySide 6.11, which takes six references to None for each new paint
@@ -61,12 +61,12 @@ def height_of(card: Card) -> int:
 
 def _row_height(row: Row) -> int:
     match row:
-        case Text():
+        case CardText():
             return LINE_LARGE if row.large else LINE
         case Bar():
-            return BAR_HIGH
-        case Spark():
-            return SPARK_HIGH
+            return BAR_HEIGHT
+        case Sparkline():
+            return SPARK_HEIGHT
 
 
 def paint_card(painter: QPainter, card: Card, width: int) -> None:
@@ -82,7 +82,7 @@ def paint_card(painter: QPainter, card: Card, width: int) -> None:
         painter.drawRoundedRect(QRectF(0.5, 10, 3, height_of(card) - 20), 1.5, 1.5)
     y = float(PAD - 3)
     if card.title:
-        _line(painter, (Span(card.title, DIM),), PAD, y, SMALL, bold=True)
+        _line(painter, (CardSpan(card.title, DIM),), PAD, y, SMALL, bold=True)
         y += LINE
     for row in card.rows:
         _row(painter, row, y, width)
@@ -91,7 +91,7 @@ def paint_card(painter: QPainter, card: Card, width: int) -> None:
 
 def _row(painter: QPainter, row: Row, y: float, width: int) -> None:
     match row:
-        case Text(spans, right, large):
+        case CardText(spans, right, large):
             size = LARGE if large else BODY
             _line(painter, spans, PAD, y, size, bold=large, high=_row_height(row))
             if right:
@@ -99,17 +99,17 @@ def _row(painter: QPainter, row: Row, y: float, width: int) -> None:
                 _line(painter, right, start, y, BODY, high=_row_height(row))
         case Bar():
             _bar(painter, row, y, width)
-        case Spark():
+        case Sparkline():
             _spark(painter, row, y, width)
 
 
-def _width(span: Span, size: int, *, bold: bool) -> float:
+def _width(span: CardSpan, size: int, *, bold: bool) -> float:
     return QFontMetricsF(font(size, mono=span.mono, bold=bold)).horizontalAdvance(span.text)
 
 
 def _line(
     painter: QPainter,
-    spans: Sequence[Span],
+    spans: Sequence[CardSpan],
     x: float,
     y: float,
     size: int,
@@ -128,8 +128,8 @@ def _line(
 
 
 def _bar(painter: QPainter, bar: Bar, y: float, width: int) -> None:
-    words = Span(bar.words, INK, mono=True)
-    _line(painter, (Span(bar.label, DIM),), PAD, y, SMALL + 1)
+    words = CardSpan(bar.words, INK, mono=True)
+    _line(painter, (CardSpan(bar.label, DIM),), PAD, y, SMALL + 1)
     start = width - PAD - _width(words, SMALL + 1, bold=False)
     _line(painter, (words,), start, y, SMALL + 1)
     left, room, top = float(PAD), width - 2.0 * PAD, y + 18
@@ -145,10 +145,10 @@ def _bar(painter: QPainter, bar: Bar, y: float, width: int) -> None:
         painter.drawRect(QRectF(left + room * bar.enough / bar.total - 1, top - 3, 2, 11))
 
 
-def _spark(painter: QPainter, spark: Spark, y: float, width: int) -> None:
+def _spark(painter: QPainter, spark: Sparkline, y: float, width: int) -> None:
     """Paint a sparkline with one column per value: successes in green, failures in red from the top."""
     left, room = float(PAD), width - 2.0 * PAD
-    high, top = SPARK_HIGH - 12.0, y + 5
+    high, top = SPARK_HEIGHT - 12.0, y + 5
     painter.setPen(Qt.PenStyle.NoPen)
     painter.setBrush(QColor(255, 255, 255, 10))
     painter.drawRect(QRectF(left, top, room, high))
@@ -179,7 +179,7 @@ class LabelPainter:
 
     def __init__(self, ratio: float = 1.0) -> None:
         self.ratio = ratio
-        self._sheet = Sheet()
+        self._sheet = ScratchPixmap()
         self._made: OrderedDict[tuple[str, str, Colour, Colour], QPixmap] = OrderedDict()
 
     def measure(self, label: Label) -> tuple[float, float]:
@@ -187,7 +187,7 @@ class LabelPainter:
         pixmap = self._pixmap(label)
         return pixmap.width() / self.ratio, pixmap.height() / self.ratio
 
-    def paint(self, painter: QPainter, found: Sequence[Placed]) -> None:
+    def paint(self, painter: QPainter, found: Sequence[PlacedLabel]) -> None:
         """Draw labels at the positions computed by ``scene.labels.placed``."""
         for placed in found:
             pixmap = self._pixmap(placed.label)
@@ -200,7 +200,7 @@ class LabelPainter:
         key = (label.title, label.sub, label.colour, label.sub_colour)
         found = self._made.get(key)
         if found is None:
-            found = self._made[key] = _drawn(label, self.ratio, self._sheet)
+            found = self._made[key] = _render_label(label, self.ratio, self._sheet)
             if len(self._made) > MAX_PIXMAPS:
                 self._made.popitem(last=False)
         else:
@@ -208,7 +208,7 @@ class LabelPainter:
         return found
 
 
-def _drawn(label: Label, ratio: float, sheet: Sheet) -> QPixmap:
+def _render_label(label: Label, ratio: float, sheet: ScratchPixmap) -> QPixmap:
     """Render a label on a translucent dark background, so that it is readable over bright objects."""
     title, sub = font(BODY, bold=True), font(SMALL, mono=True)
     wide = max(

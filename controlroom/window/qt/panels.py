@@ -5,20 +5,20 @@ from PySide6.QtWidgets import QWidget
 
 from controlroom.shared.store import LinkStatus
 from controlroom.window.captions import Presenter, cues, pace
-from controlroom.window.cards import Card, council_card, incident_card, legend_card, notice_rows
+from controlroom.window.cards import Card, agents_card, incident_card, legend_card, notice_rows
 from controlroom.window.detail_cards import details
 from controlroom.window.qt.deploy_drawer import DeployDrawer
-from controlroom.window.qt.drawer import WIDE, Drawer
-from controlroom.window.qt.notes import CAPTION_HIGH, CaptionStrip, stale_card, waiting_card
-from controlroom.window.qt.overlay import Panel
-from controlroom.window.qt.transport_bar import HEIGHT, Passage, TransportBar
-from controlroom.window.scene.model import Frame
+from controlroom.window.qt.drawer import DRAWER_WIDTH, Drawer
+from controlroom.window.qt.notes import CAPTION_HEIGHT, CaptionStrip, stale_card, waiting_card
+from controlroom.window.qt.overlay import CardPanel
+from controlroom.window.qt.transport_bar import HEIGHT, TransportBar, TransportBarState
+from controlroom.window.scene.model import SceneFrame
 from controlroom.window.session import Session
 from controlroom.window.transport import Mode
 
 EDGE = 16
-INCIDENT_WIDE, COUNCIL_WIDE, LEGEND_WIDE, NOTICE_WIDE = 336, 268, 292, 470
-MOST_COVERED = 0.3
+INCIDENT_WIDTH, AGENTS_WIDTH, LEGEND_WIDTH, NOTICE_WIDTH = 336, 268, 292, 470
+MAX_COVERED_FRACTION = 0.3
 """Maximum fraction of the view's height reserved for captions. In a short window they may cover more."""
 NARROW, NARROWEST = 900, 560
 """Scene widths below which panels are hidden to avoid overlaps.
@@ -45,10 +45,10 @@ class Panels:
         self._session = session
         self.drawer = drawer
         self.bar = bar
-        self.incident = Panel(ground, INCIDENT_WIDE)
-        self.council = Panel(ground, COUNCIL_WIDE)
-        self.legend = Panel(ground, LEGEND_WIDE)
-        self.notices = Panel(ground, NOTICE_WIDE)
+        self.incident = CardPanel(ground, INCIDENT_WIDTH)
+        self.council = CardPanel(ground, AGENTS_WIDTH)
+        self.legend = CardPanel(ground, LEGEND_WIDTH)
+        self.notices = CardPanel(ground, NOTICE_WIDTH)
         self.caption = CaptionStrip(ground)
         self.presenting = False
         self._presenter = Presenter()
@@ -68,18 +68,18 @@ class Panels:
         free = self._free
         bottom = height - HEIGHT - 12
         for each in (self.drawer, self.deploys):
-            each.setGeometry(width - WIDE, 0, WIDE, height)
+            each.setGeometry(width - DRAWER_WIDTH, 0, DRAWER_WIDTH, height)
         self.bar.setGeometry(EDGE, bottom, free - 2 * EDGE, HEIGHT)
         self.incident.move(EDGE, EDGE)
-        self.council.move(free - COUNCIL_WIDE - EDGE, EDGE)
+        self.council.move(free - AGENTS_WIDTH - EDGE, EDGE)
         self.legend.move(EDGE, bottom - 12 - self.legend.height())
-        left = EDGE + INCIDENT_WIDE + 12
-        right = free - COUNCIL_WIDE - EDGE - 12
-        notice = min(NOTICE_WIDE, max(240, right - left))
+        left = EDGE + INCIDENT_WIDTH + 12
+        right = free - AGENTS_WIDTH - EDGE - 12
+        notice = min(NOTICE_WIDTH, max(240, right - left))
         self.notices.move((left + right - notice) // 2, EDGE)
-        self.caption.setGeometry(0, bottom - CAPTION_HIGH - 4, free, CAPTION_HIGH)
+        self.caption.setGeometry(0, bottom - CAPTION_HEIGHT - 4, free, CAPTION_HEIGHT)
         seen = QRect(0, 0, free, bottom - 10)
-        share = min(MOST_COVERED, CAPTION_HIGH / max(1, seen.height()))
+        share = min(MAX_COVERED_FRACTION, CAPTION_HEIGHT / max(1, seen.height()))
         self._session.orbit.covered = share if self.presenting else 0.0
         return seen
 
@@ -102,20 +102,20 @@ class Panels:
         panels = (self.incident, self.council, self.legend, self.notices)
         return sum(panel.painted for panel in panels) + self.bar.painted
 
-    def refresh(self, frame: Frame, now_s: float) -> None:
+    def refresh(self, frame: SceneFrame, now_s: float) -> None:
         """Refresh all panels. Panels with unchanged content are not repainted."""
         for part in self._parts:
             part(frame, now_s)
         self.lay_out()
 
-    def refresh_next(self, frame: Frame, now_s: float) -> None:
+    def refresh_next(self, frame: SceneFrame, now_s: float) -> None:
         """Refresh the next group of panels in rotation, because all at once would slow down the frame."""
         self._parts[self._next](frame, now_s)
         self._next = (self._next + 1) % len(self._parts)
         if self._next == 0:
             self.lay_out()
 
-    def _say_drawers(self, frame: Frame, _now_s: float) -> None:
+    def _say_drawers(self, frame: SceneFrame, _now_s: float) -> None:
         store = self._session.store
         self.drawer.allow(store.live)
         if self.drawer.isVisible():
@@ -126,12 +126,12 @@ class Panels:
         if self.deploys.isVisible():
             self.deploys.show_state(store.live)
 
-    def _say_passage(self, frame: Frame, now_s: float) -> None:
+    def _say_passage(self, frame: SceneFrame, now_s: float) -> None:
         timeline = self._session.timeline
         shown = self._session.transport.shown(now_s)
         last_s = max(timeline.last_s, shown.t_s) if self._session.live else timeline.last_s
         self.bar.show_passage(
-            Passage(
+            TransportBarState(
                 shown, timeline.first_s, last_s, timeline.marks(), frame.state, self._session.live
             )
         )
@@ -140,29 +140,29 @@ class Panels:
     def _free(self) -> int:
         """The window's width minus the width of an open drawer."""
         opened = self.drawer.isVisible() or self.deploys.isVisible()
-        return self._ground.width() - (WIDE if opened else 0)
+        return self._ground.width() - (DRAWER_WIDTH if opened else 0)
 
     @property
     def _is_wide(self) -> bool:
         return self._free >= NARROW
 
-    def _say_incident(self, frame: Frame, now_s: float) -> None:
+    def _say_incident(self, frame: SceneFrame, now_s: float) -> None:
         self.caption.setVisible(self.presenting)
         if self.presenting:
             self._tell(frame, now_s)
         shown = self._free >= NARROWEST and not self.presenting
         self._show(self.incident, incident_card(frame.state) if shown else None)
 
-    def _say_council(self, frame: Frame, _now_s: float) -> None:
+    def _say_council(self, frame: SceneFrame, _now_s: float) -> None:
         shown = self._is_wide and not self.presenting
-        self._show(self.council, council_card(frame) if shown else None)
+        self._show(self.council, agents_card(frame) if shown else None)
 
-    def _say_notices(self, frame: Frame, now_s: float) -> None:
+    def _say_notices(self, frame: SceneFrame, now_s: float) -> None:
         legend = self.legend_wanted and self._is_wide and not self.presenting
         self._show(self.legend, legend_card(frame) if legend else None)
         self._show(self.notices, self._notice(frame, now_s))
 
-    def _tell(self, frame: Frame, now_s: float) -> None:
+    def _tell(self, frame: SceneFrame, now_s: float) -> None:
         """Show the presentation's current caption, point the camera at its subject and pace playback."""
         session = self._session
         transport = session.transport
@@ -176,7 +176,7 @@ class Panels:
         if transport.mode is Mode.PLAYING or (transport.mode is Mode.FOLLOWING and speed < 1):
             transport.pace(speed, now_s)
 
-    def _notice(self, frame: Frame, now_s: float) -> Card | None:
+    def _notice(self, frame: SceneFrame, now_s: float) -> Card | None:
         """Return the card with urgent notices. A missing or stale connection takes priority."""
         store = self._session.store
         now_ns = int(now_s * 1e9)
@@ -192,7 +192,7 @@ class Panels:
         return Card("", rows) if rows else None
 
     @staticmethod
-    def _show(panel: Panel, card: Card | None) -> None:
+    def _show(panel: CardPanel, card: Card | None) -> None:
         panel.show_card(card)
         if card is not None and panel.isHidden():
             panel.show()

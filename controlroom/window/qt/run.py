@@ -13,26 +13,26 @@ from PySide6.QtWidgets import QApplication
 from vtkmodules.vtkCommonCore import vtkLogger
 
 from controlroom.shared.keymap import BadKeymap
-from controlroom.shared.recording_player import PlaceLike, Replayed
+from controlroom.shared.recording_player import RecordingSource, StreamSource
 from controlroom.window.qt.feed import Feed
 from controlroom.window.qt.fonts import load_fonts
-from controlroom.window.qt.graphics import drawing, renderer_name
+from controlroom.window.qt.graphics import choose_render_settings, renderer_name
 from controlroom.window.qt.window import ControlRoomWindow
 from controlroom.window.session import Session
-from engine.stream.local_instances import Place
-from engine.stream.recording import Recording
-from engine.stream.remote import Afar
+from engine.stream.local_instances import EngineLocator
+from engine.stream.recording import StreamRecording
+from engine.stream.remote import RemoteEngine
 
 SIGNALS_MS = 200
 """Interval at which Python code runs during the Qt event loop, so that signals are handled."""
 
 
-class Wanted(msgspec.Struct, frozen=True):
+class WindowOptions(msgspec.Struct, frozen=True):
     """The window's command-line options."""
 
-    place: Place | Afar | None = None
+    place: EngineLocator | RemoteEngine | None = None
     """The engine to connect to, or None for a recording."""
-    recording: Recording | None = None
+    recording: StreamRecording | None = None
     keys: Mapping[str, str] = {}
     quality: str = "auto"
     renderer: str = ""
@@ -43,7 +43,7 @@ class Wanted(msgspec.Struct, frozen=True):
     """Whether to print a line to stdout once the swarm is visible, for a waiting parent process."""
 
 
-def run_window(wanted: Wanted) -> int:
+def run_window(wanted: WindowOptions) -> int:
     """Show the window until it is closed, and return the exit code. Ctrl-C in the terminal closes it."""
     app = QApplication.instance() or QApplication(sys.argv[:1])
     assert isinstance(app, QApplication)
@@ -69,7 +69,7 @@ def run_window(wanted: Wanted) -> int:
     window.begin()
     if wanted.presenting:
         window.present(on=True)
-    settle()
+    freeze_gc()
     code = app.exec()
     looking.stop()
     return code
@@ -101,20 +101,20 @@ def _announce(window: ControlRoomWindow) -> None:
     window.view.drawn.connect(drawn)
 
 
-def settle() -> None:
+def freeze_gc() -> None:
     """Exclude all loaded objects from garbage collection, because scanning them takes ten frames."""
     gc.freeze()
 
 
-def open_window(wanted: Wanted) -> ControlRoomWindow:
+def open_window(wanted: WindowOptions) -> ControlRoomWindow:
     """Create the window without showing it."""
     session = Session(wanted.recording, still=wanted.still)
     feed: Feed | None = None
-    place: PlaceLike
+    place: StreamSource
     if wanted.recording is not None:
-        place = Replayed(wanted.recording, time.monotonic_ns)
+        place = RecordingSource(wanted.recording, time.monotonic_ns)
     else:
-        place = wanted.place or Place()
+        place = wanted.place or EngineLocator()
         feed = Feed(place)
-    how = drawing(wanted.quality, wanted.renderer or renderer_name())
+    how = choose_render_settings(wanted.quality, wanted.renderer or renderer_name())
     return ControlRoomWindow(session, place, feed, drawing=how, keys=wanted.keys)

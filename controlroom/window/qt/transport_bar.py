@@ -20,15 +20,15 @@ from controlroom.window.qt.fonts import BODY, SMALL, font
 from controlroom.window.qt.painting import qcolor
 from controlroom.window.scene.incident_timing import NOT_DONE, UNKNOWN
 from controlroom.window.scene.palette import BAD, DIM, GOLD, INK, KINDS, LINE, OK, WARN, Colour
-from controlroom.window.timeline import Mark
-from controlroom.window.transport import Mode, Shown
+from controlroom.window.timeline import TimelineMark
+from controlroom.window.transport import Mode, PlaybackStatus
 from engine.stream.state import ScreenState
 
 HEIGHT = 46
 _LEFT, _RIGHT = 150, 196
 LIVE_SPAN_S = 180.0
 """Time span that the bar shows while following a live engine: the last three minutes."""
-_LOOKS: dict[str, tuple[Colour, str]] = {
+_MARK_STYLES: dict[str, tuple[Colour, str]] = {
     "opened": (BAD, "▲"),
     "open": (BAD, "▲"),
     "diagnosed": (WARN, "◆"),
@@ -43,23 +43,23 @@ _LOOKS: dict[str, tuple[Colour, str]] = {
     "recovered": (OK, "·"),
     "closed": (OK, "●"),
 }
-_TOLD = frozenset(_LOOKS)
+_MARKED_KINDS = frozenset(_MARK_STYLES)
 
 
-def _look_of(mark: Mark) -> tuple[Colour, str]:
+def _mark_style(mark: TimelineMark) -> tuple[Colour, str]:
     """Return a mark's colour and symbol. Failed and unconfirmed actions have their own style."""
     if mark.entry.outcome in (NOT_DONE, UNKNOWN):
         return (BAD, "✖") if mark.entry.outcome == NOT_DONE else (WARN, "■")
-    return _LOOKS[mark.entry.kind]
+    return _MARK_STYLES[mark.entry.kind]
 
 
-class Passage(NamedTuple):
+class TransportBarState(NamedTuple):
     """The data that the transport bar displays."""
 
-    shown: Shown
+    shown: PlaybackStatus
     first_s: float
     last_s: float
-    marks: Sequence[Mark]
+    marks: Sequence[TimelineMark]
     state: ScreenState
     live: bool
 
@@ -79,10 +79,10 @@ class TransportBar(QWidget):
         self.painted = 0
         """Number of repaints so far."""
         self._zone = zone
-        self._passage: Passage | None = None
+        self._passage: TransportBarState | None = None
         self._said: tuple[object, ...] = ()
 
-    def show_passage(self, passage: Passage) -> None:
+    def show_passage(self, passage: TransportBarState) -> None:
         """Display ``passage``. Repaints only if something visible has changed."""
         self._passage = passage
         said = (
@@ -168,7 +168,7 @@ class TransportBar(QWidget):
         return self._painted
 
     @staticmethod
-    def _word(passage: Passage) -> tuple[str, str, Colour]:
+    def _word(passage: TransportBarState) -> tuple[str, str, Colour]:
         match passage.shown.mode:
             case Mode.FOLLOWING:
                 return "●", "LIVE", OK
@@ -177,7 +177,7 @@ class TransportBar(QWidget):
             case Mode.PAUSED:
                 return "‖", "PAUSED", WARN
 
-    def _paint_track(self, painter: QPainter, passage: Passage) -> None:
+    def _paint_track(self, painter: QPainter, passage: TransportBarState) -> None:
         left, right = self._track()
         middle = HEIGHT / 2
         at = self._x_of(passage.shown.t_s)
@@ -187,8 +187,8 @@ class TransportBar(QWidget):
         painter.drawLine(QPointF(left, middle), QPointF(at, middle))
         first_s, last_s = self._span()
         for mark in passage.marks:
-            if mark.entry.kind in _TOLD and first_s <= mark.t_s <= last_s:
-                self._paint_mark(painter, _look_of(mark), self._x_of(mark.t_s), middle)
+            if mark.entry.kind in _MARKED_KINDS and first_s <= mark.t_s <= last_s:
+                self._paint_mark(painter, _mark_style(mark), self._x_of(mark.t_s), middle)
         painter.setPen(Qt.PenStyle.NoPen)
         painter.setBrush(qcolor(INK))
         painter.drawRoundedRect(QRectF(at - 2, middle - 11, 4, 22), 2, 2)

@@ -10,14 +10,14 @@ from pathlib import Path
 import imageio.v2 as imageio
 import msgspec
 
-from controlroom.window.qt.offscreen_window import Photographer
+from controlroom.window.qt.offscreen_window import OffscreenWindow
 from controlroom.window.session import Session
 from controlroom.window.transport import Mode
-from engine.stream.recording import Recording
+from engine.stream.recording import StreamRecording
 
-RATE = 30
+FRAME_RATE = 30
 WIDTH, HEIGHT = 1280, 720
-LONGEST_S = 30 * 60.0
+MAX_DURATION_S = 30 * 60.0
 """Maximum length of a video (30 minutes), regardless of the recording's length."""
 HOLD_S = 1.5
 """How long the last frame is held at the end of the video."""
@@ -26,7 +26,7 @@ SUFFIXES = (".mp4", ".mkv", ".webm")
 Progress = Callable[[str], None]
 
 
-class Film(msgspec.Struct, frozen=True):
+class VideoOptions(msgspec.Struct, frozen=True):
     """The output path and the settings of a video."""
 
     path: Path
@@ -34,14 +34,14 @@ class Film(msgspec.Struct, frozen=True):
     still: bool = False
     width: int = WIDTH
     height: int = HEIGHT
-    rate: int = RATE
+    rate: int = FRAME_RATE
 
 
 class CannotRecord(ValueError):
     """The video cannot be created. The message gives the reason and the fix."""
 
 
-def check(path: Path) -> None:
+def check_output_path(path: Path) -> None:
     """Check that a video can be written to ``path``.
 
     Raises:
@@ -55,15 +55,17 @@ def check(path: Path) -> None:
         raise CannotRecord(f"{path.parent}: there is no such folder")
 
 
-def record(recording: Recording, film: Film, progress: Progress = lambda _: None) -> int:
+def record(
+    recording: StreamRecording, film: VideoOptions, progress: Progress = lambda _: None
+) -> int:
     """Render the video and return its number of frames. A partial file is removed on failure.
 
     Raises:
         CannotRecord: The file cannot be written.
     """
-    check(film.path)
+    check_output_path(film.path)
     session = Session(recording, still=film.still)
-    photographer = Photographer(session, film.width, film.height, presenting=film.presenting)
+    photographer = OffscreenWindow(session, film.width, film.height, presenting=film.presenting)
     if film.presenting:
         session.transport.faster(-1, 0.0)
     partial = film.path.with_name(f".{film.path.name}.partial{film.path.suffix}")
@@ -79,28 +81,32 @@ def record(recording: Recording, film: Film, progress: Progress = lambda _: None
 
 
 def _write(
-    path: Path, film: Film, session: Session, photographer: Photographer, progress: Progress
+    path: Path,
+    film: VideoOptions,
+    session: Session,
+    photographer: OffscreenWindow,
+    progress: Progress,
 ) -> int:
     frames = 0
     writer = imageio.get_writer(
         path, fps=film.rate, codec="libx264", quality=8, macro_block_size=2, format="FFMPEG"
     )
     try:
-        for now_s in _moments(film, session):
+        for now_s in _frame_times(film, session):
             writer.append_data(photographer.picture(now_s))
             frames += 1
             if frames % film.rate == 0:
-                share = _share(session, now_s)
+                share = _progress_fraction(session, now_s)
                 progress(f"{frames // film.rate} s of film, {share:.0%} of the recording")
     finally:
         writer.close()
     return frames
 
 
-def _moments(film: Film, session: Session) -> Iterator[float]:
+def _frame_times(film: VideoOptions, session: Session) -> Iterator[float]:
     """Yield the timestamp of each video frame until the recording has finished playing."""
     ended = 0
-    for number in range(round(LONGEST_S * film.rate)):
+    for number in range(round(MAX_DURATION_S * film.rate)):
         now_s = number / film.rate
         yield now_s
         if session.transport.shown(now_s).mode is Mode.PAUSED:
@@ -109,7 +115,7 @@ def _moments(film: Film, session: Session) -> Iterator[float]:
                 return
 
 
-def _share(session: Session, now_s: float) -> float:
+def _progress_fraction(session: Session, now_s: float) -> float:
     timeline = session.timeline
     length_s = max(1e-9, timeline.last_s - timeline.first_s)
     return (session.transport.position(now_s) - timeline.first_s) / length_s

@@ -7,16 +7,16 @@ from PySide6.QtCore import QPointF, Qt, Signal
 from PySide6.QtGui import QMouseEvent, QResizeEvent, QWheelEvent
 from PySide6.QtWidgets import QWidget
 
-from controlroom.window.qt.canvas import Canvas, CardCanvas, PaintedCanvas
-from controlroom.window.qt.graphics import Drawing
-from controlroom.window.qt.pacer import Pacer
-from controlroom.window.scene.camera import Eye
+from controlroom.window.qt.canvas import Canvas, GpuCanvas, SoftwareCanvas
+from controlroom.window.qt.graphics import RenderSettings
+from controlroom.window.qt.pacer import FramePacer
+from controlroom.window.scene.camera import SceneCamera
 from controlroom.window.scene.model import Buffers
 
 CLICK_PX = 4
 """Maximum pointer movement between press and release that still counts as a click."""
 
-MakeFrame = Callable[[int, int], Eye]
+MakeFrame = Callable[[int, int], SceneCamera]
 """Callback that writes the next frame into the buffers for a view size, and returns the camera."""
 
 
@@ -39,16 +39,16 @@ class SceneView(QWidget):
     drawn = Signal()
 
     def __init__(
-        self, parent: QWidget, buffers: Buffers, make_frame: MakeFrame, drawing: Drawing
+        self, parent: QWidget, buffers: Buffers, make_frame: MakeFrame, drawing: RenderSettings
     ) -> None:
         super().__init__(parent)
         self._make_frame = make_frame
-        made = (PaintedCanvas if drawing.painted else CardCanvas)(self, buffers, drawing)
+        made = (SoftwareCanvas if drawing.painted else GpuCanvas)(self, buffers, drawing)
         made.setAttribute(Qt.WidgetAttribute.WA_TransparentForMouseEvents)
         made.setFocusPolicy(Qt.FocusPolicy.NoFocus)
         self._widget: QWidget = made
         self.canvas: Canvas = made
-        self.pacer = Pacer(self, self.canvas.shown, self._draw)
+        self.pacer = FramePacer(self, self.canvas.shown, self._draw)
         self._pressed: QPointF | None = None
         self._dragged: QPointF | None = None
         self.setMouseTracking(True)

@@ -9,30 +9,30 @@ from PySide6.QtCore import QPointF, Qt
 from PySide6.QtGui import QCloseEvent, QGuiApplication, QKeySequence, QResizeEvent, QShortcut
 from PySide6.QtWidgets import QLineEdit, QMainWindow, QWidget
 
-from controlroom.shared.command_signing import Hand
-from controlroom.shared.recording_player import PlaceLike
+from controlroom.shared.command_signing import OperatorCommandSigner
+from controlroom.shared.recording_player import StreamSource
 from controlroom.window.actions import ACTIONS, GROUPS
-from controlroom.window.cards import words_of
-from controlroom.window.frame_tasks import Chores
-from controlroom.window.qt.command_sender import Commanding
-from controlroom.window.qt.deploy_dialogs import Deploying
-from controlroom.window.qt.dialogs import Box, KeyHelp
+from controlroom.window.cards import card_text
+from controlroom.window.frame_tasks import FrameTaskScheduler
+from controlroom.window.qt.command_sender import WindowCommandSender
+from controlroom.window.qt.deploy_dialogs import DeployDialogs
+from controlroom.window.qt.dialogs import KeyHelp, OverlayDialog
 from controlroom.window.qt.drawer import Drawer
-from controlroom.window.qt.drill_dialogs import Rehearsing
+from controlroom.window.qt.drill_dialogs import DrillDialogs
 from controlroom.window.qt.feed import Feed
-from controlroom.window.qt.graphics import Drawing
+from controlroom.window.qt.graphics import RenderSettings
 from controlroom.window.qt.notes import Toast
 from controlroom.window.qt.overlay import LabelLayer
 from controlroom.window.qt.panels import Panels
 from controlroom.window.qt.style import SHEET
 from controlroom.window.qt.transport_bar import TransportBar
 from controlroom.window.qt.view import SceneView
-from controlroom.window.scene.camera import Eye
+from controlroom.window.scene.camera import SceneCamera
 from controlroom.window.scene.labels import labels
-from controlroom.window.scene.picking import Picked, pick
+from controlroom.window.scene.picking import PickedObject, pick
 from controlroom.window.session import Session
 from engine.stream.deploy_commands import DeployVerb
-from engine.stream.wire import Command
+from engine.stream.wire import SignedCommand
 
 STEP_RAD_PX = 40
 
@@ -52,10 +52,10 @@ class ControlRoomWindow(QMainWindow):
     def __init__(
         self,
         session: Session,
-        place: PlaceLike,
+        place: StreamSource,
         feed: Feed | None = None,
         *,
-        drawing: Drawing,
+        drawing: RenderSettings,
         keys: Mapping[str, str] | None = None,
         zone: tzinfo | None = None,
         clock_s: Callable[[], float] = time.monotonic,
@@ -66,7 +66,7 @@ class ControlRoomWindow(QMainWindow):
         self.session = session
         self._feed = feed
         self._clock_s = clock_s
-        self._chores = Chores()
+        self._chores = FrameTaskScheduler()
         self._closed = False
         own = {action.id: (keys or {}).get(action.id, action.keys) for action in ACTIONS}
         first = {name: found.split(" ")[0] for name, found in own.items()}
@@ -81,9 +81,9 @@ class ControlRoomWindow(QMainWindow):
         self.search = QLineEdit(self.ground)
         self.search.setPlaceholderText("find an agent, a service or a link")
         self.search.hide()
-        self.box: Box | None = None
-        hand = Hand(place, lambda: time.time_ns() // 1_000_000)
-        self.commanding = Commanding(self.ground, session, hand, self._send, self._say)
+        self.box: OverlayDialog | None = None
+        hand = OperatorCommandSigner(place, lambda: time.time_ns() // 1_000_000)
+        self.commanding = WindowCommandSender(self.ground, session, hand, self._send, self._say)
         self._shortcuts = self._bind(own)
         self._own = own
         self._connect()
@@ -134,7 +134,7 @@ class ControlRoomWindow(QMainWindow):
 
     # --- per-frame work ---------------------------------------------------------------------------
 
-    def _make_frame(self, width: int, height: int) -> Eye:
+    def _make_frame(self, width: int, height: int) -> SceneCamera:
         now_s = self._clock_s()
         if self._feed is not None:
             self.session.take(*self._feed.take(), now_s)
@@ -199,7 +199,7 @@ class ControlRoomWindow(QMainWindow):
             deed()
         self.refresh()
 
-    def _over(self, box: Box) -> None:
+    def _over(self, box: OverlayDialog) -> None:
         """Make ``box`` the active dialog, and disable the shortcuts until it closes."""
         if self.box is not None:
             self.box.leave()
@@ -208,7 +208,7 @@ class ControlRoomWindow(QMainWindow):
             shortcut.setEnabled(False)
         box.closed.connect(lambda: self._left(box))
 
-    def _left(self, box: Box) -> None:
+    def _left(self, box: OverlayDialog) -> None:
         if self.box is not box:
             return
         self.box = None
@@ -279,7 +279,7 @@ class ControlRoomWindow(QMainWindow):
     def _visit(self, thing: str) -> None:
         place = self.session.place_of(thing)
         if place is not None:
-            self.session.visit(Picked(thing, place), self._clock_s())
+            self.session.visit(PickedObject(thing, place), self._clock_s())
             self._open_drawer(wanted=True)
 
     def _visit_first(self) -> None:
@@ -321,7 +321,7 @@ class ControlRoomWindow(QMainWindow):
 
     # --- mouse input ------------------------------------------------------------------------------
 
-    def _under(self, at: QPointF) -> Picked | None:
+    def _under(self, at: QPointF) -> PickedObject | None:
         frame = self.session.last_frame
         if frame is None:
             return None
@@ -365,7 +365,7 @@ class ControlRoomWindow(QMainWindow):
         self.panels.legend_wanted = not self.panels.legend_wanted
 
     def _do_drill(self) -> None:
-        Rehearsing(self.commanding, self.ground, self.session.store).offer()
+        DrillDialogs(self.commanding, self.ground, self.session.store).offer()
 
     def _do_presentation(self) -> None:
         self.present(on=not self.panels.presenting)
@@ -400,7 +400,7 @@ class ControlRoomWindow(QMainWindow):
 
     def _do_copy(self) -> None:
         card = self.panels.drawer.card
-        words = words_of(card) if card is not None else ""
+        words = card_text(card) if card is not None else ""
         if words:
             QGuiApplication.clipboard().setText(words)
             self._say("copied", True)
@@ -428,9 +428,9 @@ class ControlRoomWindow(QMainWindow):
         self.toast.say(words, good=good)
 
     def _deploy(self, environment: str, verb: str) -> None:
-        hand = Deploying(self.commanding, self.ground, self.session.store)
+        hand = DeployDialogs(self.commanding, self.ground, self.session.store)
         hand.order(environment, DeployVerb(verb))
 
-    def _send(self, command: Command) -> None:
+    def _send(self, command: SignedCommand) -> None:
         if self._feed is not None:
             self._feed.send(command)

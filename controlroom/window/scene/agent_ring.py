@@ -10,7 +10,7 @@ from typing import NamedTuple
 import numpy as np
 
 from controlroom.window.scene.buffers import Bytes, Floats, Numbers
-from controlroom.window.scene.palette import ROLES, STRANGER
+from controlroom.window.scene.palette import ROLES, UNKNOWN_ROLE
 
 HEIGHT = 3.5
 """Height of the ring of agents above the centre of the scene."""
@@ -19,14 +19,14 @@ OUTSIDE = 1.22
 """Distance of a quarantined agent from the centre, as a multiple of its seat's radius."""
 RAISED = 1.1
 """Height of a quarantined agent above its seat."""
-ONE_BY_ONE = 16
+MAX_INDIVIDUAL_AGENTS = 16
 """Maximum number of agents that each get their own gauge. Larger swarms are summarized by role."""
 TIER = 24
 """Maximum number of agents of one role in one tier of the ring."""
 TIER_STEP = 0.82
 TIER_RISE = 0.42
 _ROLE_ORDER = tuple(ROLES)
-_FORGET = 64
+_MAX_VIEWS = 64
 
 
 class Seats(NamedTuple):
@@ -51,7 +51,7 @@ class Seats(NamedTuple):
     @property
     def one_by_one(self) -> bool:
         """Whether each agent has its own gauge and label."""
-        return len(self.ids) <= ONE_BY_ONE
+        return len(self.ids) <= MAX_INDIVIDUAL_AGENTS
 
 
 def _role_place(role: str) -> int:
@@ -71,7 +71,7 @@ def seats(agents: Sequence[tuple[str, str]]) -> Seats:
     place = np.zeros(n, np.int64)
     place[order] = np.arange(n)
     angle, radius, rise = _places(n, place, groups)
-    looks = [ROLES.get(role, STRANGER) for role in roles]
+    looks = [ROLES.get(role, UNKNOWN_ROLE) for role in roles]
     return Seats(
         ids, roles, place, angle, radius, rise, _size(n),
         np.array([look.colour for look in looks], np.uint8).reshape(-1, 3),
@@ -104,7 +104,7 @@ def _places(
     return angle, radius, rise
 
 
-class Turns:
+class RingAnimation:
     """History of view changes and quarantines, from which the ring's animation is computed."""
 
     TURN_S = 1.6
@@ -127,7 +127,7 @@ class Turns:
             self._views[at] = (t_s, primary)
         else:
             self._views.insert(at, (t_s, primary))
-            del self._views[:-_FORGET]
+            del self._views[:-_MAX_VIEWS]
 
     def turn(self, plan: Seats, t_s: float, *, still: bool) -> float:
         """Return the ring's rotation in radians at ``t_s``.
@@ -170,7 +170,7 @@ def smooth(u: float) -> float:
     return u * u * (3 - 2 * u)
 
 
-def places(plan: Seats, turn: float, outside: Floats) -> Floats:
+def agent_positions(plan: Seats, turn: float, outside: Floats) -> Floats:
     """Return the positions of all agents, with shape ``(n, 3)``.
 
     Args:

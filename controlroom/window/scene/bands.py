@@ -4,7 +4,7 @@ from itertools import pairwise
 
 import numpy as np
 
-from controlroom.window.scene.buffers import Arcs, Floats, Ribbons
+from controlroom.window.scene.buffers import Arcs, Floats, RibbonBuffer
 from controlroom.window.scene.palette import Colour
 
 TURN = 2 * np.pi
@@ -12,7 +12,7 @@ TOP = np.pi / 2
 GAP = 0.07
 """Gap between two segments of a gauge, as a fraction of one segment."""
 _COLUMNS = 12
-Table = Floats
+ArcTable = Floats
 """A cached array of arcs, one per row."""
 _Row = tuple[float, float, float, float, float, float, float, int, int, int, float, bool]
 
@@ -22,7 +22,7 @@ class Bands:
 
     def __init__(self) -> None:
         self._rows: list[_Row] = []
-        self._kept: list[Table] = []
+        self._kept: list[ArcTable] = []
 
     def arc(
         self,
@@ -121,17 +121,17 @@ class Bands:
         for begin, end in pairwise(ends.tolist()):
             self.arc(centre, radius, (begin, end), colour, opacity, facing=True)
 
-    def keep(self) -> Table:
+    def keep(self) -> ArcTable:
         """Return the collected arcs as a table for reuse in later frames, and clear them."""
         table = np.array(self._rows, np.float32).reshape(-1, _COLUMNS)
         self._rows.clear()
         return table
 
-    def add(self, table: Table) -> None:
+    def add(self, table: ArcTable) -> None:
         """Add arcs that ``keep`` returned in an earlier frame."""
         self._kept.append(table)
 
-    def draw(self, ribbons: Ribbons, right: Floats, up: Floats) -> None:
+    def draw(self, ribbons: RibbonBuffer, right: Floats, up: Floats) -> None:
         """Write all collected arcs to ``ribbons``, and clear them."""
         table = np.concatenate([*self._kept, self.keep()])
         self._kept.clear()

@@ -17,7 +17,7 @@ Column = NDArray[Any]
 """One column of a table whose columns have different dtypes."""
 
 
-class Points:
+class PointBuffer:
     """Buffer of splats or glyphs, each with a position, colour, size, shape and direction."""
 
     def __init__(self, capacity: int) -> None:
@@ -86,7 +86,7 @@ class Arcs(NamedTuple):
     """Whether each arc faces the camera. The other arcs are horizontal."""
 
 
-class Ribbons:
+class RibbonBuffer:
     """Buffer of flat bands, each divided into ``PARTS`` quads and with its own vertices."""
 
     PARTS = 12
@@ -150,7 +150,7 @@ class Ribbons:
         self.colours[self.count * each : max(self._last, self.count) * each] = 0
 
 
-class Lines:
+class CurveBuffer:
     """Buffer of curves with ``POINTS`` points each."""
 
     POINTS = 24
@@ -192,7 +192,7 @@ class Lines:
 
 
 def rgba(colour: tuple[int, int, int], opacity: float) -> Bytes:
-    """Combine a colour and an opacity from 0 to 1 into one row for ``Points.colours``."""
+    """Combine a colour and an opacity from 0 to 1 into one row for ``PointBuffer.colours``."""
     return np.array([*colour, round(255 * min(1.0, max(0.0, opacity)))], np.uint8)
 
 

@@ -11,7 +11,7 @@ ANGLE_DEG = 32.0
 """Vertical field of view in degrees."""
 
 
-class Eye(NamedTuple):
+class SceneCamera(NamedTuple):
     """A camera's position, orientation, projection matrix and image size."""
 
     place: Floats
@@ -46,12 +46,12 @@ class Eye(NamedTuple):
         return pixels
 
 
-def look(
+def camera_looking_at(
     place: tuple[float, float, float],
     goal: tuple[float, float, float],
     width: int,
     height: int,
-) -> Eye:
+) -> SceneCamera:
     """Return a camera at ``place`` that looks at ``goal``, with the Z axis pointing up."""
     where, towards = np.array(place, float), np.array(goal, float)
     # The cross product is written out, because numpy's costs more than the rest of this function.
@@ -69,7 +69,7 @@ def look(
     projection[2, 2] = (far + near) / (near - far)
     projection[2, 3] = 2 * far * near / (near - far)
     projection[3, 2] = -1.0
-    return Eye(where, towards, right, up, projection @ view, width, height)
+    return SceneCamera(where, towards, right, up, projection @ view, width, height)
 
 
 def _unit(x: float, y: float, z: float) -> tuple[float, float, float]:
@@ -77,7 +77,9 @@ def _unit(x: float, y: float, z: float) -> tuple[float, float, float]:
     return x / length, y / length, z / length
 
 
-def overview(width: int, height: int, reach: float = 5.2) -> Eye:
+def overview(width: int, height: int, reach: float = 5.2) -> SceneCamera:
     """Return a camera that shows the whole scene. ``reach`` is the radius of the ring of agents."""
     away = max(1.0, reach / 6.2) * max(1.0, 1.62 / (width / height))
-    return look((1.0 * away, -19.6 * away, 12.6 * away), (-0.4, -0.2, 0.6), width, height)
+    return camera_looking_at(
+        (1.0 * away, -19.6 * away, 12.6 * away), (-0.4, -0.2, 0.6), width, height
+    )

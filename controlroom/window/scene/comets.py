@@ -8,9 +8,16 @@ from typing import NamedTuple
 
 import numpy as np
 
-from controlroom.window.scene.buffers import Bytes, Floats, Mask, Points, shaded
-from controlroom.window.scene.messages import FALLS_S, Fate, Rows, opacity
-from controlroom.window.scene.palette import BAD, DIM, KIND_LOOKS, KIND_NAMES, TWIN, WARN
+from controlroom.window.scene.buffers import Bytes, Floats, Mask, PointBuffer, shaded
+from controlroom.window.scene.messages import FALLS_S, MessageFate, MessageRows, opacity
+from controlroom.window.scene.palette import (
+    BAD,
+    CONFLICT_COLOUR,
+    DIM,
+    KIND_NAMES,
+    KIND_STYLES,
+    WARN,
+)
 
 MAX_HEADS = 1_200
 """Maximum number of comets with a 3D head. With more, each comet is drawn as a single splat."""
@@ -28,16 +35,16 @@ LATE_MS = 250.0
 STILL_AT = 0.62
 """Fraction of the flight path at which a comet is held in reduced-motion mode."""
 FLASH = 0.34
-CROWD = 60
+MAX_FULL_BRIGHTNESS_COMETS = 60
 """Number of simultaneous comets up to which they are drawn at full brightness."""
-FAINTEST = 0.16
+MIN_BRIGHTNESS = 0.16
 CROSS = 6
 """Index of the head shape of a rejected message."""
-SECOND_TALE = 3
+CONFLICT_SHAPE = 3
 """Index of the head shape (a cube) of the second of two conflicting messages from one agent."""
 
-_COLOURS: Bytes = np.array([look.colour for look in KIND_LOOKS], np.uint8)
-_SHAPES: Bytes = np.array([look.shape for look in KIND_LOOKS], np.uint8)
+_COLOURS: Bytes = np.array([look.colour for look in KIND_STYLES], np.uint8)
+_SHAPES: Bytes = np.array([look.shape for look in KIND_STYLES], np.uint8)
 _SIZES = {
     "pre-prepare": 0.17,
     "prepare": 0.13,
@@ -51,14 +58,14 @@ _HEADS: Floats = np.array([_SIZES.get(name, 0.06) for name in KIND_NAMES], np.fl
 _BENDS = {"prepare": 0.075, "commit": -0.075, "view-change": 0.11, "pre-prepare": 0.0}
 _LANES: Floats = np.array([_BENDS.get(name, 0.03) for name in KIND_NAMES], np.float32)
 """Sideways bend of the path by message kind, as a fraction of its length, to separate the phases."""
-_TWIN_LANES: Floats = np.array([0.0, 0.17, -0.17], np.float32)
+_CONFLICT_LANES: Floats = np.array([0.0, 0.17, -0.17], np.float32)
 """Extra sideways bend that sends a Byzantine agent's two conflicting messages to opposite sides."""
 _REACH: Floats = np.array([1.0, BOUNCE, LOST], np.float32)
-"""Fraction of the flight path that a message travels, indexed by ``Fate``."""
+"""Fraction of the flight path that a message travels, indexed by ``MessageFate``."""
 _STATUS = KIND_NAMES.index("status")
 
 
-class Ways(NamedTuple):
+class FlightPaths(NamedTuple):
     """Quadratic Bézier curves from senders to receivers. Each field has shape ``(m, 3)``."""
 
     start: Floats
@@ -79,25 +86,25 @@ class Ways(NamedTuple):
         return found
 
 
-def ways(rows: Rows, at: Floats) -> Ways:
+def flight_paths(rows: MessageRows, at: Floats) -> FlightPaths:
     """Return the flight paths of the messages ``rows``, given the agents' positions ``at``."""
     start, stop = at[rows.sender], at[rows.receiver]
     way = stop - start
     length = np.sqrt(np.einsum("ij,ij->i", way, way))
-    lane = _LANES[rows.kind] + _TWIN_LANES[rows.twin]
+    lane = _LANES[rows.kind] + _CONFLICT_LANES[rows.twin]
     middle = (start + stop) * np.float32(0.5)
     middle[:, 0] -= lane * way[:, 1]
     middle[:, 1] += lane * way[:, 0]
     middle[:, 2] += np.float32(0.12) * length + np.float32(0.25)
-    return Ways(start, middle, stop)
+    return FlightPaths(start, middle, stop)
 
 
 def draw(
-    rows: Rows,
+    rows: MessageRows,
     at: Floats,
     t_s: float,
-    splats: Points,
-    heads: Points,
+    splats: PointBuffer,
+    heads: PointBuffer,
     *,
     still: bool,
     scale: float = 1.0,
@@ -106,7 +113,7 @@ def draw(
     """Draw the messages in flight at ``t_s`` and return their head positions, shape ``(m, 3)``.
 
     Args:
-        rows: The result of ``Messages.under_way``.
+        rows: The result of ``MessageTable.under_way``.
         at: The agents' positions, shape ``(n, 3)``.
         t_s: The render time.
         splats: Output buffer for tails, halos and flashes.
@@ -118,11 +125,11 @@ def draw(
     count = len(rows.number)
     if not count:
         return np.zeros((0, 3), np.float32)
-    path = ways(rows, at)
-    u = _way(rows, t_s, still=still)
+    path = flight_paths(rows, at)
+    u = _progress(rows, t_s, still=still)
     seen = opacity(rows, t_s) if dim is None else opacity(rows, t_s) * dim
     colours = _colours(rows)
-    refused = rows.fate != Fate.TAKEN
+    refused = rows.fate != MessageFate.TAKEN
     place = path.at(u)
     if not still:
         after = np.clip((t_s - rows.arrive_s) / FALLS_S, 0.0, 1.0)
@@ -130,7 +137,7 @@ def draw(
     sizes = np.float32(scale) * _HEADS[rows.kind]
     length = next(k for most, k in TAILS if count <= most)
     # Blending is additive, so dim each comet in a burst to avoid saturating to white.
-    crowd = min(1.0, max(FAINTEST, (CROWD / count) ** 0.6))
+    crowd = min(1.0, max(MIN_BRIGHTNESS, (MAX_FULL_BRIGHTNESS_COMETS / count) ** 0.6))
     _tails(rows, path, u, place, seen * crowd, colours, sizes, splats, length, still=still)
     arrived = (t_s >= rows.arrive_s) & ~refused
     if count <= MAX_HEADS:
@@ -141,7 +148,7 @@ def draw(
     return place
 
 
-def _way(rows: Rows, t_s: float, *, still: bool) -> Floats:
+def _progress(rows: MessageRows, t_s: float, *, still: bool) -> Floats:
     """Return the fraction of its flight path that each message has travelled."""
     if still:
         return np.minimum(STILL_AT, _REACH[rows.fate])
@@ -151,36 +158,36 @@ def _way(rows: Rows, t_s: float, *, still: bool) -> Floats:
     return eased * _REACH[rows.fate]
 
 
-def _colours(rows: Rows) -> Bytes:
+def _colours(rows: MessageRows) -> Bytes:
     colours = _COLOURS[rows.kind]
     if rows.twin.any():
         colours[rows.twin == 1] = BAD
-        colours[rows.twin == 2] = TWIN
+        colours[rows.twin == 2] = CONFLICT_COLOUR
     if rows.fate.any():
-        colours[rows.fate == Fate.REFUSED] = BAD
-        colours[rows.fate == Fate.MISSING] = DIM
+        colours[rows.fate == MessageFate.REFUSED] = BAD
+        colours[rows.fate == MessageFate.MISSING] = DIM
     return colours
 
 
 def _bodies(
-    rows: Rows, chosen: Mask, place: Floats, ahead: Floats, t_s: float,
-    looks: tuple[Bytes, Floats, Floats], heads: Points,
+    rows: MessageRows, chosen: Mask, place: Floats, ahead: Floats, t_s: float,
+    looks: tuple[Bytes, Floats, Floats], heads: PointBuffer,
 ) -> None:  # fmt: skip
     colours, sizes, seen = looks
     some = np.flatnonzero(chosen)
-    thrown = (rows.fate[some] != Fate.TAKEN) & (t_s >= rows.arrive_s[some])
-    shapes = np.where(rows.twin[some] == 2, SECOND_TALE, _SHAPES[rows.kind[some]])
+    thrown = (rows.fate[some] != MessageFate.TAKEN) & (t_s >= rows.arrive_s[some])
+    shapes = np.where(rows.twin[some] == 2, CONFLICT_SHAPE, _SHAPES[rows.kind[some]])
     shapes = np.where(thrown, CROSS, shapes).astype(np.uint8)
     size = sizes[some] * np.sqrt(seen[some])
     size *= np.minimum(2.0, 1.0 + 0.25 * np.log2(np.maximum(rows.records[some], 1)))
     size *= np.where(rows.twin[some] > 0, 1.6, 1.0)
-    size *= np.where(rows.fate[some] == Fate.MISSING, 1.25, 1.0)
+    size *= np.where(rows.fate[some] == MessageFate.MISSING, 1.25, 1.0)
     heads.put(place[some], shaded(colours[some], np.ones(len(some))), size, shapes, ahead[some])
 
 
 def _tails(
-    rows: Rows, path: Ways, u: Floats, place: Floats, seen: Floats, colours: Bytes, sizes: Floats,
-    splats: Points, length: int, *, still: bool,
+    rows: MessageRows, path: FlightPaths, u: Floats, place: Floats, seen: Floats, colours: Bytes, sizes: Floats,
+    splats: PointBuffer, length: int, *, still: bool,
 ) -> None:  # fmt: skip
     """Draw a halo around each head and a tail of splats behind it."""
     quiet = np.where(rows.kind == _STATUS, 0.45, 1.0) * seen
@@ -197,16 +204,20 @@ def _tails(
     splats.put(behind.reshape(-1, 3), shaded(tinted, opacities.ravel()), wide.ravel())
 
 
-def _late(rows: Rows, arrived: Mask, place: Floats, sizes: Floats, splats: Points) -> None:
+def _late(
+    rows: MessageRows, arrived: Mask, place: Floats, sizes: Floats, splats: PointBuffer
+) -> None:
     """Draw a warning glow around late messages."""
-    chosen = np.flatnonzero((rows.flight_ms >= LATE_MS) & ~arrived & (rows.fate == Fate.TAKEN))
+    chosen = np.flatnonzero(
+        (rows.flight_ms >= LATE_MS) & ~arrived & (rows.fate == MessageFate.TAKEN)
+    )
     if len(chosen):
         hue = np.tile(np.array(WARN, np.uint8), (len(chosen), 1))
         splats.put(place[chosen], shaded(hue, np.full(len(chosen), 0.5)), 2.6 * sizes[chosen])
 
 
 def _flashes(
-    rows: Rows, at: Floats, arrived: Mask, seen: Floats, colours: Bytes, splats: Points,
+    rows: MessageRows, at: Floats, arrived: Mask, seen: Floats, colours: Bytes, splats: PointBuffer,
     scale: float,
 ) -> None:  # fmt: skip
     """Flash the receiver of each accepted message in the message's colour."""

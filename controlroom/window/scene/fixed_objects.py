@@ -6,12 +6,20 @@ from typing import NamedTuple
 import numpy as np
 
 from controlroom.window.scene.agent_ring import HEIGHT, Seats
-from controlroom.window.scene.bands import Bands, Table
-from controlroom.window.scene.buffers import Bytes, Floats, Lines, Points, lifted, rgba, shaded
+from controlroom.window.scene.bands import ArcTable, Bands
+from controlroom.window.scene.buffers import (
+    Bytes,
+    CurveBuffer,
+    Floats,
+    PointBuffer,
+    lifted,
+    rgba,
+    shaded,
+)
 from controlroom.window.scene.comets import CROSS
-from controlroom.window.scene.fleet import Ground
+from controlroom.window.scene.fleet import FleetLayout
 from controlroom.window.scene.incident import ACTUATOR
-from controlroom.window.scene.incident_timing import Episode
+from controlroom.window.scene.incident_timing import IncidentTiming
 from controlroom.window.scene.kept import drill as drill
 from controlroom.window.scene.palette import (
     BAD,
@@ -24,45 +32,50 @@ from controlroom.window.scene.palette import (
     OK,
     Colour,
 )
-from controlroom.window.scene.votes import Tally
+from controlroom.window.scene.votes import RoundTally
 from engine.stream.state import AgentRow, Health, ServiceRow
 
 GAUGES = ((0.84, 0.94), (1.0, 1.18))
 """Inner and outer radii of the prepare and commit gauges, for an agent of radius ``GAUGE_BODY``."""
 GAUGE_BODY = 0.5
-FEW = 14
+MAX_FULL_GLOW_AGENTS = 14
 """Number of agents up to which their halos are drawn at full brightness."""
-SERVICE_TALL = 0.42
+SERVICE_HEIGHT = 0.42
 """Height of a service's mesh as a multiple of its radius (see ``shapes``)."""
 SPIKE, BIPYRAMID = 8, 9
 """Indexes into ``shapes.heads``."""
-Dim = Callable[[str], float]
+OpacityLookup = Callable[[str], float]
 """Callback that returns an object's opacity factor by ID: 1, or less if others are in focus."""
 
 
-class Kept(NamedTuple):
+class AgentDecorations(NamedTuple):
     """The agents' halos, markers and rings, cached for reuse across frames."""
 
     halos: tuple[Floats, Bytes, Floats]
     """Positions, colours and sizes of the halo splats."""
     heads: tuple[Floats, Bytes, Floats, Bytes]
     """Positions, colours, sizes and shapes of the markers above the agents."""
-    bands: Table
+    bands: ArcTable
 
 
 def agents(
-    plan: Seats, at: Floats, rows: Mapping[str, AgentRow], outside: Floats, bodies: Points, dim: Dim
-) -> Kept:
+    plan: Seats,
+    at: Floats,
+    rows: Mapping[str, AgentRow],
+    outside: Floats,
+    bodies: PointBuffer,
+    dim: OpacityLookup,
+) -> AgentDecorations:
     """Draw each agent with its role's shape and a halo, plus a crown if primary or a cross if down."""
     n = len(plan.ids)
-    bands, worn = Bands(), Points(512)
+    bands, worn = Bands(), PointBuffer(512)
     shown = np.array([dim(f"agent:{agent}") for agent in plan.ids])
     colours = plan.colours.astype(float)
     for i, agent in enumerate(plan.ids):
         row = rows.get(agent)
         if outside[i] > 0:
             colours[i] += (np.array(BAD) - colours[i]) * outside[i]
-            _cast_out(at[i], plan.size, bands, worn)
+            _quarantine_marker(at[i], plan.size, bands, worn)
         elif row is not None and row.health is Health.BROKEN:
             colours[i] *= 0.3
             worn.put(lifted(at[i], 1.7 * plan.size), rgba(BAD, 1.0)[None], 0.2, CROSS)
@@ -71,14 +84,14 @@ def agents(
     tint = (colours * (0.25 + 0.75 * shown[:, None])).astype(np.uint8)
     bodies.put(at, shaded(tint, np.ones(n)), plan.size, plan.shapes)
     # Blending is additive, so dim the halos when many agents are close together.
-    glow = 0.16 * min(1.0, max(0.1, FEW / max(1, n)))
+    glow = 0.16 * min(1.0, max(0.1, MAX_FULL_GLOW_AGENTS / max(1, n)))
     halos = (at, shaded(tint, glow * shown), np.full(n, 1.55 * plan.size))
     some = slice(worn.count)
     wear = (worn.places[some], worn.colours[some], worn.sizes[some], worn.shapes[some])
-    return Kept(halos, wear, bands.keep())
+    return AgentDecorations(halos, wear, bands.keep())
 
 
-def _crown(at: Floats, size: float, bands: Bands, heads: Points) -> None:
+def _crown(at: Floats, size: float, bands: Bands, heads: PointBuffer) -> None:
     """Draw the primary's crown: a gold ring with spikes above the agent."""
     size = max(size, 0.3)
     middle = lifted(at, 1.45 * size)[0]
@@ -89,7 +102,7 @@ def _crown(at: Floats, size: float, bands: Bands, heads: Points) -> None:
     heads.put(middle + np.stack(around, axis=1), gold, 0.27 * size, SPIKE)
 
 
-def _cast_out(at: Floats, size: float, bands: Bands, heads: Points) -> None:
+def _quarantine_marker(at: Floats, size: float, bands: Bands, heads: PointBuffer) -> None:
     """Draw a dashed red ring around a quarantined agent, and a cross above it."""
     bands.ring(at, (1.75 * size, 1.95 * size), BAD, 0.95, facing=True, dashes=10)
     heads.put(lifted(at, 1.9 * size), rgba(BAD, 1.0)[None], 0.2, CROSS)
@@ -98,18 +111,18 @@ def _cast_out(at: Floats, size: float, bands: Bands, heads: Points) -> None:
 def gauges(
     plan: Seats,
     at: Floats,
-    tally: Tally | None,
+    tally: RoundTally | None,
     quorum: int,
     outside: Floats,
     bands: Bands,
-    dim: Dim,
+    dim: OpacityLookup,
 ) -> None:
     """Draw the votes that each replica has collected in the displayed round. A notch marks the quorum."""
     n = len(plan.ids)
     if not n or not quorum:
         return
     if not plan.one_by_one:
-        _shared(plan, tally, quorum, bands)
+        _shared_gauge(plan, tally, quorum, bands)
         return
     scale = plan.size / GAUGE_BODY
     for i, agent in enumerate(plan.ids):
@@ -131,7 +144,7 @@ def gauges(
             )  # fmt: skip
 
 
-def _shared(plan: Seats, tally: Tally | None, quorum: int, bands: Bands) -> None:
+def _shared_gauge(plan: Seats, tally: RoundTally | None, quorum: int, bands: Bands) -> None:
     """Draw central gauges for a large swarm, counting the agents with a prepare or commit quorum."""
     n = len(plan.ids)
     prepared = int((tally.prepares >= quorum).sum()) if tally else 0
@@ -147,8 +160,8 @@ def _shared(plan: Seats, tally: Tally | None, quorum: int, bands: Bands) -> None
 
 
 def services(
-    plan: Ground, rows: Mapping[str, ServiceRow], callers: set[str], bodies: Points, heads: Points,
-    bands: Bands, dim: Dim,
+    plan: FleetLayout, rows: Mapping[str, ServiceRow], callers: set[str], bodies: PointBuffer, heads: PointBuffer,
+    bands: Bands, dim: OpacityLookup,
 ) -> None:  # fmt: skip
     """Draw each service with a ring whose dash pattern and colour both show its health."""
     colours = np.empty((len(plan.names), 4), np.uint8)
@@ -156,7 +169,7 @@ def services(
         row = rows.get(name)
         health = row.health if row is not None else Health.UNKNOWN
         shown = dim(f"service:{name}")
-        hue = _SKIN if row is not None or name in callers else DIM
+        hue = _SERVICE_COLOUR if row is not None or name in callers else DIM
         hue = BAD if health is Health.BROKEN and row is not None else hue
         colours[i] = (*(int(part * (0.25 + 0.75 * shown)) for part in hue), 255)
         if row is None:
@@ -174,7 +187,7 @@ def services(
             dashes=dashes,
         )
         if health is Health.BROKEN:
-            top = lifted(plan.places[i], (SERVICE_TALL + 0.62) * plan.size)
+            top = lifted(plan.places[i], (SERVICE_HEIGHT + 0.62) * plan.size)
             heads.put(top, rgba(BAD, shown)[None], 0.26, CROSS)
     bodies.put(
         plan.places,
@@ -184,15 +197,15 @@ def services(
     )
 
 
-_SKIN = (62, 108, 184)
+_SERVICE_COLOUR = (62, 108, 184)
 
 
-def holds(it: Episode | None, t_s: float) -> bool:
+def holds_certificate(it: IncidentTiming | None, t_s: float) -> bool:
     """Check whether the actuator is shown holding a certificate at ``t_s``."""
     return it is not None and it.carried_s <= t_s < min(it.struck_s, it.closed_s)
 
 
-def actuator(holding: bool, heads: Points, splats: Points) -> None:
+def actuator(holding: bool, heads: PointBuffer, splats: PointBuffer) -> None:
     """Draw the actuator, in gold while it holds a certificate."""
     hue = GOLD if holding else _STEEL
     heads.put(ACTUATOR[None], rgba(hue, 1.0)[None], 0.36, BIPYRAMID, (1.0, 0.0, 0.0))
@@ -213,14 +226,14 @@ def actuator_rings(holding: bool, frozen: bool, bands: Bands) -> None:
 _STEEL = (150, 168, 200)
 
 
-def table(
-    plan: Seats, turn: float, outside: Floats, at: Floats, lines: Lines, bands: Bands
+def draw_ring(
+    plan: Seats, turn: float, outside: Floats, at: Floats, lines: CurveBuffer, bands: Bands
 ) -> None:
     """Draw the agents' ring, and a dashed line from each quarantined agent to its empty seat."""
     reach = float(plan.radius.min()) if len(plan.ids) else 0.0
     if not reach:
         return
-    points = Lines.POINTS
+    points = CurveBuffer.POINTS
     parts = np.linspace(0, 2 * np.pi, 8 * (points - 1) + 1)
     rows = np.arange(8)[:, None] * (points - 1) + np.arange(points)
     angles = parts[rows] + turn

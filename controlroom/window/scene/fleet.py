@@ -18,7 +18,7 @@ MAX_LINKS = 160
 _SWEEPS = 4
 
 
-class Ground(NamedTuple):
+class FleetLayout(NamedTuple):
     """The positions of the services and of the links between them."""
 
     names: tuple[str, ...]
@@ -35,7 +35,9 @@ class Ground(NamedTuple):
     folded_links: int
 
 
-def ground(services: Iterable[str], links: Iterable[tuple[str, str]], points: int) -> Ground:
+def lay_out_fleet(
+    services: Iterable[str], links: Iterable[tuple[str, str]], points: int
+) -> FleetLayout:
     """Lay out the services and their links. ``points`` is the number of points on each link's curve.
 
     Callers that are not services, such as customers, are placed too.
@@ -49,7 +51,7 @@ def ground(services: Iterable[str], links: Iterable[tuple[str, str]], points: in
     places = _places(names, shown, index)
     ends = np.array([(index[a], index[b]) for a, b in shown], np.int64).reshape(-1, 2)
     size = float(np.clip(3.0 / max(1.0, len(names)) ** 0.6, 0.24, 0.72))
-    return Ground(
+    return FleetLayout(
         names, places, size, shown, ends, _curves(places, ends, points), index,
         len(everyone) - len(names), len(calls) - len(shown),
     )  # fmt: skip

@@ -7,7 +7,7 @@ import numpy as np
 
 from controlroom.window.scene.agent_ring import HEIGHT, smooth
 from controlroom.window.scene.bands import Bands
-from controlroom.window.scene.buffers import Floats, Points, rgba, shaded
+from controlroom.window.scene.buffers import Floats, PointBuffer, rgba, shaded
 from controlroom.window.scene.incident_timing import (
     CARRY_S,
     DONE,
@@ -17,7 +17,7 @@ from controlroom.window.scene.incident_timing import (
     NEVER,
     NOT_DONE,
     STRIKE_S,
-    Episode,
+    IncidentTiming,
 )
 from controlroom.window.scene.palette import BAD, DIM, GOLD, INK, KINDS, OK, WARN, Colour
 
@@ -31,7 +31,7 @@ _BEAM = 56
 _WORD_KINDS = {"assessed": KINDS["commit"].colour}
 
 
-Find = Callable[[str], Floats | None]
+PositionLookup = Callable[[str], Floats | None]
 """Callback that returns the position of a named object, or None if it is not in the scene."""
 
 
@@ -39,13 +39,15 @@ class Brush(NamedTuple):
     """The output buffers and options for drawing an incident."""
 
     bands: Bands
-    splats: Points
-    heads: Points
+    splats: PointBuffer
+    heads: PointBuffer
     still: bool
     """Whether reduced-motion mode is on."""
 
 
-def draw(it: Episode, t_s: float, services: Find, agents: Find, brush: Brush) -> None:
+def draw(
+    it: IncidentTiming, t_s: float, services: PositionLookup, agents: PositionLookup, brush: Brush
+) -> None:
     """Draw all animations of the incident at ``t_s``.
 
     Args:
@@ -65,25 +67,25 @@ def draw(it: Episode, t_s: float, services: Find, agents: Find, brush: Brush) ->
         if at is not None and 0.0 <= t_s - word.at_s < PULSE_S:
             _pulse(at, (t_s - word.at_s) / PULSE_S, _WORD_KINDS.get(word.kind, INK), brush)
     if it.threshold and it.closed_s == NEVER and it.acted_s == NEVER:
-        _judgement(it, brush)
+        _vote_gauge(it, brush)
     _certificate(it, t_s, agents, brush)
     target = services(it.target)
     if target is not None and it.acted_s <= t_s and t_s < it.closed_s + FADE_S:
         _action(target, it, t_s, brush)
 
 
-def _strength(it: Episode, t_s: float) -> float:
+def _strength(it: IncidentTiming, t_s: float) -> float:
     """Return the beam's intensity, which rises when the incident opens and fades when it closes."""
     if t_s < it.opened_s:
         return 0.0
     return smooth((t_s - it.opened_s) / 0.8) * (1.0 - smooth((t_s - it.closed_s) / FADE_S))
 
 
-def _hue(it: Episode, t_s: float) -> Colour:
+def _hue(it: IncidentTiming, t_s: float) -> Colour:
     return OK if it.recovered and t_s >= it.closed_s else BAD
 
 
-def _beam(place: Floats, it: Episode, t_s: float, strength: float, brush: Brush) -> None:
+def _beam(place: Floats, it: IncidentTiming, t_s: float, strength: float, brush: Brush) -> None:
     """Draw a beam from the service up to the agents, wider at its base and rippling upwards."""
     u = np.linspace(0.0, 1.0, _BEAM)
     places = place + (CENTRE - place) * u[:, None]
@@ -96,7 +98,7 @@ def _beam(place: Floats, it: Episode, t_s: float, strength: float, brush: Brush)
 TWO_PI = 2 * np.pi
 
 
-def _shocks(place: Floats, it: Episode, t_s: float, strength: float, brush: Brush) -> None:
+def _shocks(place: Floats, it: IncidentTiming, t_s: float, strength: float, brush: Brush) -> None:
     """Draw rings that spread outwards on the floor from the failing service."""
     hue = _hue(it, t_s)
     floor = place - np.array((0.0, 0.0, 0.2))
@@ -114,7 +116,7 @@ def _pulse(at: Floats, u: float, colour: Colour, brush: Brush) -> None:
     brush.bands.ring(at, (radius, radius + 0.06), colour, 0.9 * (1 - u), facing=True)
 
 
-def _judgement(it: Episode, brush: Brush) -> None:
+def _vote_gauge(it: IncidentTiming, brush: Brush) -> None:
     """Draw the plan at the centre of the agents' ring, with a gauge of accept and reject votes."""
     brush.heads.put(CENTRE[None], rgba(INK, 0.95)[None], 0.2, CUBE)
     rest = max(0, it.members - it.accepts - it.rejects)
@@ -122,7 +124,7 @@ def _judgement(it: Episode, brush: Brush) -> None:
     brush.bands.gauge(CENTRE, (0.62, 0.8), it.members, parts, mark=it.threshold, ink=INK)
 
 
-def _certificate(it: Episode, t_s: float, agents: Find, brush: Brush) -> None:
+def _certificate(it: IncidentTiming, t_s: float, agents: PositionLookup, brush: Brush) -> None:
     """Draw the signatures flying in, and the certificate travelling to the actuator at quorum."""
     landed = 0
     for word in it.signatures:
@@ -131,7 +133,7 @@ def _certificate(it: Episode, t_s: float, agents: Find, brush: Brush) -> None:
         if u >= 1.0:
             landed += 1
         elif u >= 0.0 and at is not None:
-            _shard(at, u, brush)
+            _flying_signature(at, u, brush)
     signed = max(landed, it.quorum) if t_s >= it.sealed_s else landed
     if not signed or t_s >= it.acted_s + FALL_S or t_s >= it.closed_s:
         return
@@ -146,7 +148,7 @@ def _certificate(it: Episode, t_s: float, agents: Find, brush: Brush) -> None:
     brush.splats.put(place[None], rgba(GOLD, 0.32 if whole else 0.14)[None], 0.6)
 
 
-def _shard(at: Floats, u: float, brush: Brush) -> None:
+def _flying_signature(at: Floats, u: float, brush: Brush) -> None:
     eased = 0.55 if brush.still else smooth(u)
     back = np.maximum(eased - np.arange(10) * 0.025, 0.0)[:, None]
     way = at + (CENTRE - at) * back + np.array((0, 0, 0.7)) * (4 * back * (1 - back))
@@ -155,7 +157,7 @@ def _shard(at: Floats, u: float, brush: Brush) -> None:
     brush.heads.put(way[:1], rgba(GOLD, 1.0)[None], 0.17, PLATE)
 
 
-def _seal_place(it: Episode, t_s: float, brush: Brush) -> Floats:
+def _seal_place(it: IncidentTiming, t_s: float, brush: Brush) -> Floats:
     u = smooth((t_s - it.sealed_s) / CARRY_S)
     if brush.still:
         u = float(u >= 0.5)
@@ -163,7 +165,7 @@ def _seal_place(it: Episode, t_s: float, brush: Brush) -> Floats:
     return place
 
 
-def _action(target: Floats, it: Episode, t_s: float, brush: Brush) -> None:
+def _action(target: Floats, it: IncidentTiming, t_s: float, brush: Brush) -> None:
     """Draw the action flying from the actuator to its service, then its impact or its failure."""
     u = (t_s - it.acted_s) / FALL_S
     if u < 1.0:
@@ -185,7 +187,7 @@ def _action(target: Floats, it: Episode, t_s: float, brush: Brush) -> None:
         brush.splats.put(target[None], rgba(GOLD, 0.6 * (1 - after))[None], 0.9)
 
 
-def _failed(target: Floats, it: Episode, after: float, brush: Brush) -> None:
+def _failed(target: Floats, it: IncidentTiming, after: float, brush: Brush) -> None:
     """Draw an action shattering above its service, because it failed or its outcome is unknown."""
     hue = BAD if it.outcome == NOT_DONE else WARN
     above = target + np.array((0.0, 0.0, 0.9))

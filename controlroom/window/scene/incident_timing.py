@@ -6,8 +6,8 @@ live. An effect is always drawn after its cause, and never before it happened.
 
 from typing import NamedTuple
 
-from controlroom.shared.row_accessors import convicted as convicted
-from controlroom.shared.row_accessors import ordered_in, suspect_of, target_of
+from controlroom.shared.row_accessors import parse_operation, suspect_of, target_of
+from controlroom.shared.row_accessors import quarantined_agents as quarantined_agents
 from engine.stream.state import ScreenState
 
 FLY_S = 0.7
@@ -18,18 +18,18 @@ FALL_S = 0.6
 """Duration of an action's flight from the actuator to its service."""
 STRIKE_S = 1.6
 """How long the impact of an action on its service is shown."""
-JUDGED_S = 0.6
+MIN_PLAN_VISIBLE_S = 0.6
 """Minimum time for which a plan is shown before the first signature flies to it."""
 FADE_S = 3.0
 """Duration of the beam's fade-out after the incident is closed."""
-_TELLING = frozenset(
+_PULSE_KINDS = frozenset(
     {"opened", "corroborated", "diagnosed", "warned", "proposed", "assessed", "recovered", "worse"}
 )
 DONE, NOT_DONE, UNKNOWN = "done", "not-done", "unknown"
 """The values of ``engine.core.types.OutcomeKind`` as they appear in stream rows."""
 
 
-class Word(NamedTuple):
+class AgentStatementTime(NamedTuple):
     """The time, author and kind of one operation that an agent added to the log."""
 
     at_s: float
@@ -37,7 +37,7 @@ class Word(NamedTuple):
     kind: str
 
 
-class Episode(NamedTuple):
+class IncidentTiming(NamedTuple):
     """An incident's progress at one moment. Times are in seconds on the window's timeline."""
 
     key: str
@@ -49,13 +49,13 @@ class Episode(NamedTuple):
     closed_s: float
     """Time at which the incident was closed, or infinity while it is open."""
     recovered: bool
-    words: tuple[Word, ...]
+    words: tuple[AgentStatementTime, ...]
     members: int
     accepts: int
     rejects: int
     threshold: int
     quorum: int
-    signatures: tuple[Word, ...]
+    signatures: tuple[AgentStatementTime, ...]
     """The signatures on the latest decision, oldest first."""
     sealed_s: float
     """Time at which the certificate is shown as complete, or infinity if there is none yet."""
@@ -77,30 +77,30 @@ class Episode(NamedTuple):
 NEVER = float("inf")
 
 
-def episode(t_s: float, state: ScreenState) -> Episode | None:
+def compute_incident_timing(t_s: float, state: ScreenState) -> IncidentTiming | None:
     """Return the animation timing of the incident in ``state`` (received at ``t_s``), or None."""
     row, swarm = state.incident, state.swarm
     if row is None:
         return None
     shift = t_s - state.at_ms / 1000
     words = tuple(
-        Word(entry.at_ms / 1000 + shift, entry.who, entry.kind)
+        AgentStatementTime(entry.at_ms / 1000 + shift, entry.who, entry.kind)
         for entry in state.timeline
-        if entry.kind in _TELLING
+        if entry.kind in _PULSE_KINDS
     )
     times = {entry.kind: entry.at_ms / 1000 + shift for entry in state.timeline}
     decided_s = times.get("decided", -NEVER)
     certificate_s = times.get("certificate", NEVER) if row.certificate else NEVER
     if certificate_s < decided_s:
         certificate_s = NEVER
-    earliest_s = times.get("proposed", -NEVER) + JUDGED_S
+    earliest_s = times.get("proposed", -NEVER) + MIN_PLAN_VISIBLE_S
     signatures = _signatures(state, shift, decided_s, earliest_s) if decided_s > -NEVER else ()
     counted = signatures[: swarm.quorum] if swarm is not None else signatures
     last_s = max((word.at_s for word in counted), default=-NEVER)
     sealed_s = max(certificate_s, last_s + FLY_S)
     carried_s = sealed_s + CARRY_S
     acted_s = times.get("acted", NEVER)
-    return Episode(
+    return IncidentTiming(
         key=row.key,
         title=row.title,
         status=row.status,
@@ -125,17 +125,17 @@ def episode(t_s: float, state: ScreenState) -> Episode | None:
 
 def _signatures(
     state: ScreenState, shift: float, decided_s: float, earliest_s: float
-) -> tuple[Word, ...]:
+) -> tuple[AgentStatementTime, ...]:
     """Return the certificate's signers and signing times, from the ledger's latest batches."""
-    found: dict[str, Word] = {}
+    found: dict[str, AgentStatementTime] = {}
     for batch in state.ledger:
         at_s = batch.at_ms / 1000 + shift
         if at_s < decided_s:
             continue
         for operation in batch.operations:
-            who, kind = ordered_in(operation)
+            who, kind = parse_operation(operation)
             if kind == "certified":
-                found.setdefault(who, Word(max(at_s, earliest_s), who, kind))
+                found.setdefault(who, AgentStatementTime(max(at_s, earliest_s), who, kind))
     return tuple(found.values())
 
 

@@ -3,14 +3,14 @@
 import numpy as np
 
 from controlroom.window.scene.bands import Bands
-from controlroom.window.scene.fleet import Ground
+from controlroom.window.scene.fleet import FleetLayout
 from controlroom.window.scene.palette import WARN
 from engine.stream.state import ScreenState
 
 __all__ = ["drill"]
 
 
-def drill(plan: Ground, state: ScreenState, bands: Bands) -> str:
+def drill(plan: FleetLayout, state: ScreenState, bands: Bands) -> str:
     """Draw a dashed hazard ring around a running drill's target service, and return its name.
 
     The name is taken from the drill's text, and is empty if the text names no service.

@@ -6,10 +6,10 @@ from typing import NamedTuple, assert_never
 
 import numpy as np
 
-from controlroom.window.scene.camera import Eye
+from controlroom.window.scene.camera import SceneCamera
 from controlroom.window.scene.palette import DIM, Colour
 
-MOST = 60
+MAX_LABELS = 60
 """Maximum number of labels drawn at once. More would be unreadable."""
 EDGE_PX, GAP_PX = 8, 4
 URGENT = 3
@@ -19,11 +19,11 @@ Other objects may be covered if there is no free space.
 """
 BODY = 0.7
 """An object's radius as a fraction of its label's ``reach``."""
-Box = tuple[float, float, float, float]
+PixelRect = tuple[float, float, float, float]
 """Left, top, right, bottom, in pixels."""
 
 
-class Side(Enum):
+class LabelSide(Enum):
     """The position of a label relative to its anchor."""
 
     ABOVE = "above"
@@ -43,14 +43,14 @@ class Label(NamedTuple):
     colour: Colour
     priority: int
     """Placement priority. Lower values are placed first."""
-    sides: tuple[Side, ...]
+    sides: tuple[LabelSide, ...]
     """The allowed positions relative to the anchor, in order of preference."""
     sub_colour: Colour = DIM
     reach: float = 0.0
     """Distance between the anchor and the label, in scene units."""
 
 
-class Placed(NamedTuple):
+class PlacedLabel(NamedTuple):
     """A label with the pixel position of its top centre."""
 
     label: Label
@@ -63,9 +63,9 @@ Measure = Callable[[Label], tuple[float, float]]
 """Callback that returns a label's width and height in pixels."""
 
 
-def placed(
-    wanted: Iterable[Label], eye: Eye, measure: Measure, avoid: Iterable[Box] = ()
-) -> list[Placed]:
+def place_labels(
+    wanted: Iterable[Label], eye: SceneCamera, measure: Measure, avoid: Iterable[PixelRect] = ()
+) -> list[PlacedLabel]:
     """Position the labels in order of importance, and omit those that do not fit.
 
     Args:
@@ -74,7 +74,7 @@ def placed(
         measure: Returns a label's size.
         avoid: Pixel rectangles that are covered by something else.
     """
-    chosen: list[Placed] = []
+    chosen: list[PlacedLabel] = []
     everything = list(wanted)
     if not everything:
         return []
@@ -82,7 +82,7 @@ def placed(
     taken = list(hidden)
     at, depth = eye.project(np.array([label.anchor for label in everything]))
     scale = eye.scale(depth)
-    bodies: list[Box] = []
+    bodies: list[PixelRect] = []
     for label, point, far, pixels in zip(
         everything, at.tolist(), depth.tolist(), scale.tolist(), strict=True
     ):
@@ -107,20 +107,20 @@ def placed(
             continue
         taken.append(box)
         opacity = min(1.0, max(0.8, 1.6 - far / 48))
-        chosen.append(Placed(label, (box[0] + box[2]) / 2, box[1], opacity))
-        if len(chosen) == MOST:
+        chosen.append(PlacedLabel(label, (box[0] + box[2]) / 2, box[1], opacity))
+        if len(chosen) == MAX_LABELS:
             break
     return chosen
 
 
 def _boxes(
     label: Label, at: list[float], reach: float, size: tuple[float, float], width: int
-) -> list[Box]:
+) -> list[PixelRect]:
     """Return the candidate rectangles for a label, in order of preference."""
-    found: list[Box] = []
+    found: list[PixelRect] = []
     for side in label.sides:
         box = _beside(side, at[0], at[1], reach, size)
-        if side in (Side.LEFT, Side.RIGHT):
+        if side in (LabelSide.LEFT, LabelSide.RIGHT):
             # Shift labels back inside the view, because a clipped word is useless.
             over = min(0.0, box[0] - EDGE_PX) + max(0.0, box[2] - width + EDGE_PX)
             box = (box[0] - over, box[1], box[2] - over, box[3])
@@ -128,30 +128,32 @@ def _boxes(
     return found
 
 
-def _beside(side: Side, x: float, y: float, reach: float, size: tuple[float, float]) -> Box:
+def _beside(
+    side: LabelSide, x: float, y: float, reach: float, size: tuple[float, float]
+) -> PixelRect:
     """Return the rectangle of a label on the given ``side`` of its anchor."""
     width, height = size
     reach += GAP_PX
     match side:
-        case Side.ABOVE:
+        case LabelSide.ABOVE:
             left, top = x - width / 2, y - reach - height
-        case Side.BELOW:
+        case LabelSide.BELOW:
             left, top = x - width / 2, y + reach
-        case Side.LEFT:
+        case LabelSide.LEFT:
             left, top = x - reach - width, y - height / 2
-        case Side.RIGHT:
+        case LabelSide.RIGHT:
             left, top = x + reach, y - height / 2
         case _:
             assert_never(side)
     return left, top, left + width, top + height
 
 
-def _body(at: list[float], radius: float) -> Box:
+def _body(at: list[float], radius: float) -> PixelRect:
     """Return the bounding box of an object."""
     return at[0] - radius, at[1] - radius, at[0] + radius, at[1] + radius
 
 
-def _is_free(box: Box, taken: list[Box]) -> bool:
+def _is_free(box: PixelRect, taken: list[PixelRect]) -> bool:
     """Check whether ``box`` overlaps none of ``taken``. Inlined, as it runs thousands of times a layout."""
     left, top, right, bottom = box
     for other in taken:

@@ -1,21 +1,27 @@
 """The scene's text labels, with their anchors and priorities. No I/O.
 
 Status text includes a symbol, so that colour is never the only cue. The painter measures the labels
-and calls ``placed`` to position them.
+and calls ``place_labels`` to position them.
 """
 
 import numpy as np
 
 from controlroom.window.scene.agent_ring import HEIGHT
 from controlroom.window.scene.buffers import Floats, lifted
-from controlroom.window.scene.camera import Eye
+from controlroom.window.scene.camera import SceneCamera
 from controlroom.window.scene.comets import LATE_MS
 from controlroom.window.scene.fixed_objects import GAUGE_BODY, GAUGES
 from controlroom.window.scene.incident import ACTUATOR, CENTRE
-from controlroom.window.scene.incident_timing import NEVER, NOT_DONE, UNKNOWN, Episode
-from controlroom.window.scene.label_layout import MOST, Label, Placed, Side, placed
-from controlroom.window.scene.messages import Fate
-from controlroom.window.scene.model import Frame
+from controlroom.window.scene.incident_timing import NEVER, NOT_DONE, UNKNOWN, IncidentTiming
+from controlroom.window.scene.label_layout import (
+    MAX_LABELS,
+    Label,
+    LabelSide,
+    PlacedLabel,
+    place_labels,
+)
+from controlroom.window.scene.messages import MessageFate
+from controlroom.window.scene.model import SceneFrame
 from controlroom.window.scene.palette import (
     BAD,
     DIM,
@@ -25,25 +31,25 @@ from controlroom.window.scene.palette import (
     KIND_NAMES,
     OK,
     ROLES,
-    STRANGER,
+    UNKNOWN_ROLE,
     WARN,
     Colour,
 )
 from engine.stream.state import AgentRow, Health, ServiceRow
 
-__all__ = ["Label", "Placed", "labels", "placed"]
+__all__ = ["Label", "PlacedLabel", "labels", "place_labels"]
 
 NAMED_PX = 11.0
 """In a large swarm, the on-screen radius from which an agent gets its own label."""
 CENTRAL = 1.6
 """Horizontal distance from the scene's centre within which an object counts as centred."""
-_MOST_NOTES = 4
+_MAX_NOTES = 4
 
 
-def labels(frame: Frame, eye: Eye) -> list[Label]:
+def labels(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
     """Return all labels of a frame, most important first."""
     found = [
-        *_council(frame, eye),
+        *_agent_labels(frame, eye),
         *_contradictions(frame),
         *_incident(frame, eye),
         *_services(frame, eye),
@@ -55,16 +61,16 @@ def labels(frame: Frame, eye: Eye) -> list[Label]:
 # --- the agents -----------------------------------------------------------------------------------
 
 
-def _council(frame: Frame, eye: Eye) -> list[Label]:
+def _agent_labels(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
     plan = frame.seats
     if not plan.one_by_one:
-        return [*_roles(frame, eye), *_close_ones(frame, eye)]
+        return [*_roles(frame, eye), *_nearby_agent_labels(frame, eye)]
     found = []
     reach = GAUGES[1][1] * plan.size / GAUGE_BODY + 0.1
     for i, agent in enumerate(plan.ids):
         row = frame.state.agents.get(agent)
-        look = ROLES.get(plan.roles[i], STRANGER)
-        sub, colour = _agent_words(frame, i, row)
+        look = ROLES.get(plan.roles[i], UNKNOWN_ROLE)
+        sub, colour = _agent_subtitle(frame, i, row)
         urgent = frame.outside[i] > 0 or (row is not None and row.health is Health.BROKEN)
         anchor, sides = _tuple(frame.agents[i]), _outwards(frame.agents[i], eye)
         at = f" · {row.place}" if row is not None and row.place else ""
@@ -85,18 +91,20 @@ def _council(frame: Frame, eye: Eye) -> list[Label]:
     return found
 
 
-def _outwards(place: Floats, eye: Eye) -> tuple[Side, ...]:
+def _outwards(place: Floats, eye: SceneCamera) -> tuple[LabelSide, ...]:
     """Return the preferred label sides, pointing away from the ring so as not to cover gauges."""
     across = float(np.dot(place, eye.right))
     if abs(across) < CENTRAL:
-        return (Side.ABOVE, Side.RIGHT, Side.LEFT)
+        return (LabelSide.ABOVE, LabelSide.RIGHT, LabelSide.LEFT)
     near = float(np.dot(place[:2], (eye.place - eye.goal)[:2])) > 0
-    second = (Side.BELOW, Side.ABOVE) if near else (Side.ABOVE, Side.BELOW)
-    out, back = (Side.RIGHT, Side.LEFT) if across > 0 else (Side.LEFT, Side.RIGHT)
+    second = (LabelSide.BELOW, LabelSide.ABOVE) if near else (LabelSide.ABOVE, LabelSide.BELOW)
+    out, back = (
+        (LabelSide.RIGHT, LabelSide.LEFT) if across > 0 else (LabelSide.LEFT, LabelSide.RIGHT)
+    )
     return (out, *second, back)
 
 
-def _agent_words(frame: Frame, i: int, row: AgentRow | None) -> tuple[str, Colour]:
+def _agent_subtitle(frame: SceneFrame, i: int, row: AgentRow | None) -> tuple[str, Colour]:
     swarm, tally = frame.state.swarm, frame.tally
     if frame.outside[i] > 0:
         budget = f" · budget {swarm.budget} left" if swarm is not None else ""
@@ -116,12 +124,12 @@ def _agent_words(frame: Frame, i: int, row: AgentRow | None) -> tuple[str, Colou
     return " · ".join(words) or row.phase, {"reject": BAD}.get(row.vote, DIM)
 
 
-def _roles(frame: Frame, eye: Eye) -> list[Label]:
+def _roles(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
     """Return one label per role, with its agent count, health and commit progress."""
     found = []
     swarm, tally = frame.state.swarm, frame.tally
     for role, members in frame.seats.groups:
-        look = ROLES.get(role, STRANGER)
+        look = ROLES.get(role, UNKNOWN_ROLE)
         well = frame.well.get(role, 0)
         words = [f"✓ {well} ok" if well == len(members) else f"! {len(members) - well} not well"]
         if tally is not None and swarm is not None:
@@ -131,7 +139,7 @@ def _roles(frame: Frame, eye: Eye) -> list[Label]:
         anchor = (middle[0] * edge, middle[1] * edge, frame.agents[members, 2].max() + 0.3)
         near = float(np.dot(middle[:2], (eye.place - eye.goal)[:2])) > 0
         central = abs(float(np.dot(middle, eye.right))) < CENTRAL
-        sides = (Side.BELOW, Side.ABOVE) if near and central else _outwards(middle, eye)
+        sides = (LabelSide.BELOW, LabelSide.ABOVE) if near and central else _outwards(middle, eye)
         title = f"{look.glyph} {role} × {len(members)}"
         found.append(
             Label(
@@ -150,28 +158,28 @@ def _roles(frame: Frame, eye: Eye) -> list[Label]:
         committed = int((tally.commits >= swarm.quorum).sum()) if tally is not None else 0
         sub = f"{committed} of {swarm.n} committed · quorum {swarm.quorum}"
         title = f"round {tally.sequence_number}" if tally is not None else "no round yet"
-        found.append(Label("council", (0.0, 0.0, HEIGHT), title, sub, INK, 1, (Side.BELOW,)))
+        found.append(Label("council", (0.0, 0.0, HEIGHT), title, sub, INK, 1, (LabelSide.BELOW,)))
     return found
 
 
-def _close_ones(frame: Frame, eye: Eye) -> list[Label]:
+def _nearby_agent_labels(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
     """Return name labels for the agents of a large swarm that are close to the camera."""
     plan = frame.seats
     at, depth = eye.project(frame.agents)
     inside = (at[:, 0] > 0) & (at[:, 0] < eye.width) & (at[:, 1] > 0) & (at[:, 1] < eye.height)
     pixels = plan.size * eye.scale(depth)
     near = np.flatnonzero(inside & (depth > 0) & (pixels >= NAMED_PX))
-    nearest = near[np.argsort(depth[near])][: 2 * MOST]
+    nearest = near[np.argsort(depth[near])][: 2 * MAX_LABELS]
     return [
         Label(
             f"agent:{plan.ids[i]}", _tuple(frame.agents[i]), plan.ids[i], "",
-            ROLES.get(plan.roles[i], STRANGER).colour, 8, (Side.BELOW, Side.ABOVE), DIM, plan.size,
+            ROLES.get(plan.roles[i], UNKNOWN_ROLE).colour, 8, (LabelSide.BELOW, LabelSide.ABOVE), DIM, plan.size,
         )
         for i in nearest.tolist()
     ]  # fmt: skip
 
 
-def _contradictions(frame: Frame) -> list[Label]:
+def _contradictions(frame: SceneFrame) -> list[Label]:
     """Return a "≠" label with both digests for each agent that sent conflicting messages."""
     rows = frame.messages
     found: dict[int, Label] = {}
@@ -193,7 +201,7 @@ def _contradictions(frame: Frame) -> list[Label]:
         anchor = (float(at[0]) * 0.55, float(at[1]) * 0.55, float(at[2]) - 0.2)
         found[sender] = Label(
             f"agent:{frame.seats.ids[sender]}", anchor, "≠ two different messages",
-            f"{KIND_NAMES[key[1]]} {key[3]}: {first} ≠ {second}", WARN, 0, (Side.BELOW,), INK,
+            f"{KIND_NAMES[key[1]]} {key[3]}: {first} ≠ {second}", WARN, 0, (LabelSide.BELOW,), INK,
         )  # fmt: skip
     return list(found.values())
 
@@ -201,7 +209,7 @@ def _contradictions(frame: Frame) -> list[Label]:
 # --- the fleet ------------------------------------------------------------------------------------
 
 
-def _services(frame: Frame, eye: Eye) -> list[Label]:
+def _services(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
     found = []
     floor = frame.ground
     for i, name in enumerate(floor.names):
@@ -209,14 +217,24 @@ def _services(frame: Frame, eye: Eye) -> list[Label]:
         anchor, reach = _tuple(floor.places[i]), 0.82 * floor.size
         if row is None:
             found.append(
-                Label(f"service:{name}", anchor, name, "callers", DIM, 7, (Side.BELOW,), DIM, reach)
+                Label(
+                    f"service:{name}",
+                    anchor,
+                    name,
+                    "callers",
+                    DIM,
+                    7,
+                    (LabelSide.BELOW,),
+                    DIM,
+                    reach,
+                )
             )
             continue
         status = HEALTH[row.health]
         well = row.health is Health.OK
         title = name if well else f"{status.glyph} {name}"
         colour = INK if well else status.colour
-        sub = _service_words(row)
+        sub = _service_subtitle(row)
         found.append(
             Label(
                 f"service:{name}",
@@ -225,7 +243,7 @@ def _services(frame: Frame, eye: Eye) -> list[Label]:
                 sub,
                 colour,
                 6 if well else 3,
-                (Side.BELOW, Side.ABOVE),
+                (LabelSide.BELOW, LabelSide.ABOVE),
                 DIM,
                 reach,
             )
@@ -233,7 +251,7 @@ def _services(frame: Frame, eye: Eye) -> list[Label]:
     return found
 
 
-def _service_words(row: ServiceRow) -> str:
+def _service_subtitle(row: ServiceRow) -> str:
     words = [f"{row.rate:.0f}/s"]
     if row.errors >= 0.005:
         words.append(f"{row.errors:.0%} fail")
@@ -247,7 +265,7 @@ def _service_words(row: ServiceRow) -> str:
 # --- the incident ---------------------------------------------------------------------------------
 
 
-def _incident(frame: Frame, eye: Eye) -> list[Label]:
+def _incident(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
     it, t_s, row = frame.episode, frame.t_s, frame.state.incident
     frozen = frame.state.swarm is not None and frame.state.swarm.frozen
     place = _tuple(ACTUATOR)
@@ -269,7 +287,7 @@ def _incident(frame: Frame, eye: Eye) -> list[Label]:
                     sub,
                     GOLD,
                     1,
-                    (Side.RIGHT, Side.ABOVE),
+                    (LabelSide.RIGHT, LabelSide.ABOVE),
                     DIM,
                     0.95,
                 )
@@ -281,7 +299,17 @@ def _incident(frame: Frame, eye: Eye) -> list[Label]:
                 sub = f"▣ {len(it.signatures)} signatures, {it.quorum} needed"
             title = _short(row.plan)
             found.append(
-                Label("plan", centre, title, sub, INK, 1, (Side.BELOW, Side.ABOVE), DIM, 0.95)
+                Label(
+                    "plan",
+                    centre,
+                    title,
+                    sub,
+                    INK,
+                    1,
+                    (LabelSide.BELOW, LabelSide.ABOVE),
+                    DIM,
+                    0.95,
+                )
             )
         if it.recovered and t_s >= it.closed_s and it.service in frame.ground.row_of:
             at = lifted(frame.ground.places[frame.ground.row_of[it.service]], 1.2)[0]
@@ -293,16 +321,26 @@ def _incident(frame: Frame, eye: Eye) -> list[Label]:
                     "seen by those who saw it fail",
                     OK,
                     1,
-                    (Side.RIGHT, Side.ABOVE),
+                    (LabelSide.RIGHT, LabelSide.ABOVE),
                 )
             )
     found.append(
-        Label("actuator", place, "actuator", words, DIM, 5, (Side.RIGHT, Side.LEFT), colour, 0.85)
+        Label(
+            "actuator",
+            place,
+            "actuator",
+            words,
+            DIM,
+            5,
+            (LabelSide.RIGHT, LabelSide.LEFT),
+            colour,
+            0.85,
+        )
     )
     return found
 
 
-def _acted(it: Episode) -> tuple[str, Colour]:
+def _acted(it: IncidentTiming) -> tuple[str, Colour]:
     if it.outcome == NOT_DONE:
         return f"✖ not done: {it.target}", BAD
     if it.outcome == UNKNOWN:
@@ -314,51 +352,53 @@ def _short(plan: str) -> str:
     return plan.partition(" (")[0][:48] or "a plan"
 
 
-def _notes(frame: Frame) -> list[Label]:
+def _notes(frame: SceneFrame) -> list[Label]:
     """Return the labels of rejected, missing and late messages."""
     return [*_refused(frame), *_missing(frame), *_late(frame)]
 
 
-def _refused(frame: Frame) -> list[Label]:
+def _refused(frame: SceneFrame) -> list[Label]:
     """Return one label per rejection reason, with the number of affected messages."""
     rows = frame.messages
     found: dict[str, list[int]] = {}
     for place in np.flatnonzero(
-        (rows.fate == Fate.REFUSED) & (frame.t_s >= rows.arrive_s)
+        (rows.fate == MessageFate.REFUSED) & (frame.t_s >= rows.arrive_s)
     ).tolist():
         why = frame.reasons.get(int(rows.number[place]), "refused")
         found.setdefault(why, []).append(place)
     return [
         _note(frame, places[0], f"✖ {why}{_times(places)}", "", BAD)
-        for why, places in list(found.items())[:_MOST_NOTES]
+        for why, places in list(found.items())[:_MAX_NOTES]
     ]
 
 
-def _missing(frame: Frame) -> list[Label]:
+def _missing(frame: SceneFrame) -> list[Label]:
     """Return one label per receiver that has no record of messages that other agents received."""
     rows = frame.messages
     found: dict[int, list[int]] = {}
-    for place in np.flatnonzero(rows.fate == Fate.MISSING).tolist():
+    for place in np.flatnonzero(rows.fate == MessageFate.MISSING).tolist():
         found.setdefault(int(rows.receiver[place]), []).append(place)
     return [
         _note(
             frame, places[0], f"? not seen to arrive{_times(places)}",
             f"{frame.seats.ids[receiver]} has no record of it", DIM,
         )
-        for receiver, places in list(found.items())[:_MOST_NOTES]
+        for receiver, places in list(found.items())[:_MAX_NOTES]
     ]  # fmt: skip
 
 
-def _late(frame: Frame) -> list[Label]:
+def _late(frame: SceneFrame) -> list[Label]:
     rows = frame.messages
-    late = (rows.flight_ms >= LATE_MS) & (rows.fate == Fate.TAKEN) & (frame.t_s < rows.arrive_s)
+    late = (
+        (rows.flight_ms >= LATE_MS) & (rows.fate == MessageFate.TAKEN) & (frame.t_s < rows.arrive_s)
+    )
     return [
         _note(
             frame, place,
             f"◷ {KIND_NAMES[int(rows.kind[place])]}, {rows.flight_ms[place] / 1000:.1f} s under way",
             "", WARN,
         )
-        for place in np.flatnonzero(late)[:_MOST_NOTES].tolist()
+        for place in np.flatnonzero(late)[:_MAX_NOTES].tolist()
     ]  # fmt: skip
 
 
@@ -366,7 +406,7 @@ def _times(places: list[int]) -> str:
     return f" × {len(places)}" if len(places) > 1 else ""
 
 
-def _note(frame: Frame, place: int, title: str, sub: str, colour: Colour) -> Label:
+def _note(frame: SceneFrame, place: int, title: str, sub: str, colour: Colour) -> Label:
     number = int(frame.messages.number[place])
     return Label(
         f"message:{number}",
@@ -375,7 +415,7 @@ def _note(frame: Frame, place: int, title: str, sub: str, colour: Colour) -> Lab
         sub,
         colour,
         5,
-        (Side.ABOVE, Side.BELOW, Side.RIGHT),
+        (LabelSide.ABOVE, LabelSide.BELOW, LabelSide.RIGHT),
         DIM,
         0.15,
     )

@@ -8,23 +8,22 @@ from typing import NamedTuple
 
 import numpy as np
 
-from controlroom.window.scene import fixed_objects as standing
-from controlroom.window.scene import traffic
+from controlroom.window.scene import fixed_objects, traffic
 from controlroom.window.scene.agent_ring import Seats
-from controlroom.window.scene.bands import Bands, Table
-from controlroom.window.scene.buffers import Floats, Lines, Points, Ribbons
-from controlroom.window.scene.camera import Eye
-from controlroom.window.scene.fleet import Ground, ground
-from controlroom.window.scene.votes import Tally
+from controlroom.window.scene.bands import ArcTable, Bands
+from controlroom.window.scene.buffers import CurveBuffer, Floats, PointBuffer, RibbonBuffer
+from controlroom.window.scene.camera import SceneCamera
+from controlroom.window.scene.fleet import FleetLayout, lay_out_fleet
+from controlroom.window.scene.votes import RoundTally
 from engine.stream.state import ScreenState
 
-HELD_BACK = 0.14
+DIMMED_OPACITY = 0.14
 """Opacity factor of objects that are not in focus."""
-_NOBODY = ground((), (), Lines.POINTS)
+_EMPTY_LAYOUT = lay_out_fleet((), (), CurveBuffer.POINTS)
 _EAST, _NORTH = np.array((1.0, 0.0, 0.0)), np.array((0.0, 1.0, 0.0))
 
 
-class Changed:
+class ChangeDetector:
     """Detector of changes in a set of values between two calls."""
 
     def __init__(self) -> None:
@@ -43,7 +42,7 @@ class Changed:
 
 def dim_of(focus: frozenset[str], name: str) -> float:
     """Return the opacity factor of the object ``name``, given the set of objects in ``focus``."""
-    return 1.0 if not focus or name in focus else HELD_BACK
+    return 1.0 if not focus or name in focus else DIMMED_OPACITY
 
 
 class FleetLayer:
@@ -52,14 +51,14 @@ class FleetLayer:
     drilled = ""
     """Always empty, and kept for compatibility. No engine reports a drill's target service."""
 
-    def __init__(self, bodies: Points, links: Lines, floor: Ribbons) -> None:
+    def __init__(self, bodies: PointBuffer, links: CurveBuffer, floor: RibbonBuffer) -> None:
         self._bodies, self._links, self._floor = bodies, links, floor
-        self._crosses = Points(128)
+        self._crosses = PointBuffer(128)
         self._bands = Bands()
-        self._changed, self._rebuilt = Changed(), Changed()
+        self._changed, self._rebuilt = ChangeDetector(), ChangeDetector()
         self._names: tuple[object, ...] = ()
-        self.plan: Ground = _NOBODY
-        self.beads = traffic.beads(_NOBODY, {}, np.zeros(0))
+        self.plan: FleetLayout = _EMPTY_LAYOUT
+        self.beads = traffic.beads(_EMPTY_LAYOUT, {}, np.zeros(0))
 
     def follow(self, state: ScreenState, focus: frozenset[str]) -> None:
         """Rebuild the fleet's geometry if the services, the links or the focus have changed."""
@@ -71,9 +70,9 @@ class FleetLayer:
         self.beads = traffic.beads(plan, state.links, dim)
         for buffer in (self._bodies, self._links, self._floor, self._crosses):
             buffer.begin()
-        traffic.ways(plan, state.links, self._links, dim)
+        traffic.draw_links(plan, state.links, self._links, dim)
         callers = {caller for caller, _ in plan.links}
-        standing.services(
+        fixed_objects.services(
             plan, state.services, callers, self._bodies, self._crosses, self._bands,
             lambda name: dim_of(focus, name),
         )  # fmt: skip
@@ -86,9 +85,9 @@ class FleetLayer:
         names = (tuple(state.services), calls)
         if names != self._names:
             self._names = names
-            self.plan = ground(state.services, calls, Lines.POINTS)
+            self.plan = lay_out_fleet(state.services, calls, CurveBuffer.POINTS)
 
-    def draw(self, t_s: float, splats: Points, heads: Points, *, still: bool) -> None:
+    def draw(self, t_s: float, splats: PointBuffer, heads: PointBuffer, *, still: bool) -> None:
         """Draw the per-frame parts: the moving traffic and the markers above the services."""
         some = slice(self._crosses.count)
         crosses = self._crosses
@@ -98,7 +97,7 @@ class FleetLayer:
         traffic.draw(self.plan, self.beads, t_s, splats, heads, still=still)
 
 
-class Sitting(NamedTuple):
+class RingPositions(NamedTuple):
     """The layout and rotation of the ring of agents at one moment."""
 
     plan: Seats
@@ -108,41 +107,45 @@ class Sitting(NamedTuple):
     turn: float
 
 
-class CouncilLayer:
+class AgentLayer:
     """The cached geometry of the agents, their ring and their vote gauges."""
 
-    def __init__(self, bodies: Points, ring: Lines, gauges: Ribbons) -> None:
+    def __init__(self, bodies: PointBuffer, ring: CurveBuffer, gauges: RibbonBuffer) -> None:
         self._bodies, self._ring, self._ribbons = bodies, ring, gauges
         self._bands = Bands()
-        self._seated, self._counted, self._faced = Changed(), Changed(), Changed()
-        self._kept: standing.Kept | None = None
-        self._around: Table = self._bands.keep()
-        self._gauges: Table = self._bands.keep()
-        self._rings: Table = self._bands.keep()
-        self._armed = Changed()
+        self._seated, self._counted, self._faced = (
+            ChangeDetector(),
+            ChangeDetector(),
+            ChangeDetector(),
+        )
+        self._kept: fixed_objects.AgentDecorations | None = None
+        self._around: ArcTable = self._bands.keep()
+        self._gauges: ArcTable = self._bands.keep()
+        self._rings: ArcTable = self._bands.keep()
+        self._armed = ChangeDetector()
 
-    def follow(self, sitting: Sitting, state: ScreenState, focus: frozenset[str]) -> None:
+    def follow(self, sitting: RingPositions, state: ScreenState, focus: frozenset[str]) -> None:
         """Rebuild the agents and the ring if their positions, their state or the focus have changed."""
         plan, at, outside, turn = sitting
         if not self._seated.by(plan, at, state.agents, focus):
             return
         self._bodies.begin()
-        self._kept = standing.agents(
+        self._kept = fixed_objects.agents(
             plan, at, state.agents, outside, self._bodies, lambda name: dim_of(focus, name)
         )
         self._bodies.end()
         self._ring.begin()
-        standing.table(plan, turn, outside, at, self._ring, self._bands)
+        fixed_objects.draw_ring(plan, turn, outside, at, self._ring, self._bands)
         self._ring.end()
         self._around = self._bands.keep()
 
     def count(
-        self, sitting: Sitting, tally: Tally | None, quorum: int, focus: frozenset[str]
+        self, sitting: RingPositions, tally: RoundTally | None, quorum: int, focus: frozenset[str]
     ) -> None:
         """Rebuild the vote gauges if their inputs have changed."""
         plan, at, outside, _ = sitting
         if self._counted.by(plan, at, tally, float(quorum), focus):
-            standing.gauges(
+            fixed_objects.gauges(
                 plan, at, tally, quorum, outside, self._bands, lambda name: dim_of(focus, name)
             )
             self._gauges = self._bands.keep()
@@ -150,10 +153,10 @@ class CouncilLayer:
     def arm(self, *, holding: bool, frozen: bool) -> None:
         """Rebuild the actuator's rings if its certificate status or the freeze status has changed."""
         if self._armed.by(holding, frozen):
-            standing.actuator_rings(holding, frozen, self._bands)
+            fixed_objects.actuator_rings(holding, frozen, self._bands)
             self._rings = self._bands.keep()
 
-    def face(self, eye: Eye) -> None:
+    def face(self, eye: SceneCamera) -> None:
         """Turn the gauges and rings to face the camera, if they or the camera have changed."""
         looks = tuple(eye.right.tolist() + eye.up.tolist())
         if self._faced.by(self._kept, self._around, self._gauges, self._rings, *looks):
@@ -166,7 +169,7 @@ class CouncilLayer:
             self._bands.draw(self._ribbons, eye.right, eye.up)
             self._ribbons.end()
 
-    def draw(self, splats: Points, heads: Points) -> None:
+    def draw(self, splats: PointBuffer, heads: PointBuffer) -> None:
         """Draw the agents' cached halos and markers."""
         if self._kept is not None:
             splats.put(*self._kept.halos)

@@ -1,7 +1,7 @@
 """A columnar table of the traced consensus messages, for drawing. No I/O.
 
 Each trace record becomes one row and is drawn once. In a large swarm, the records of one phase of
-one round beyond ``ONE_BY_ONE`` are aggregated into one row per pair of roles. Each row stores its
+one round beyond ``MAX_INDIVIDUAL_RECORDS`` are aggregated into one row per pair of roles. Each row stores its
 displayed departure and arrival time, so that drawing depends only on the render time.
 """
 
@@ -13,16 +13,21 @@ from typing import NamedTuple
 import numpy as np
 
 from controlroom.window.scene.buffers import Column, Floats, Mask, Numbers
-from controlroom.window.scene.missing import WAIT_S, Lack, Missing, Saying
+from controlroom.window.scene.missing import (
+    WAIT_S,
+    BroadcastKey,
+    MissingDelivery,
+    MissingDeliveryDetector,
+)
 from controlroom.window.scene.palette import KIND_NAMES
 from controlroom.window.scene.time_stretch import flights
-from controlroom.window.timeline import Sent
+from controlroom.window.timeline import TimedMessage
 
 CAPACITY = 1 << 18
 """Maximum number of rows, which exceeds the engine's trace size. When full, the older half is dropped."""
 CHUNK = 2_048
 """Number of rows per chunk. A time query skips chunks that have no message in flight."""
-ONE_BY_ONE = 600
+MAX_INDIVIDUAL_RECORDS = 600
 """Maximum number of records per phase and round that are drawn individually (24 agents send 552)."""
 MAX_ROUNDS = 8_192
 """Maximum number of rounds whose start time is remembered."""
@@ -40,7 +45,7 @@ _VOTES = 3
 _BY_VIEW = frozenset({"view-change", "new-view"})
 
 
-class Fate(IntEnum):
+class MessageFate(IntEnum):
     """The delivery outcome of a message."""
 
     TAKEN = 0
@@ -49,7 +54,7 @@ class Fate(IntEnum):
     """Other agents received the message but this one did not. This is inferred, not recorded."""
 
 
-class Rows(NamedTuple):
+class MessageRows(NamedTuple):
     """A set of messages as parallel arrays, with one row per message."""
 
     number: Numbers
@@ -72,11 +77,11 @@ class Rows(NamedTuple):
     records: Numbers
     """Number of records that the row represents. 0 for a missing message."""
 
-    def where(self, chosen: Mask | Numbers) -> "Rows":
+    def where(self, chosen: Mask | Numbers) -> "MessageRows":
         """Return the rows selected by a boolean mask or an index array."""
         if chosen.dtype == np.bool_:
             chosen = np.flatnonzero(chosen)
-        return Rows._make([column.take(chosen) for column in self])
+        return MessageRows._make([column.take(chosen) for column in self])
 
 
 _TYPES = {
@@ -88,7 +93,7 @@ _OTHER = len(KIND_NAMES) - 1
 _Phase = tuple[str, int, int]
 
 
-class _Said:
+class _SenderPhase:
     """One sender's messages in one phase of one round: its first digest and the table rows."""
 
     __slots__ = ("digest", "rows", "twins")
@@ -99,7 +104,7 @@ class _Said:
         self.twins = False
 
 
-class Messages:
+class MessageTable:
     """The table of traced consensus messages, which can be queried by render time."""
 
     def __init__(
@@ -118,22 +123,22 @@ class Messages:
             late_s: Display delay for all messages. Live trace records arrive a few tenths of a second late.
             complete: Whether to show messages as missing if only some agents received them.
         """
-        self._missing = Missing(index) if complete else None
-        self.lacks: dict[int, Lack] = {}
+        self._missing = MissingDeliveryDetector(index) if complete else None
+        self.lacks: dict[int, MissingDelivery] = {}
         """The missing messages, by their (negative) record number."""
-        self._lacking: dict[tuple[Saying, str], int] = {}
+        self._lacking: dict[tuple[BroadcastKey, str], int] = {}
         self._index = index
         self._groups = groups
         self._late_s = late_s
         self._columns: dict[str, Column] = {
-            name: np.zeros(CAPACITY, _TYPES.get(name, np.int64)) for name in Rows._fields
+            name: np.zeros(CAPACITY, _TYPES.get(name, np.int64)) for name in MessageRows._fields
         }
         self._length = 0
         self._first = np.full(CAPACITY // CHUNK, np.inf)
         self._last = np.full(CAPACITY // CHUNK, -np.inf)
         self._starts: OrderedDict[object, float] = OrderedDict()
         self._phases: OrderedDict[_Phase, int] = OrderedDict()
-        self._said: OrderedDict[tuple[int, int, int, int], _Said] = OrderedDict()
+        self._said: OrderedDict[tuple[int, int, int, int], _SenderPhase] = OrderedDict()
         self._bundles: dict[tuple[object, ...], int] = {}
         self.taken = 0
         """Number of records received."""
@@ -149,18 +154,20 @@ class Messages:
         """The two conflicting digests, keyed by sender, kind, view and sequence number."""
 
     @property
-    def rows(self) -> Rows:
+    def rows(self) -> MessageRows:
         """All rows of the table, as array views."""
-        return Rows._make(self._columns[name][: self._length] for name in Rows._fields)
+        return MessageRows._make(
+            self._columns[name][: self._length] for name in MessageRows._fields
+        )
 
     # --- adding records ---------------------------------------------------------------------------
 
-    def take(self, records: Sequence[Sent]) -> None:
+    def take(self, records: Sequence[TimedMessage]) -> None:
         """Add trace records. Each record must be passed only once."""
         for at in range(0, len(records), CHUNK):
             self._take(records[at : at + CHUNK])
 
-    def _take(self, records: Sequence[Sent]) -> None:
+    def _take(self, records: Sequence[TimedMessage]) -> None:
         self.taken += len(records)
         known = [
             sent
@@ -180,7 +187,7 @@ class Messages:
         if self._missing is not None:
             self._seek(self._missing, known)
 
-    def _seek(self, missing: Missing, known: Sequence[Sent]) -> None:
+    def _seek(self, missing: MissingDeliveryDetector, known: Sequence[TimedMessage]) -> None:
         """Add rows for overdue messages, and hide such a row if its record arrives after all."""
         for sent in known:
             saying = missing.heard(sent)
@@ -190,7 +197,7 @@ class Messages:
         for lack in missing.overdue():
             self._miss(lack)
 
-    def _miss(self, lack: Lack) -> None:
+    def _miss(self, lack: MissingDelivery) -> None:
         row = self._room()
         event, number = lack.first.event, -len(self.lacks) - 1
         leave = lack.first.sent_s + self._late_s + NOTICED_S
@@ -198,15 +205,15 @@ class Messages:
             number, self._index[lack.saying.sender], self._index[lack.receiver],
             _KIND.get(event.kind, _OTHER), event.view, event.sequence_number,
             int.from_bytes(event.digest[:8].ljust(8, b"\0"), "big", signed=True),
-            leave, leave + LOST_S, 0.0, Fate.MISSING, 0, 0,
+            leave, leave + LOST_S, 0.0, MessageFate.MISSING, 0, 0,
         )  # fmt: skip
-        for name, value in zip(Rows._fields, values, strict=True):
+        for name, value in zip(MessageRows._fields, values, strict=True):
             self._columns[name][row] = value
         self._span(row, leave, leave + LOST_S + FALLS_S)
         self.lacks[number] = lack
         self._lacking[lack.saying, lack.receiver] = row
 
-    def _begin_rounds(self, known: Sequence[Sent]) -> None:
+    def _begin_rounds(self, known: Sequence[TimedMessage]) -> None:
         """Set each new round's start time from its first message. Later records do not change it."""
         begun: dict[object, float] = {}
         for sent in known:
@@ -220,25 +227,29 @@ class Messages:
                 break
             del self._starts[oldest]
 
-    def _put(self, sent: Sent, leave: float, arrive: float) -> None:
+    def _put(self, sent: TimedMessage, leave: float, arrive: float) -> None:
         event = sent.event
         kind = _KIND.get(event.kind.partition(" ")[0], _OTHER)
         sender, receiver = self._index[event.sender], self._index[event.receiver]
-        fate = Fate.REFUSED if event.refused else Fate.TAKEN
+        fate = MessageFate.REFUSED if event.refused else MessageFate.TAKEN
         digest = int.from_bytes(event.digest[:8].ljust(8, b"\0"), "big", signed=True)
         # A rejected message is no evidence against its sender: it may be another agent's forwarded
         # vote.
         place = (sender, kind, event.view, event.sequence_number)
         said = None if event.refused else self._heard(event.kind, place, digest)
         twin = 0 if said is None or not said.twins else 1 + (digest != said.digest)
-        if not twin and fate is Fate.TAKEN and self._fold(sent, kind, sender, receiver, arrive):
+        if (
+            not twin
+            and fate is MessageFate.TAKEN
+            and self._fold(sent, kind, sender, receiver, arrive)
+        ):
             return
         row = self._room()
         values = (
             sent.number, sender, receiver, kind, event.view, event.sequence_number, digest,
             leave, arrive, 1000 * (sent.received_s - sent.sent_s), fate, twin, 1,
         )  # fmt: skip
-        for name, value in zip(Rows._fields, values, strict=True):
+        for name, value in zip(MessageRows._fields, values, strict=True):
             self._columns[name][row] = value
         if said is not None:
             said.rows.append(row)
@@ -251,13 +262,13 @@ class Messages:
         self._first[chunk] = min(self._first[chunk], leave)
         self._last[chunk] = max(self._last[chunk], gone)
 
-    def _heard(self, name: str, key: tuple[int, int, int, int], digest: int) -> _Said | None:
+    def _heard(self, name: str, key: tuple[int, int, int, int], digest: int) -> _SenderPhase | None:
         """Track a sender's digest in a phase. A second digest marks all its messages as conflicting."""
         if name not in _SLOTTED:
             return None
         said = self._said.get(key)
         if said is None:
-            said = self._said[key] = _Said(digest)
+            said = self._said[key] = _SenderPhase(digest)
             if len(self._said) > MAX_ROUNDS * 8:
                 self._said.popitem(last=False)
         elif digest != said.digest and not said.twins:
@@ -266,7 +277,9 @@ class Messages:
             self.contradictions[key] = (said.digest, digest)
         return said
 
-    def _fold(self, sent: Sent, kind: int, sender: int, receiver: int, arrive: float) -> bool:
+    def _fold(
+        self, sent: TimedMessage, kind: int, sender: int, receiver: int, arrive: float
+    ) -> bool:
         """Merge the record into an aggregate row if its phase is over the limit, and return whether it was."""
         event = sent.event
         phase = (event.kind, event.view, event.sequence_number)
@@ -274,7 +287,7 @@ class Messages:
         self._phases[phase] = count + 1
         if len(self._phases) > MAX_ROUNDS:
             self._phases.popitem(last=False)
-        if count < ONE_BY_ONE:
+        if count < MAX_INDIVIDUAL_RECORDS:
             return False
         bundle = (phase, self._groups[sender], self._groups[receiver])
         row = self._bundles.get(bundle)
@@ -314,7 +327,7 @@ class Messages:
 
     # --- queries ----------------------------------------------------------------------------------
 
-    def under_way(self, t_s: float) -> Rows:
+    def under_way(self, t_s: float) -> MessageRows:
         """Return the rows that are visible at ``t_s``: in flight, flashing or falling."""
         chunks = np.flatnonzero((self._first <= t_s) & (self._last >= t_s))
         found = [self._chunk_under_way(int(chunk), t_s) for chunk in chunks]
@@ -327,7 +340,7 @@ class Messages:
         gone = columns["arrive_s"][rows] + np.where(columns["fate"][rows], FALLS_S, LINGERS_S)
         return rows.start + np.flatnonzero((columns["leave_s"][rows] <= t_s) & (gone >= t_s))
 
-    def votes(self, from_s: float, to_s: float) -> Rows:
+    def votes(self, from_s: float, to_s: float) -> MessageRows:
         """Return the accepted pre-prepares, prepares and commits that depart within the time range."""
         chunks = np.flatnonzero((self._first <= to_s) & (self._last >= from_s))
         found = []
@@ -340,7 +353,7 @@ class Messages:
         return self.rows.where(np.concatenate(found) if found else np.zeros(0, np.int64))
 
 
-def _round_of(sent: Sent) -> object:
+def _round_of(sent: TimedMessage) -> object:
     """Return the key of a message's round. A message that belongs to no round gets its own key."""
     event = sent.event
     if event.kind.removeprefix("passed-on ") in _SLOTTED:
@@ -350,9 +363,9 @@ def _round_of(sent: Sent) -> object:
     return (event.kind, event.sender, event.sequence_number, sent.sent_s)
 
 
-def opacity(rows: Rows, t_s: float) -> Floats:
+def opacity(rows: MessageRows, t_s: float) -> Floats:
     """Return each row's opacity at ``t_s``: 1 in flight, and fading during its flash or fall."""
     after = t_s - rows.arrive_s
-    last = np.where(rows.fate != Fate.TAKEN, FALLS_S, LINGERS_S)
+    last = np.where(rows.fate != MessageFate.TAKEN, FALLS_S, LINGERS_S)
     left: Floats = np.clip(1.0 - np.maximum(after, 0.0) / last, 0.0, 1.0)
     return left

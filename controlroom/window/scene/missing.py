@@ -9,18 +9,18 @@ from collections import OrderedDict
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from controlroom.window.timeline import Sent
+from controlroom.window.timeline import TimedMessage
 
 WAIT_S = 1.5
 """Timeout for a record to arrive. Agents send their traces several times per second."""
-SOUND_S = 0.5
+WARM_UP_S = 0.5
 """Broadcasts this soon after the first record are ignored, as they may predate the trace in part."""
-MOST = 4_096
+MAX_PENDING = 4_096
 """Maximum number of broadcasts tracked at once. The oldest are dropped."""
-_TO_ALL = frozenset({"pre-prepare", "prepare", "commit", "view-change", "new-view"})
+_BROADCAST_KINDS = frozenset({"pre-prepare", "prepare", "commit", "view-change", "new-view"})
 
 
-class Saying(NamedTuple):
+class BroadcastKey(NamedTuple):
     """The fields that identify one agent's broadcast across its trace records."""
 
     sender: str
@@ -29,23 +29,23 @@ class Saying(NamedTuple):
     sequence_number: int
 
 
-class Lack(NamedTuple):
+class MissingDelivery(NamedTuple):
     """A broadcast and one receiver that has no record of it."""
 
-    saying: Saying
+    saying: BroadcastKey
     receiver: str
-    first: Sent
+    first: TimedMessage
     """The record of the same broadcast from another receiver."""
 
 
-class Missing:
+class MissingDeliveryDetector:
     """Tracker that waits for every member's record of each broadcast."""
 
     def __init__(self, members: Mapping[str, int]) -> None:
         """Create a tracker that expects records from all ``members``."""
         self._members = frozenset(members)
-        self._open: OrderedDict[Saying, tuple[Sent, set[str]]] = OrderedDict()
-        self._closed: OrderedDict[Saying, None] = OrderedDict()
+        self._open: OrderedDict[BroadcastKey, tuple[TimedMessage, set[str]]] = OrderedDict()
+        self._closed: OrderedDict[BroadcastKey, None] = OrderedDict()
         """Broadcasts whose timeout has passed. Retransmissions of them are not tracked again."""
         self._began_s = float("inf")
         self._now_s = float("-inf")
@@ -54,15 +54,15 @@ class Missing:
         self.given_up = 0
         """Number of broadcasts dropped because the tracker was full."""
 
-    def heard(self, sent: Sent) -> Saying | None:
+    def heard(self, sent: TimedMessage) -> BroadcastKey | None:
         """Add a trace record, and return its broadcast's key, or None if it is not a broadcast."""
         event = sent.event
         self._began_s = min(self._began_s, sent.sent_s)
         self._now_s = max(self._now_s, sent.received_s)
         self._listening.add(event.receiver)
-        if event.kind not in _TO_ALL:
+        if event.kind not in _BROADCAST_KINDS:
             return None
-        saying = Saying(event.sender, event.kind, event.view, event.sequence_number)
+        saying = BroadcastKey(event.sender, event.kind, event.view, event.sequence_number)
         if saying in self._closed:
             return saying
         known = self._open.get(saying)
@@ -73,27 +73,27 @@ class Missing:
             receivers.add(event.receiver)
             if sent.sent_s < first.sent_s:
                 self._open[saying] = (sent, receivers)
-        while len(self._open) > MOST:
+        while len(self._open) > MAX_PENDING:
             self._open.popitem(last=False)
             self.given_up += 1
         return saying
 
-    def overdue(self) -> list[Lack]:
+    def overdue(self) -> list[MissingDelivery]:
         """Return the deliveries that have timed out. Each is returned only once."""
-        found: list[Lack] = []
+        found: list[MissingDelivery] = []
         for saying in list(self._open):
             first, receivers = self._open[saying]
             if first.sent_s > self._now_s - WAIT_S:
                 break
             del self._open[saying]
             self._close(saying)
-            if first.sent_s < self._began_s + SOUND_S:
+            if first.sent_s < self._began_s + WARM_UP_S:
                 continue
             lacking = (self._members & self._listening) - receivers - {saying.sender}
-            found += [Lack(saying, receiver, first) for receiver in sorted(lacking)]
+            found += [MissingDelivery(saying, receiver, first) for receiver in sorted(lacking)]
         return found
 
-    def _close(self, saying: Saying) -> None:
+    def _close(self, saying: BroadcastKey) -> None:
         self._closed[saying] = None
-        if len(self._closed) > MOST:
+        if len(self._closed) > MAX_PENDING:
             self._closed.popitem(last=False)

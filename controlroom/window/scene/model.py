@@ -1,6 +1,6 @@
 """The scene model, which turns states and messages into the geometry of a frame. No I/O.
 
-``Scene`` keeps a bounded history of its inputs. ``frame`` depends only on the render time, so
+``SceneModel`` keeps a bounded history of its inputs. ``frame`` depends only on the render time, so
 pausing, scrubbing and slow playback show exactly what was shown live.
 """
 
@@ -11,26 +11,25 @@ from typing import NamedTuple
 
 import numpy as np
 
-from controlroom.shared.row_accessors import convicted
-from controlroom.window.scene import comets, incident, traffic
-from controlroom.window.scene import fixed_objects as standing
-from controlroom.window.scene.agent_ring import Seats, Turns, places, seats
+from controlroom.shared.row_accessors import quarantined_agents
+from controlroom.window.scene import comets, fixed_objects, incident, traffic
+from controlroom.window.scene.agent_ring import RingAnimation, Seats, agent_positions, seats
 from controlroom.window.scene.bands import Bands
-from controlroom.window.scene.buffers import Floats, Lines, Points, Ribbons, lifted
-from controlroom.window.scene.camera import Eye
-from controlroom.window.scene.fleet import MAX_LINKS, Ground
-from controlroom.window.scene.incident_timing import Episode, episode
+from controlroom.window.scene.buffers import CurveBuffer, Floats, PointBuffer, RibbonBuffer, lifted
+from controlroom.window.scene.camera import SceneCamera
+from controlroom.window.scene.fleet import MAX_LINKS, FleetLayout
+from controlroom.window.scene.incident_timing import IncidentTiming, compute_incident_timing
 from controlroom.window.scene.layers import (
-    Changed,
-    CouncilLayer,
+    AgentLayer,
+    ChangeDetector,
     FleetLayer,
-    Sitting,
+    RingPositions,
     dim_of,
 )
-from controlroom.window.scene.messages import Messages, Rows
-from controlroom.window.scene.missing import Lack
-from controlroom.window.scene.votes import Tally, same, tally
-from controlroom.window.timeline import Moment, Sent
+from controlroom.window.scene.messages import MessageRows, MessageTable
+from controlroom.window.scene.missing import MissingDelivery
+from controlroom.window.scene.votes import RoundTally, tallies_equal, tally
+from controlroom.window.timeline import TimedMessage, TimedState
 from engine.stream.state import Health, ScreenState
 
 MAX_AGENTS = 1_024
@@ -41,18 +40,18 @@ COUNTS_PER_S = 20
 class Buffers(NamedTuple):
     """The geometry buffers that a renderer references, allocated once and rewritten in place."""
 
-    agents: Points
-    services: Points
-    heads: Points
-    splats: Points
-    links: Lines
-    lines: Lines
-    floor: Ribbons
-    gauges: Ribbons
-    ribbons: Ribbons
+    agents: PointBuffer
+    services: PointBuffer
+    heads: PointBuffer
+    splats: PointBuffer
+    links: CurveBuffer
+    lines: CurveBuffer
+    floor: RibbonBuffer
+    gauges: RibbonBuffer
+    ribbons: RibbonBuffer
 
 
-class Frame(NamedTuple):
+class SceneFrame(NamedTuple):
     """The description of one frame, in addition to the geometry in the buffers."""
 
     t_s: float
@@ -62,10 +61,10 @@ class Frame(NamedTuple):
     """The position of each agent, in the order of ``seats.ids``."""
     outside: Floats
     """How far each agent has moved out of the ring because of quarantine, from 0 to 1."""
-    ground: Ground
-    episode: Episode | None
-    tally: Tally | None
-    messages: Rows
+    ground: FleetLayout
+    episode: IncidentTiming | None
+    tally: RoundTally | None
+    messages: MessageRows
     """The messages that are visible in this frame."""
     heads: Floats
     """The positions of the visible messages."""
@@ -75,7 +74,7 @@ class Frame(NamedTuple):
     """Whether a view change is being animated."""
     reasons: Mapping[int, str]
     """The rejection reason of each rejected message, by record number."""
-    lacks: Mapping[int, Lack]
+    lacks: Mapping[int, MissingDelivery]
     """The missing messages, by record number."""
     contradictions: Mapping[tuple[int, int, int, int], tuple[int, int]]
     """Two conflicting digests from one agent, keyed by sender, kind, view and sequence number."""
@@ -85,7 +84,7 @@ class Frame(NamedTuple):
     """Always empty, and kept for compatibility. No engine reports a drill's target service."""
 
 
-class Scene:
+class SceneModel:
     """The model from which the window's frames are computed.
 
     Args:
@@ -98,33 +97,33 @@ class Scene:
         self.focus: frozenset[str] = frozenset()
         """IDs of the objects in focus. All others are dimmed, unless the set is empty."""
         self.buffers = Buffers(
-            agents=Points(MAX_AGENTS),
-            services=Points(128),
-            heads=Points(comets.MAX_HEADS + 1_024),
-            splats=Points(comets.MAX_SPLATS + traffic.TOTAL_BEADS + 2_048),
-            links=Lines(MAX_LINKS),
-            lines=Lines(64),
-            floor=Ribbons(1_024),
-            gauges=Ribbons(1_024),
-            ribbons=Ribbons(1_024),
+            agents=PointBuffer(MAX_AGENTS),
+            services=PointBuffer(128),
+            heads=PointBuffer(comets.MAX_HEADS + 1_024),
+            splats=PointBuffer(comets.MAX_SPLATS + traffic.TOTAL_BEADS + 2_048),
+            links=CurveBuffer(MAX_LINKS),
+            lines=CurveBuffer(64),
+            floor=RibbonBuffer(1_024),
+            gauges=RibbonBuffer(1_024),
+            ribbons=RibbonBuffer(1_024),
         )
         self._late_s = late_s
-        self._turns = Turns()
+        self._turns = RingAnimation()
         self._seats = seats(())
         self._cast: tuple[object, ...] = ()
-        self._messages = Messages({}, ())
-        self._waiting: list[Sent] = []
+        self._messages = MessageTable({}, ())
+        self._waiting: list[TimedMessage] = []
         self._bands = Bands()
         self._fleet = FleetLayer(self.buffers.services, self.buffers.links, self.buffers.floor)
-        self._council = CouncilLayer(self.buffers.agents, self.buffers.lines, self.buffers.gauges)
-        self._moved = Changed()
+        self._council = AgentLayer(self.buffers.agents, self.buffers.lines, self.buffers.gauges)
+        self._moved = ChangeDetector()
         self._at: Floats = np.zeros((0, 3), np.float32)
-        self._episode: tuple[object, Episode | None] = (None, None)
-        self._tally: tuple[object, Tally | None] = (None, None)
+        self._episode: tuple[object, IncidentTiming | None] = (None, None)
+        self._tally: tuple[object, RoundTally | None] = (None, None)
         self._well: tuple[object, Mapping[str, int]] = (None, {})
 
     @property
-    def messages(self) -> Messages:
+    def messages(self) -> MessageTable:
         """The table of all received trace messages."""
         return self._messages
 
@@ -143,16 +142,16 @@ class Scene:
             self._seats = seats(members[:MAX_AGENTS])
             number = {role: i for i, (role, _) in enumerate(self._seats.groups)}
             groups = [number[role] for role in self._seats.roles]
-            self._messages = Messages(
+            self._messages = MessageTable(
                 self._seats.row_of, groups, self._late_s, complete=self._seats.one_by_one
             )
         if self._waiting and self._cast:
             self._messages.take(self._waiting)
             self._waiting.clear()
         if state.swarm is not None and state.swarm.primary:
-            self._turns.note(t_s, state.swarm.primary, convicted(state))
+            self._turns.note(t_s, state.swarm.primary, quarantined_agents(state))
 
-    def hear(self, records: Sequence[Sent]) -> None:
+    def hear(self, records: Sequence[TimedMessage]) -> None:
         """Add trace messages. They are buffered until the first state with agents arrives."""
         if self._cast:
             self._messages.take(records)
@@ -161,7 +160,7 @@ class Scene:
 
     # --- output -----------------------------------------------------------------------------------
 
-    def frame(self, t_s: float, moment: Moment | None, eye: Eye) -> Frame:
+    def frame(self, t_s: float, moment: TimedState | None, eye: SceneCamera) -> SceneFrame:
         """Write the geometry for ``t_s`` into the buffers and return the frame's description.
 
         Args:
@@ -176,10 +175,10 @@ class Scene:
         counted = self._count(t_s)
         quorum = state.swarm.quorum if state.swarm is not None else 0
         self._fleet.follow(state, self.focus)
-        sitting = Sitting(plan, at, outside, turn)
+        sitting = RingPositions(plan, at, outside, turn)
         self._council.follow(sitting, state, self.focus)
         self._council.count(sitting, counted, quorum, self.focus)
-        holding = standing.holds(it, t_s)
+        holding = fixed_objects.holds_certificate(it, t_s)
         frozen = state.swarm is not None and state.swarm.frozen
         self._council.arm(holding=holding, frozen=frozen)
         self._council.face(eye)
@@ -188,7 +187,7 @@ class Scene:
             buffer.begin()
         self._council.draw(buffers.splats, buffers.heads)
         self._fleet.draw(t_s, buffers.splats, buffers.heads, still=self.still)
-        standing.actuator(holding, buffers.heads, buffers.splats)
+        fixed_objects.actuator(holding, buffers.heads, buffers.splats)
         rows = self._messages.under_way(t_s)
         heads = self._draw_messages(rows, at, t_s)
         if it is not None:
@@ -197,7 +196,7 @@ class Scene:
         self._bands.draw(buffers.ribbons, eye.right, eye.up)
         for buffer in moving:
             buffer.end()
-        return Frame(
+        return SceneFrame(
             t_s, state, plan, at, outside, self._fleet.plan, it, counted, rows, heads,
             self._wells(state), self._turns.turning(t_s), self._messages.reasons,
             self._messages.lacks, self._messages.contradictions, self._folded(rows),
@@ -209,10 +208,10 @@ class Scene:
         outside = self._turns.outside(plan, t_s, still=self.still)
         turn = self._turns.turn(plan, t_s, still=self.still)
         if self._moved.by(plan, turn, float(outside.sum())):
-            self._at = places(plan, turn, outside)
+            self._at = agent_positions(plan, turn, outside)
         return self._at, outside, turn
 
-    def _count(self, t_s: float) -> Tally | None:
+    def _count(self, t_s: float) -> RoundTally | None:
         """Return the vote tally, recomputed 20 times per second of render time."""
         if not self._seats.ids:
             return None
@@ -221,18 +220,18 @@ class Scene:
             self._tally = (key, self._same_or_new(tally(self._messages, len(self._seats.ids), t_s)))
         return self._tally[1]
 
-    def _same_or_new(self, now: Tally | None) -> Tally | None:
+    def _same_or_new(self, now: RoundTally | None) -> RoundTally | None:
         """Return the previous tally object if it equals ``now``, so that the gauges stay cached."""
         old = self._tally[1]
-        if old is not None and now is not None and same(old, now):
+        if old is not None and now is not None and tallies_equal(old, now):
             return old
         return now
 
-    def _incident(self, moment: Moment | None) -> Episode | None:
+    def _incident(self, moment: TimedState | None) -> IncidentTiming | None:
         if moment is None:
             return None
         if self._episode[0] is not moment.state:
-            self._episode = (moment.state, episode(moment.t_s, moment.state))
+            self._episode = (moment.state, compute_incident_timing(moment.t_s, moment.state))
         return self._episode[1]
 
     def _wells(self, state: ScreenState) -> Mapping[str, int]:
@@ -242,7 +241,7 @@ class Scene:
             self._well = (state, counts)
         return self._well[1]
 
-    def _draw_messages(self, rows: Rows, at: Floats, t_s: float) -> Floats:
+    def _draw_messages(self, rows: MessageRows, at: Floats, t_s: float) -> Floats:
         dim = None
         if self.focus:
             shown = np.array([dim_of(self.focus, f"agent:{agent}") for agent in self._seats.ids])
@@ -258,7 +257,7 @@ class Scene:
         row = floor.row_of.get(service)
         if row is None:
             return None
-        top: Floats = lifted(floor.places[row], standing.SERVICE_TALL * floor.size)[0]
+        top: Floats = lifted(floor.places[row], fixed_objects.SERVICE_HEIGHT * floor.size)[0]
         return top
 
     def _place_of(self, agent: str) -> Floats | None:
@@ -268,7 +267,7 @@ class Scene:
         place: Floats = self._at[row]
         return place
 
-    def _folded(self, rows: Rows) -> dict[str, int]:
+    def _folded(self, rows: MessageRows) -> dict[str, int]:
         buffers, floor = self.buffers, self._fleet.plan
         counts = {
             "messages drawn together": int(np.maximum(rows.records - 1, 0).sum()),

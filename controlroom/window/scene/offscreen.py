@@ -18,18 +18,18 @@ from vtkmodules.util.numpy_support import vtk_to_numpy
 from vtkmodules.vtkCommonCore import vtkUnsignedCharArray
 from vtkmodules.vtkRenderingCore import vtkRenderer, vtkRenderWindow
 
-from controlroom.window.scene.camera import Eye
+from controlroom.window.scene.camera import SceneCamera
 from controlroom.window.scene.model import Buffers
-from controlroom.window.scene.vtk_actors import Stage, point_camera
+from controlroom.window.scene.vtk_actors import SceneActors, point_camera
 
-SMOOTH = 8
+ANTIALIAS_SAMPLES = 8
 """Antialiasing samples per pixel. High, because an image is rendered once and viewed for long."""
 
-Picture = NDArray[np.uint8]
+ImageArray = NDArray[np.uint8]
 """An RGB image of shape ``(height, width, 3)``, starting at the top left."""
 
 
-class Studio:
+class OffscreenRenderer:
     """Renderer that draws one scene to images.
 
     Args:
@@ -41,7 +41,7 @@ class Studio:
     """
 
     def __init__(
-        self, buffers: Buffers, width: int, height: int, samples: int = SMOOTH, *,
+        self, buffers: Buffers, width: int, height: int, samples: int = ANTIALIAS_SAMPLES, *,
         plain: bool = False,
     ) -> None:  # fmt: skip
         self._window = vtkRenderWindow()
@@ -52,7 +52,7 @@ class Studio:
         self._window.AddRenderer(self.renderer)
         # Dithering hides banding in the gradient, but triples the size of images and videos.
         self.renderer.DitherGradientOff()
-        self.stage = Stage(self.renderer, buffers, plain=plain)
+        self.stage = SceneActors(self.renderer, buffers, plain=plain)
         self._read = vtkUnsignedCharArray()
 
     def resize(self, width: int, height: int) -> None:
@@ -60,17 +60,17 @@ class Studio:
         if self._window.GetSize() != (width, height):
             self._window.SetSize(width, height)
 
-    def draw(self, eye: Eye) -> None:
+    def draw(self, eye: SceneCamera) -> None:
         """Render the scene without reading the pixels back."""
         self._render(eye)
         self._window.WaitForCompletion()
 
-    def _render(self, eye: Eye) -> None:
+    def _render(self, eye: SceneCamera) -> None:
         point_camera(self.renderer, eye)
         self.stage.refresh()
         self._window.Render()
 
-    def pixels(self, eye: Eye) -> Picture:
+    def pixels(self, eye: SceneCamera) -> ImageArray:
         """Render the scene from the camera ``eye`` and return the raw pixels.
 
         Returns:
@@ -81,10 +81,10 @@ class Studio:
         window: Any = self._window  # The stubs lack the overload that reads into a VTK array.
         width, height = window.GetSize()
         window.GetRGBACharPixelData(0, 0, width - 1, height - 1, 0, self._read)
-        read: Picture = vtk_to_numpy(self._read)
+        read: ImageArray = vtk_to_numpy(self._read)
         return read.reshape(height, width, 4)
 
-    def picture(self, eye: Eye) -> Picture:
+    def picture(self, eye: SceneCamera) -> ImageArray:
         """Render the scene from the camera ``eye`` and return a new RGB image."""
         return np.ascontiguousarray(self.pixels(eye)[::-1, :, :3])
 

@@ -5,9 +5,9 @@ from typing import NamedTuple
 import numpy as np
 
 from controlroom.window.scene.buffers import Floats
-from controlroom.window.scene.camera import Eye
+from controlroom.window.scene.camera import SceneCamera
 from controlroom.window.scene.incident import ACTUATOR
-from controlroom.window.scene.model import Frame
+from controlroom.window.scene.model import SceneFrame
 
 SLACK_PX = 7.0
 """Distance in pixels by which a click may miss an object and still select it."""
@@ -15,7 +15,7 @@ MESSAGE_PX = 10.0
 LINK_PX = 6.0
 
 
-class Picked(NamedTuple):
+class PickedObject(NamedTuple):
     """The ID and position of the object under the pointer."""
 
     id: str
@@ -23,7 +23,7 @@ class Picked(NamedTuple):
     place: tuple[float, float, float]
 
 
-def pick(frame: Frame, eye: Eye, x: float, y: float) -> Picked | None:
+def pick(frame: SceneFrame, eye: SceneCamera, x: float, y: float) -> PickedObject | None:
     """Return the object at pixel (``x``, ``y``), preferring solid objects, then messages, then links."""
     bodies = [f"agent:{agent}" for agent in frame.seats.ids]
     bodies += [f"service:{name}" for name in frame.ground.names]
@@ -38,17 +38,17 @@ def pick(frame: Frame, eye: Eye, x: float, y: float) -> Picked | None:
     )
     found = _nearest(places, radii, eye, x, y, SLACK_PX)
     if found is not None:
-        return Picked(bodies[found], _tuple(places[found]))
+        return PickedObject(bodies[found], _tuple(places[found]))
     if len(frame.heads):
         found = _nearest(frame.heads, np.zeros(len(frame.heads)), eye, x, y, MESSAGE_PX)
         if found is not None:
             number = int(frame.messages.number[found])
-            return Picked(f"message:{number}", _tuple(frame.heads[found]))
+            return PickedObject(f"message:{number}", _tuple(frame.heads[found]))
     return _link(frame, eye, x, y)
 
 
 def _nearest(
-    places: Floats, radii: Floats, eye: Eye, x: float, y: float, slack: float
+    places: Floats, radii: Floats, eye: SceneCamera, x: float, y: float, slack: float
 ) -> int | None:
     """Return the index of the frontmost object at the pixel, or else of the closest within ``slack``."""
     if not len(places):
@@ -62,7 +62,7 @@ def _nearest(
     return int(near[np.argmin(away[near])]) if len(near) else None
 
 
-def _link(frame: Frame, eye: Eye, x: float, y: float) -> Picked | None:
+def _link(frame: SceneFrame, eye: SceneCamera, x: float, y: float) -> PickedObject | None:
     curves = frame.ground.curves
     if not len(curves):
         return None
@@ -73,10 +73,10 @@ def _link(frame: Frame, eye: Eye, x: float, y: float) -> Picked | None:
     if away[best] > LINK_PX + 4.0:
         return None
     caller, callee = frame.ground.links[best // curves.shape[1]]
-    return Picked(f"link:{caller}>{callee}", _tuple(curves.reshape(-1, 3)[best]))
+    return PickedObject(f"link:{caller}>{callee}", _tuple(curves.reshape(-1, 3)[best]))
 
 
-def related(frame: Frame, thing: str) -> frozenset[str]:
+def related(frame: SceneFrame, thing: str) -> frozenset[str]:
     """Return the IDs of ``thing`` and of the objects directly connected to it, which stay in focus."""
     kind, _, name = thing.partition(":")
     found = {thing}
@@ -102,7 +102,7 @@ def related(frame: Frame, thing: str) -> frozenset[str]:
     return frozenset(found)
 
 
-def search(frame: Frame, words: str) -> list[str]:
+def search(frame: SceneFrame, words: str) -> list[str]:
     """Return the IDs of the agents, services and links whose name contains ``words``, in that order."""
     wanted = words.strip().lower()
     if not wanted:

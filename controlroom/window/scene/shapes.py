@@ -39,7 +39,7 @@ def _with_normals(data: vtkPolyData, *, sharp: bool = True) -> vtkPolyData:
     return out
 
 
-def _moved(
+def _transformed(
     data: vtkPolyData,
     *,
     scale: tuple[float, float, float] = (1.0, 1.0, 1.0),
@@ -85,7 +85,7 @@ def octahedron(stretch: float = 1.0) -> vtkPolyData:
     plain = vtkPolyData()
     plain.SetPoints(source.GetOutput().GetPoints())
     plain.SetPolys(source.GetOutput().GetPolys())
-    return _with_normals(_moved(plain, scale=(1.2 * stretch, 1.2, 1.2)))
+    return _with_normals(_transformed(plain, scale=(1.2 * stretch, 1.2, 1.2)))
 
 
 def spike(height: float = 1.7, radius: float = 1.0, sides: int = 4) -> vtkPolyData:
@@ -101,7 +101,9 @@ def spike(height: float = 1.7, radius: float = 1.0, sides: int = 4) -> vtkPolyDa
 
 def pyramid() -> vtkPolyData:
     """Return an upright pyramid."""
-    return _with_normals(_moved(spike(1.75, 1.18), turn=(-90.0, 0.0, 1.0, 0.0), by=(0, 0, 0.15)))
+    return _with_normals(
+        _transformed(spike(1.75, 1.18), turn=(-90.0, 0.0, 1.0, 0.0), by=(0, 0, 0.15))
+    )
 
 
 def cube(size: float = 1.45) -> vtkPolyData:
@@ -111,7 +113,7 @@ def cube(size: float = 1.45) -> vtkPolyData:
     source.SetYLength(size)
     source.SetZLength(size)
     source.Update()
-    return _with_normals(_moved(source.GetOutput(), turn=(28.0, 0.0, 0.0, 1.0)))
+    return _with_normals(_transformed(source.GetOutput(), turn=(28.0, 0.0, 0.0, 1.0)))
 
 
 def torus(hole: float, thick: float, detail: int, *, upright: bool) -> vtkPolyData:
@@ -127,13 +129,13 @@ def torus(hole: float, thick: float, detail: int, *, upright: bool) -> vtkPolyDa
     source.GenerateTextureCoordinatesOff()
     source.Update()
     turn = (90.0, 0.0, 1.0, 0.0) if upright else (0.0, 1.0, 0.0, 0.0)
-    return _with_normals(_moved(source.GetOutput(), turn=turn), sharp=False)
+    return _with_normals(_transformed(source.GetOutput(), turn=turn), sharp=False)
 
 
 def ringed_ball() -> vtkPolyData:
     """Return a sphere inside a ring, the shape of the communication agent."""
     both = vtkAppendPolyData()
-    both.AddInputData(_moved(sphere(18), scale=(0.62, 0.62, 0.62)))
+    both.AddInputData(_transformed(sphere(18), scale=(0.62, 0.62, 0.62)))
     both.AddInputData(torus(1.0, 0.17, 28, upright=False))
     return _joined(both)
 
@@ -142,7 +144,7 @@ def pair(detail: int) -> vtkPolyData:
     """Return two small spheres, one behind the other."""
     both = vtkAppendPolyData()
     for x in (-0.75, 0.75):
-        both.AddInputData(_moved(sphere(detail), scale=(0.72, 0.72, 0.72), by=(x, 0.0, 0.0)))
+        both.AddInputData(_transformed(sphere(detail), scale=(0.72, 0.72, 0.72), by=(x, 0.0, 0.0)))
     return _joined(both)
 
 
@@ -173,8 +175,8 @@ def cross() -> vtkPolyData:
         bar.SetYLength(lengths[1])
         bar.SetZLength(lengths[2])
         bar.Update()
-        tilted = _moved(bar.GetOutput(), turn=(45.0, 1.0, 0.0, 0.0))
-        both.AddInputData(_with_normals(_moved(tilted, turn=(45.0, 0.0, 1.0, 0.0))))
+        tilted = _transformed(bar.GetOutput(), turn=(45.0, 1.0, 0.0, 0.0))
+        both.AddInputData(_with_normals(_transformed(tilted, turn=(45.0, 0.0, 1.0, 0.0))))
     return _joined(both)
 
 
@@ -192,8 +194,8 @@ def actuator() -> vtkPolyData:
     """Return the actuator's mesh: two pyramids joined at their bases."""
     both = vtkAppendPolyData()
     for turn in (-90.0, 90.0):
-        half = _moved(spike(1.5, 0.8, 6), by=(0.75, 0.0, 0.0))
-        both.AddInputData(_moved(half, turn=(turn, 0.0, 1.0, 0.0)))
+        half = _transformed(spike(1.5, 0.8, 6), by=(0.75, 0.0, 0.0))
+        both.AddInputData(_transformed(half, turn=(turn, 0.0, 1.0, 0.0)))
     return _with_normals(_joined(both))
 
 
@@ -210,7 +212,7 @@ def heads(*, plain: bool) -> list[vtkPolyData]:
         torus(0.95, 0.3, 16, upright=True),
         sphere(6),
         cross(),
-        _moved(prism(6, 0.36), by=(0.0, 0.0, -0.18)),
+        _transformed(prism(6, 0.36), by=(0.0, 0.0, -0.18)),
         spike(1.6, 0.42, 5),
         actuator(),
     ]

@@ -13,13 +13,13 @@ STRETCH_S = 0.42
 """Displayed seconds for each factor of e in real time beyond ``KNEE_S``."""
 KNEE_S = 0.0015
 """Real time below which the scale is almost linear: about one message hop within a machine."""
-SHORTEST_S = 0.45
+MIN_FLIGHT_S = 0.45
 """Minimum displayed flight time, so that the user can see where a message came from."""
-LONGEST_S = 8.0
+MAX_FLIGHT_S = 8.0
 """Maximum displayed flight time. Slower messages are labelled with their real latency."""
 
 
-def drawn(since_s: Floats) -> Floats:
+def stretch_time(since_s: Floats) -> Floats:
     """Convert real seconds since the start of a round to displayed seconds.
 
     The function is strictly increasing, and its result is never less than its input.
@@ -40,6 +40,6 @@ def flights(start_s: Floats, sent_s: Floats, received_s: Floats) -> tuple[Floats
         sent_s: The real send times.
         received_s: The real receive times.
     """
-    leave = start_s + drawn(sent_s - start_s)
-    arrive = start_s + drawn(received_s - start_s)
-    return leave, np.clip(arrive, leave + SHORTEST_S, leave + LONGEST_S)
+    leave = start_s + stretch_time(sent_s - start_s)
+    arrive = start_s + stretch_time(received_s - start_s)
+    return leave, np.clip(arrive, leave + MIN_FLIGHT_S, leave + MAX_FLIGHT_S)

@@ -11,13 +11,21 @@ from typing import NamedTuple
 
 import numpy as np
 
-from controlroom.window.scene.buffers import Floats, Lines, Mask, Numbers, Points, rgba, shaded
+from controlroom.window.scene.buffers import (
+    CurveBuffer,
+    Floats,
+    Mask,
+    Numbers,
+    PointBuffer,
+    rgba,
+    shaded,
+)
 from controlroom.window.scene.comets import CROSS
-from controlroom.window.scene.fleet import Ground
+from controlroom.window.scene.fleet import FleetLayout
 from controlroom.window.scene.palette import BAD, LINE, WARN
 from engine.stream.state import LinkRow
 
-MOST_BEADS = 18
+MAX_BEADS_PER_LINK = 18
 TOTAL_BEADS = 1_200
 BEAD = 0.052
 BROKEN_BEAD = 0.105
@@ -26,7 +34,7 @@ _BEAD_COLOUR = (132, 178, 240)
 
 def beads_of(rate: float) -> int:
     """Return the number of beads for ``rate`` requests per second: 0 if idle, otherwise logarithmic."""
-    return 0 if rate <= 0.05 else min(MOST_BEADS, round(2 + 5.2 * math.log10(1 + rate)))
+    return 0 if rate <= 0.05 else min(MAX_BEADS_PER_LINK, round(2 + 5.2 * math.log10(1 + rate)))
 
 
 def crossing_s(mean_ms: float) -> float:
@@ -53,7 +61,7 @@ class Beads(NamedTuple):
     """Number of beads omitted because of the total limit."""
 
 
-def beads(plan: Ground, links: Mapping[str, LinkRow], dim: Floats) -> Beads:
+def beads(plan: FleetLayout, links: Mapping[str, LinkRow], dim: Floats) -> Beads:
     """Compute the beads for the metrics in ``links``. ``dim`` is each link's opacity factor."""
     rows = [links.get(f"{caller}>{callee}") for caller, callee in plan.links]
     counts = np.array([beads_of(row.rate) if row else 0 for row in rows], np.int64)
@@ -69,13 +77,19 @@ def beads(plan: Ground, links: Mapping[str, LinkRow], dim: Floats) -> Beads:
 
 
 def draw(
-    plan: Ground, found: Beads, t_s: float, splats: Points, heads: Points, *, still: bool
+    plan: FleetLayout,
+    found: Beads,
+    t_s: float,
+    splats: PointBuffer,
+    heads: PointBuffer,
+    *,
+    still: bool,
 ) -> None:
     """Draw the beads, with failures as red crosses. In reduced-motion mode the beads do not move."""
     if not len(found.which):
         return
     u = (found.phase + (0.0 if still else t_s / found.takes_s)) % 1.0
-    places = _on(plan, found.which, u)
+    places = _points_on_links(plan, found.which, u)
     fade = np.minimum(1.0, 8.0 * np.minimum(u, 1.0 - u)) * found.shown
     well = ~found.broken
     colours = np.empty((len(u), 3), np.uint8)
@@ -88,7 +102,9 @@ def draw(
         heads.put(places[broken], shaded(colours[broken], np.ones(len(size))), size, CROSS)
 
 
-def ways(plan: Ground, links: Mapping[str, LinkRow], lines: Lines, dim: Floats) -> None:
+def draw_links(
+    plan: FleetLayout, links: Mapping[str, LinkRow], lines: CurveBuffer, dim: Floats
+) -> None:
     """Draw the curves of the links."""
     if not len(plan.links):
         return
@@ -110,7 +126,7 @@ def _weight(row: LinkRow | None) -> float:
     return min(0.6, 0.28 + 0.14 * math.log10(1 + row.rate))
 
 
-def _on(plan: Ground, which: Numbers, u: Floats) -> Floats:
+def _points_on_links(plan: FleetLayout, which: Numbers, u: Floats) -> Floats:
     """Return the points at the fractions ``u`` along the curves of the links ``which``."""
     steps = plan.curves.shape[1] - 1
     at = np.minimum(u * steps, steps - 1e-6)

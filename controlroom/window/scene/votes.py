@@ -9,7 +9,7 @@ from typing import NamedTuple
 import numpy as np
 
 from controlroom.window.scene.buffers import Mask, Numbers
-from controlroom.window.scene.messages import Messages, Rows
+from controlroom.window.scene.messages import MessageRows, MessageTable
 from controlroom.window.scene.palette import KIND_NAMES
 
 PRE_PREPARE, PREPARE, COMMIT = (KIND_NAMES.index(n) for n in ("pre-prepare", "prepare", "commit"))
@@ -18,11 +18,11 @@ HOLD_S = 2.4
 LINGER_S = 0.4
 """How long a full gauge stays visible."""
 LOOK_BACK_S = 9.0
-_ENOUGH = 40_000
+_MAX_ROWS = 40_000
 """Maximum number of rows examined. If the look-back window has more, only the newest are counted."""
 
 
-class Tally(NamedTuple):
+class RoundTally(NamedTuple):
     """The vote counts of one round at every replica, at one moment."""
 
     view: int
@@ -39,11 +39,11 @@ class Tally(NamedTuple):
     """The round's real duration, taken as the longest latency among its known messages."""
 
 
-def tally(messages: Messages, members: int, t_s: float) -> Tally | None:
+def tally(messages: MessageTable, members: int, t_s: float) -> RoundTally | None:
     """Return the tally that the gauges show at ``t_s``: that of the oldest round still visible."""
     rows = messages.votes(t_s - LOOK_BACK_S, t_s)
-    if len(rows.number) > _ENOUGH:
-        rows = rows.where(np.arange(len(rows.number) - _ENOUGH, len(rows.number)))
+    if len(rows.number) > _MAX_ROWS:
+        rows = rows.where(np.arange(len(rows.number) - _MAX_ROWS, len(rows.number)))
     if not len(rows.number):
         return None
     name = rows.view * (1 << 40) + rows.sequence_number
@@ -61,14 +61,14 @@ def tally(messages: Messages, members: int, t_s: float) -> Tally | None:
     return _count(rows.where(inverse == chosen), members, t_s, float(began[chosen]), len(shown) - 1)
 
 
-def _count(rows: Rows, members: int, t_s: float, began_s: float, more: int) -> Tally:
+def _count(rows: MessageRows, members: int, t_s: float, began_s: float, more: int) -> RoundTally:
     digests, places = np.unique(rows.digest, return_inverse=True)
     main = digests[np.argmax(np.bincount(places))]
     same = rows.digest == main
     heard = rows.arrive_s <= t_s
     prepare = (rows.kind == PREPARE) | (rows.kind == PRE_PREPARE)
     commit = rows.kind == COMMIT
-    return Tally(
+    return RoundTally(
         int(rows.view[0]),
         int(rows.sequence_number[0]),
         _distinct(rows, same & prepare, heard, members, t_s),
@@ -80,7 +80,7 @@ def _count(rows: Rows, members: int, t_s: float, began_s: float, more: int) -> T
     )
 
 
-def _distinct(rows: Rows, chosen: Mask, heard: Mask, members: int, t_s: float) -> Numbers:
+def _distinct(rows: MessageRows, chosen: Mask, heard: Mask, members: int, t_s: float) -> Numbers:
     """Count the distinct voters at each agent. An aggregate row counts once per record."""
     got = chosen & heard
     single = got & (rows.records == 1)
@@ -93,12 +93,12 @@ def _distinct(rows: Rows, chosen: Mask, heard: Mask, members: int, t_s: float) -
     return np.minimum(found, members).astype(np.int64)
 
 
-def _against(rows: Rows, chosen: Mask, members: int) -> Numbers:
+def _against(rows: MessageRows, chosen: Mask, members: int) -> Numbers:
     pairs = np.unique(rows.receiver[chosen].astype(np.int64) * members + rows.sender[chosen])
     return np.bincount(pairs // members, minlength=members).astype(np.int64)
 
 
-def same(one: Tally, other: Tally) -> bool:
+def tallies_equal(one: RoundTally, other: RoundTally) -> bool:
     """Check whether two tallies have the same round and the same counts."""
     return (
         (one.view, one.sequence_number, one.began_s, one.more)

@@ -27,8 +27,8 @@ from vtkmodules.vtkRenderingCore import (
 )
 
 from controlroom.window.scene import ground_plane, shapes
-from controlroom.window.scene.buffers import Bytes, Floats, Lines, Points, Ribbons
-from controlroom.window.scene.camera import ANGLE_DEG, Eye, look
+from controlroom.window.scene.buffers import Bytes, CurveBuffer, Floats, PointBuffer, RibbonBuffer
+from controlroom.window.scene.camera import ANGLE_DEG, SceneCamera, camera_looking_at
 from controlroom.window.scene.model import Buffers
 from controlroom.window.scene.palette import FLOOR, SKY, Colour
 
@@ -43,7 +43,7 @@ opacity = opacity * left * left * left;
 This approximates a Gaussian without its invisible outer rim, so a software renderer fills a third
 fewer pixels.
 """
-_TIERS = 2
+_TIER_FACTOR = 2
 """Ratio between the capacities of consecutive tiers."""
 
 
@@ -77,7 +77,7 @@ class Tiers:
         data.Modified()
 
 
-class Stage:
+class SceneActors:
     """The VTK actors that display a ``Scene`` on a renderer.
 
     Args:
@@ -90,7 +90,7 @@ class Stage:
         self._renderer = renderer
         self._buffers = buffers
         self._actors: list[vtkActor] = []
-        self._tiers: list[tuple[Tiers, Points | Lines | Ribbons]] = []
+        self._tiers: list[tuple[Tiers, PointBuffer | CurveBuffer | RibbonBuffer]] = []
         self._backdrop(gradient=not plain)
         for mesh in ground_plane.meshes():
             self._add(_flat(mesh), translucent=True)
@@ -125,8 +125,8 @@ class Stage:
 
     def _backdrop(self, *, gradient: bool) -> None:
         renderer = self._renderer
-        renderer.SetBackground(*_share(FLOOR))
-        renderer.SetBackground2(*_share(SKY))
+        renderer.SetBackground(*_unit_rgb(FLOOR))
+        renderer.SetBackground2(*_unit_rgb(SKY))
         renderer.SetGradientBackground(gradient)
         # Translucent objects here are either in their own plane or blended additively, so they need
         # no order-independent transparency (VTK's default). It would cost a software renderer two
@@ -142,7 +142,7 @@ class Stage:
             light.SetLightTypeToSceneLight()
             light.SetPosition(*place)
             light.SetFocalPoint(0.0, 0.0, 0.0)
-            light.SetColor(*_share(colour))
+            light.SetColor(*_unit_rgb(colour))
             light.SetIntensity(strength)
             renderer.AddLight(light)
 
@@ -161,7 +161,9 @@ class Stage:
         self._actors.append(actor)
         return actor
 
-    def _glyphs(self, points: Points, bodies: Sequence[vtkPolyData], *, directed: bool) -> None:
+    def _glyphs(
+        self, points: PointBuffer, bodies: Sequence[vtkPolyData], *, directed: bool
+    ) -> None:
         mapper = vtkGlyph3DMapper()
         for number, body in enumerate(bodies):
             mapper.SetSourceData(number, body)
@@ -183,7 +185,7 @@ class Stage:
         surface.SetSpecularPower(34)
         self._follow(mapper, points, points.capacity, partial(_points, points))
 
-    def _splats(self, points: Points) -> None:
+    def _splats(self, points: PointBuffer) -> None:
         mapper = vtkPointGaussianMapper()
         mapper.SetScaleArray("size")
         mapper.SetScaleFactor(1.0)
@@ -196,7 +198,9 @@ class Stage:
         self._add(mapper, translucent=False)
         self._follow(mapper, points, points.capacity, partial(_points, points))
 
-    def _strips(self, buffer: Lines | Ribbons, make: Callable[[int], vtkPolyData]) -> None:
+    def _strips(
+        self, buffer: CurveBuffer | RibbonBuffer, make: Callable[[int], vtkPolyData]
+    ) -> None:
         mapper = vtkPolyDataMapper()
         _coloured(mapper)
         actor = self._add(mapper, translucent=True)
@@ -206,13 +210,13 @@ class Stage:
     def _follow(
         self,
         mapper: vtkMapper,
-        buffer: Points | Lines | Ribbons,
+        buffer: PointBuffer | CurveBuffer | RibbonBuffer,
         capacity: int,
         make: Callable[[int], vtkPolyData],
     ) -> None:
         sizes = [SMALLEST_TIER]
         while sizes[-1] < capacity:
-            sizes.append(min(capacity, sizes[-1] * _TIERS))
+            sizes.append(min(capacity, sizes[-1] * _TIER_FACTOR))
         tiers = Tiers(mapper, sizes, make)
         tiers.refresh(0, 0)
         self._tiers.append((tiers, buffer))
@@ -234,7 +238,7 @@ def _named(array: NDArray[Any], name: str) -> Any:  # noqa: ANN401 -- VTK's arra
     return wrapped
 
 
-def _over(places: Floats, colours: Bytes) -> vtkPolyData:
+def _polydata_view(places: Floats, colours: Bytes) -> vtkPolyData:
     data = vtkPolyData()
     points = vtkPoints()
     points.SetData(numpy_to_vtk(places, deep=0))
@@ -243,8 +247,8 @@ def _over(places: Floats, colours: Bytes) -> vtkPolyData:
     return data
 
 
-def _points(buffer: Points, count: int) -> vtkPolyData:
-    data = _over(buffer.places[:count], buffer.colours[:count])
+def _points(buffer: PointBuffer, count: int) -> vtkPolyData:
+    data = _polydata_view(buffer.places[:count], buffer.colours[:count])
     arrays = data.GetPointData()
     arrays.AddArray(_named(buffer.sizes[:count], "size"))
     arrays.AddArray(_named(buffer.shapes[:count], "shape"))
@@ -263,17 +267,17 @@ def _cells(corners: NDArray[np.int64]) -> vtkCellArray:
     return cells
 
 
-def _polylines(buffer: Lines, count: int) -> vtkPolyData:
-    rows = count * Lines.POINTS
-    data = _over(buffer.places[:rows], buffer.colours[:rows])
+def _polylines(buffer: CurveBuffer, count: int) -> vtkPolyData:
+    rows = count * CurveBuffer.POINTS
+    data = _polydata_view(buffer.places[:rows], buffer.colours[:rows])
     data.SetLines(_cells(buffer.cells()[:count]))
     return data
 
 
-def _quads(buffer: Ribbons, count: int) -> vtkPolyData:
-    rows = count * (Ribbons.PARTS + 1) * 2
-    data = _over(buffer.places[:rows], buffer.colours[:rows])
-    data.SetPolys(_cells(buffer.quads()[: count * Ribbons.PARTS]))
+def _quads(buffer: RibbonBuffer, count: int) -> vtkPolyData:
+    rows = count * (RibbonBuffer.PARTS + 1) * 2
+    data = _polydata_view(buffer.places[:rows], buffer.colours[:rows])
+    data.SetPolys(_cells(buffer.quads()[: count * RibbonBuffer.PARTS]))
     return data
 
 
@@ -293,14 +297,14 @@ def _flat(mesh: ground_plane.Mesh) -> vtkMapper:
     return mapper
 
 
-def _share(colour: Colour) -> tuple[float, float, float]:
+def _unit_rgb(colour: Colour) -> tuple[float, float, float]:
     return colour[0] / 255, colour[1] / 255, colour[2] / 255
 
 
 # --- the camera -----------------------------------------------------------------------------------
 
 
-def point_camera(renderer: vtkRenderer, eye: Eye) -> None:
+def point_camera(renderer: vtkRenderer, eye: SceneCamera) -> None:
     """Set the renderer's camera to the position and target of ``eye``."""
     camera = renderer.GetActiveCamera()
     camera.SetPosition(*eye.place)
@@ -310,7 +314,7 @@ def point_camera(renderer: vtkRenderer, eye: Eye) -> None:
     camera.SetClippingRange(0.1, 200.0)
 
 
-def eye_of(renderer: vtkRenderer, width: int, height: int) -> Eye:
-    """Return the ``Eye`` that matches the renderer's current camera."""
+def eye_of(renderer: vtkRenderer, width: int, height: int) -> SceneCamera:
+    """Return the ``SceneCamera`` that matches the renderer's current camera."""
     camera = renderer.GetActiveCamera()
-    return look(camera.GetPosition(), camera.GetFocalPoint(), width, height)
+    return camera_looking_at(camera.GetPosition(), camera.GetFocalPoint(), width, height)

@@ -20,12 +20,12 @@ from engine._compat.kept.former_judge.messages import MAX_CHARACTERS, NAME
 from engine._compat.kept.former_judge.objects import Service, Things
 from engine._compat.kept.former_judge.others import Other
 from engine._compat.kept.former_judge.syntax import REMARK
-from engine.remediation.orchestrators.kubernetes.releases import release_of, without_marks
+from engine.remediation.orchestrators.kubernetes.releases import release_of, without_template_hash
 from engine.remediation.orchestrators.kubernetes.rollouts import (
     Rollout,
-    Seen,
-    look_from_kubernetes,
+    WorkloadList,
     rollouts_in,
+    state_from_kubernetes,
 )
 from engine.remediation.orchestrators.kubernetes.state import Pod
 
@@ -33,7 +33,7 @@ __all__ = [
     "ClaimSpec",
     "Reference",
     "Rollout",
-    "Seen",
+    "WorkloadList",
     "cannot_lead",
     "gives_memory",
     "is_filled_in",
@@ -44,7 +44,6 @@ __all__ = [
     "lacks_driver",
     "lets_none_go",
     "lets_only_pods_in",
-    "look_from_kubernetes",
     "marked_by",
     "names_absent",
     "ports_of_node",
@@ -53,8 +52,9 @@ __all__ = [
     "rollouts_in",
     "services_without_pods",
     "skipped_in",
+    "state_from_kubernetes",
     "volume_in",
-    "without_marks",
+    "without_template_hash",
 ]
 
 _SKIPPED = re.compile(

@@ -13,9 +13,9 @@ programs that were written for a release.
 from collections import defaultdict
 from math import log
 
-from engine.analysis.diagnosis.evidence import Ground, Reason
+from engine.analysis.diagnosis.evidence import CauseEvidence, EvidenceKind
 from engine.telemetry.bins import BIN_S, Binned, tally
-from engine.telemetry.traces import Made, TraceBook
+from engine.telemetry.traces import OperationCall, TraceStatistics
 
 LEAST_USUAL = 15
 """Entries of a kind that make a habit."""
@@ -29,9 +29,9 @@ MOST_OF_BIN = 2.5
 GONE = 0.1
 
 
-def stopped(book: TraceBook, first_s: float, to_s: float) -> list[Reason]:
+def stopped(book: TraceStatistics, first_s: float, to_s: float) -> list[CauseEvidence]:
     """Services whose entries call less than entries of their kind used to; a bin begins at ``first_s``."""
-    best: dict[str, Reason] = {}
+    best: dict[str, CauseEvidence] = {}
     lacking: dict[str, float] = defaultdict(float)
     looked = log(1.0 + len(book.calls))
     for made, binned in book.calls.items():
@@ -49,7 +49,7 @@ def stopped(book: TraceBook, first_s: float, to_s: float) -> list[Reason]:
         lacking[blamed] += lost
         if blamed not in best or weight > best[blamed].weight:
             name = made.operation.name
-            best[blamed] = Reason(blamed, Ground.MISSING, weight, name, made.callee)
+            best[blamed] = CauseEvidence(blamed, EvidenceKind.MISSING, weight, name, made.callee)
     most = max(lacking.values(), default=1.0)
     return [r._replace(weight=r.weight * lacking[r.service] / most) for r in best.values()]
 
@@ -78,7 +78,7 @@ def _run(
     return best, max(0.0, lost_then)
 
 
-def _who_stopped(book: TraceBook, made: Made, first_s: float, to_s: float) -> str:
+def _who_stopped(book: TraceStatistics, made: OperationCall, first_s: float, to_s: float) -> str:
     """The caller; but the callee where nobody reaches it any more and callers complain."""
     arrived = sum(
         tally(binned.between(first_s, to_s))[0]

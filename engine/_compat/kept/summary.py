@@ -2,17 +2,22 @@
 
 from collections.abc import Sequence
 
-from engine.consensus.state_machine.state import Incident
-from engine.incidents.postmortem.model import Impact, Times, Try
-from engine.notify.summary.builder import Seen, account_of
-from engine.notify.summary.formatting import span, summary
-from engine.notify.summary.model import Felt
+from engine.consensus.state_machine.state import IncidentLifecycleState
+from engine.incidents.postmortem.model import FixAttempt, Impact, StageDurations
+from engine.notify.summary.builder import SummaryContext, build_summary
+from engine.notify.summary.formatting import format_time_span, summary_text
+from engine.notify.summary.model import UserImpact
 
 
-def summary_of(incident: Incident, felt: Impact, times: Times, tries: Sequence[Try]) -> str:
+def summary_of(
+    incident: IncidentLifecycleState,
+    felt: Impact,
+    times: StageDurations,
+    tries: Sequence[FixAttempt],
+) -> str:
     """What broke and who felt it, then what was done about it."""
-    users = Felt(felt.subject, lasted_ms=felt.bad_ms, is_kept=not felt.bad)
+    users = UserImpact(felt.subject, lasted_ms=felt.bad_ms, is_kept=not felt.bad)
     approved = next((it.approved_by for it in reversed(tries) if it.approved_by), "")
-    noticed = span(times.notice_ms) if times.notice_ms is not None else ""
-    account = account_of(incident, None, Seen(felt=users, approved_by=approved))
-    return summary(account, noticed)
+    noticed = format_time_span(times.notice_ms) if times.notice_ms is not None else ""
+    account = build_summary(incident, None, SummaryContext(felt=users, approved_by=approved))
+    return summary_text(account, noticed)

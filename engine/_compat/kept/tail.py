@@ -9,7 +9,7 @@ followed by stochastic approximation (Robbins & Monro 1951), the law is fitted b
 from math import log10
 from statistics import fmean, median
 
-from engine.core.stats.anomaly_score import MOST_SURPRISE
+from engine.core.stats.anomaly_score import MAX_SCORE
 
 QUANTILE = 0.98
 """Where the tail begins: one value in fifty teaches it."""
@@ -67,7 +67,7 @@ class Tail:
         shape = min(max(0.5 * (1.0 - mean * mean / variance), 0.0), _HEAVIEST_SHAPE)
         scaled = excess / (mean * (1.0 - shape))
         beyond = scaled / _LN_10 if shape < 1e-3 else log10(1.0 + shape * scaled) / shape
-        return min(MOST_SURPRISE, beyond - log10(1.0 - QUANTILE))
+        return min(MAX_SCORE, beyond - log10(1.0 - QUANTILE))
 
     def _learn(self, value: float, excess: float, spread: float) -> None:
         self._take(excess)

@@ -7,25 +7,25 @@ bursts that continued is learned from all series of one type.
 
 from math import exp, log
 
-MOST_OF_BIN = 2.5
+MAX_NATS_PER_BIN = 2.5
 """Maximum score, in nats, that one time bin or metric step adds; an alarm needs five in a row.
 
 Failures within one bin usually share a cause. This is also the score of a bin before a baseline
 exists; that prior weighs as much as one observed bin or burst.
 """
-LONGEST = 120
+MAX_BURST_BINS = 120
 """Number of time bins (at least half an hour) after which an anomaly becomes the new baseline."""
-MEMORY = 4_000.0
+HALVE_COUNTS_AFTER = 4_000.0
 """Number of bursts, observations, bins or requests after which the learned counts are halved."""
 
 
-class Bursts:
+class BurstLengths:
     """Histogram of the lengths, in time bins, of past error bursts of one signal type."""
 
     __slots__ = ("_over", "_reached")
 
     def __init__(self) -> None:
-        self._reached = [0.0] * LONGEST
+        self._reached = [0.0] * MAX_BURST_BINS
         """Number of bursts that lasted at least one bin, two bins, and so on."""
         self._over: list[int] = []
 
@@ -35,14 +35,14 @@ class Bursts:
         Until a burst has been observed, every bin gets the same score. One observed burst outweighs
         that prior.
         """
-        if not 1 < length <= LONGEST:
-            return MOST_OF_BIN
+        if not 1 < length <= MAX_BURST_BINS:
+            return MAX_NATS_PER_BIN
         before, now = self._reached[length - 2 : length]
-        return min(MOST_OF_BIN, -log((now + exp(-MOST_OF_BIN)) / (before + 1.0)))
+        return min(MAX_NATS_PER_BIN, -log((now + exp(-MAX_NATS_PER_BIN)) / (before + 1.0)))
 
     def end(self, length: int) -> None:
         """Record that a burst ended after ``length`` bins. Takes effect at the next ``learn``."""
-        self._over.append(min(length, LONGEST))
+        self._over.append(min(length, MAX_BURST_BINS))
 
     def learn(self) -> None:
         """Add all ended bursts to the histogram at once, so their order within a bin has no effect."""
@@ -50,5 +50,5 @@ class Bursts:
             for place in range(length):
                 self._reached[place] += 1.0
         self._over.clear()
-        if self._reached[0] > MEMORY:
+        if self._reached[0] > HALVE_COUNTS_AFTER:
             self._reached = [reached / 2.0 for reached in self._reached]

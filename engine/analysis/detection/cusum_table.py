@@ -6,20 +6,20 @@ report the same event twice, even on a healthy system.
 
 from typing import NamedTuple
 
-from engine.analysis.detection.bursts import Bursts
-from engine.analysis.detection.persistence import THRESHOLD, Persistence
+from engine.analysis.detection.bursts import BurstLengths
+from engine.analysis.detection.persistence import THRESHOLD, FailureCusum
 from engine.telemetry.bins import BIN_S
-from engine.telemetry.rates import MOST_SIGNALS
+from engine.telemetry.rates import MAX_SIGNALS
 
-MOST_KINDS = 20_000
+MAX_KINDS = 20_000
 """Maximum number of distinct operations, templates or names to track. Limits memory use."""
 WARM_UP_S = 300.0
 """Time after the first observation during which no anomaly is reported."""
-OUTCRY = "loud log lines"
+ERROR_LOG_SPIKE = "loud log lines"
 FAILED = "work fails"
 
 
-class Row(NamedTuple):
+class CusumKey(NamedTuple):
     """Identifies one series of good or bad observations."""
 
     service: str
@@ -30,53 +30,56 @@ class Row(NamedTuple):
     """Distinguishes series with the same service and signal."""
 
 
-class Broken(NamedTuple):
+class FailingSeries(NamedTuple):
     """A series in which nearly all recent observations are bad."""
 
-    row: Row
+    row: CusumKey
     nats: float
     since_s: float
     """Estimated start of the anomaly: the last time at which the score was zero."""
 
 
-class Rows:
+class CusumTable:
     """The CUSUM state of all series. Observations must be added in approximate time order."""
 
     def __init__(self, enough: float = 1.0) -> None:
         """Create an empty table. ``enough`` is the reporting score as a multiple of ``THRESHOLD``."""
         self._enough = enough
-        self._rows: dict[Row, Persistence] = {}
-        self._bursts: dict[str, Bursts] = {}
+        self._rows: dict[CusumKey, FailureCusum] = {}
+        self._bursts: dict[str, BurstLengths] = {}
         """Burst history for each signal."""
-        self._touched: dict[Row, Persistence] = {}
+        self._touched: dict[CusumKey, FailureCusum] = {}
         """Series that have observations in the current bin."""
-        self._broken: dict[Row, Persistence] = {}
-        self._since_s: dict[Row, float] = {}
+        self._broken: dict[CusumKey, FailureCusum] = {}
+        self._since_s: dict[CusumKey, float] = {}
         """For each series with a positive score, the time at which the score became positive."""
         self._bin: int | None = None
         self._first_s: float | None = None
         self.dropped = 0
-        """Number of observations dropped because there were more than ``MOST_SIGNALS`` series."""
+        """Number of observations dropped because there were more than ``MAX_SIGNALS`` series."""
 
-    def add(self, at_s: float, row: Row, *, wrong: bool) -> None:
+    def add(self, at_s: float, row: CusumKey, *, wrong: bool) -> None:
         """Count one observation. Late observations are counted in the current bin."""
         self._turn_to(at_s)
         trials = self._rows.get(row)
         if trials is None:
-            if len(self._rows) >= MOST_SIGNALS:
+            if len(self._rows) >= MAX_SIGNALS:
                 self.dropped += 1
                 return
-            trials = self._rows[row] = Persistence(self._bursts.setdefault(row.signal, Bursts()))
+            trials = self._rows[row] = FailureCusum(
+                self._bursts.setdefault(row.signal, BurstLengths())
+            )
         self._touched[row] = trials
         trials.add(wrong=wrong)
 
-    def broken(self, now_s: float) -> list[Broken]:
+    def broken(self, now_s: float) -> list[FailingSeries]:
         """Return the series that are currently failing, highest score first."""
         self._turn_to(now_s)
         if self._first_s is None or now_s - self._first_s < WARM_UP_S:
             return []
         found = [
-            Broken(row, trials.nats, self._since_s[row]) for row, trials in self._broken.items()
+            FailingSeries(row, trials.nats, self._since_s[row])
+            for row, trials in self._broken.items()
         ]
         return sorted(found, key=lambda broken: (-broken.nats, broken.row))
 

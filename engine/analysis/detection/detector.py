@@ -7,33 +7,33 @@ the caller decides whether to open an incident.
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
-from engine.analysis.detection.cusum_table import Rows
+from engine.analysis.detection.cusum_table import CusumTable
 from engine.analysis.detection.log_surges import LogSurges
-from engine.analysis.detection.metric_groups import Judged, MetricGroups
-from engine.analysis.detection.multivariate import Standout
+from engine.analysis.detection.metric_groups import GroupOutliers, MetricGroups
+from engine.analysis.detection.multivariate import ServiceOutlier
 from engine.analysis.detection.persistence import THRESHOLD
-from engine.analysis.detection.requests import Requests
+from engine.analysis.detection.requests import RequestMonitor
 from engine.telemetry.bins import BIN_S
-from engine.telemetry.history import History, Reader
-from engine.telemetry.rates import MOST_SIGNALS, Rates
-from engine.telemetry.records import LogRecord, Point, Span
+from engine.telemetry.history import History, HistorySubscriber
+from engine.telemetry.rates import MAX_SIGNALS, Rates
+from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
 
 if TYPE_CHECKING:
     from engine.analysis.detection.row_assembly import Signal
 
-CROWD_NATS = 7.0
+METRIC_THRESHOLD_NATS = 7.0
 """Score at which a service's metrics count as anomalous. Reaching it takes at least three steps.
 
 On the pre-fault periods of another system's recordings, thresholds of 7 and 6 nats were exceeded
 0.005 times per service-day, and 5 nats 0.02 times (``docs/detection.md``).
 """
 
-LEAST_STEP_S = BIN_S
+MIN_STEP_S = BIN_S
 """Minimum interval between scored samples. Faster detectors cover faults that last only seconds."""
-NEARLY = 0.75
+MIN_STEP_SHARE = 0.75
 
 
-class Sign(NamedTuple):
+class DetectedAnomaly(NamedTuple):
     """An anomaly detected in one service."""
 
     service: str
@@ -49,19 +49,19 @@ class Sign(NamedTuple):
     """The score divided by the reporting threshold for this type of anomaly."""
 
 
-class Choice(Protocol):
+class SampleFilter(Protocol):
     """Filter that selects and adjusts metric samples before they are scored."""
 
     def wants(self, metric: str) -> bool:
         """Check whether the metric with this name should be scored."""
         ...
 
-    def of(self, point: Point, *, is_rate: bool) -> Point | None:
+    def of(self, point: MetricPoint, *, is_rate: bool) -> MetricPoint | None:
         """Return the sample to score, or None. ``is_rate`` marks a counter's per-second rate."""
         ...
 
 
-class Detector:
+class AnomalyDetector:
     """Detects anomalies in the metrics, spans and logs of one system."""
 
     def __init__(
@@ -69,7 +69,7 @@ class Detector:
         services: Sequence[str],
         calls: Iterable[tuple[str, str]],
         step_s: float,
-        choice: Choice | None = None,
+        choice: SampleFilter | None = None,
         enough: float = 1.0,
     ) -> None:
         """Create a detector for metrics that arrive every ``step_s`` seconds.
@@ -78,9 +78,9 @@ class Detector:
         unchanged. ``enough`` is the minimum ``strength`` of a reported anomaly.
         """
         self._enough = enough
-        self._step_s = max(step_s, LEAST_STEP_S)
-        self._rows = Rows(enough)
-        self._requests, self._surges = Requests(self._rows), LogSurges(self._rows)
+        self._step_s = max(step_s, MIN_STEP_S)
+        self._rows = CusumTable(enough)
+        self._requests, self._surges = RequestMonitor(self._rows), LogSurges(self._rows)
         self._rates = Rates()
         self._choice = choice
         self._taken_s: dict[Signal, float] = {}
@@ -101,18 +101,18 @@ class Detector:
 
     def read_along(self, history: History) -> None:
         """Subscribe to the samples, log templates and joined spans that ``history`` receives."""
-        history.tell(Reader(self._take_sample, self._surges.count, self._requests))
+        history.tell(HistorySubscriber(self._take_sample, self._surges.count, self._requests))
 
-    def take(self, record: Point | LogRecord | Span, times: int = 1) -> None:
+    def take(self, record: MetricPoint | LogRecord | TraceSpan, times: int = 1) -> None:
         """Ingest one record directly, without a ``History``. ``times`` is a log line's repeat count."""
-        if isinstance(record, Span):
+        if isinstance(record, TraceSpan):
             self._requests.add(record)
         elif isinstance(record, LogRecord):
             self._surges.add(record, times)
         else:
             self._take_sample(record)
 
-    def _take_sample(self, point: Point) -> None:
+    def _take_sample(self, point: MetricPoint) -> None:
         if self._choice is not None and not self._choice.wants(point.metric):
             return
         rated = self._rates.of(point) if self._is_due(point) else None
@@ -121,45 +121,45 @@ class Detector:
         if rated is not None:
             self._metrics.add(rated.t, (rated.service, rated.metric), rated.value)
 
-    def _is_due(self, point: Point) -> bool:
+    def _is_due(self, point: MetricPoint) -> bool:
         """Check whether about one step has passed since the signal's last sample, allowing for jitter."""
         signal = (point.service, point.metric)
         last_s = self._taken_s.get(signal)
-        if last_s is None and len(self._taken_s) >= MOST_SIGNALS:
+        if last_s is None and len(self._taken_s) >= MAX_SIGNALS:
             self._overflowed += 1
             return False
-        if last_s is not None and 0.0 <= point.t - last_s < NEARLY * LEAST_STEP_S:
+        if last_s is not None and 0.0 <= point.t - last_s < MIN_STEP_SHARE * MIN_STEP_S:
             return False
         self._taken_s[signal] = point.t
         return True
 
-    def metrics_judged(self, most: int | None = None) -> Iterator[Judged]:
+    def metrics_judged(self, most: int | None = None) -> Iterator[GroupOutliers]:
         """Score the completed rows of samples and yield at most ``most`` results, one per group and row."""
         return self._metrics.judged(most)
 
-    def metrics_off(self) -> Iterator[Sign]:
+    def metrics_off(self) -> Iterator[DetectedAnomaly]:
         """Yield an anomaly for each service whose metrics exceed the threshold, row by row."""
         for judged in self.metrics_judged():
             for found in judged.standouts:
-                if found.nats >= self._enough * CROWD_NATS:
+                if found.nats >= self._enough * METRIC_THRESHOLD_NATS:
                     yield self.sign_of(found, judged.at_s)
 
-    def sign_of(self, found: Standout, row_s: float) -> Sign:
+    def sign_of(self, found: ServiceOutlier, row_s: float) -> DetectedAnomaly:
         """Convert an outlier in the row at time ``row_s`` to an anomaly."""
         # A sample covers the preceding step, so on average the anomaly began in its middle.
         since_s = row_s - (found.steps - 0.5) * self._step_s
-        strength = found.nats / CROWD_NATS
-        return Sign(found.service, found.metric, found.nats, since_s, strength=strength)
+        strength = found.nats / METRIC_THRESHOLD_NATS
+        return DetectedAnomaly(found.service, found.metric, found.nats, since_s, strength=strength)
 
-    def going_wrong(self, now_s: float) -> Iterator[Sign]:
+    def going_wrong(self, now_s: float) -> Iterator[DetectedAnomaly]:
         """Yield the current anomalies in requests and logs, highest score first."""
         for row, nats, since_s in self._rows.broken(now_s):
             # Spans and log lines can name any service. Report only monitored services.
             if row.service in self._services:
-                yield Sign(
+                yield DetectedAnomaly(
                     row.service, row.signal, nats, since_s, row.other, strength=nats / THRESHOLD
                 )
 
 
-SystemWatch = Detector
+SystemWatch = AnomalyDetector
 """Its former name."""

@@ -16,16 +16,16 @@ LULL_STEPS = 2
 """Steps without an anomaly after which neighbouring services no longer join an incident."""
 QUIET_STEPS = 5
 """Steps without an anomaly after which an incident is closed."""
-MOST_OPEN = 3
+MAX_OPEN = 3
 
 
 @dataclass
-class _Open:
+class _OpenGroup:
     services: set[str] = field(default_factory=set)
     last_s: float = 0.0
 
 
-class Incidents:
+class IncidentGrouper:
     """Tracks the open incidents and decides whether a new anomaly opens another."""
 
     def __init__(self, calls: Iterable[tuple[str, str]], step_s: float) -> None:
@@ -34,7 +34,7 @@ class Incidents:
         self._near: dict[str, set[str]] = {}
         for caller, callee in calls:
             self.connect(caller, callee)
-        self._open: list[_Open] = []
+        self._open: list[_OpenGroup] = []
         self.joined = 0
         """Number of anomalies that joined an open incident."""
         self.held_back = 0
@@ -57,10 +57,10 @@ class Incidents:
                 one.last_s = at_s
                 self.joined += 1
                 return False
-        if len(self._open) >= MOST_OPEN:
+        if len(self._open) >= MAX_OPEN:
             self.held_back += 1
             return False
-        self._open.append(_Open({service}, at_s))
+        self._open.append(_OpenGroup({service}, at_s))
         return True
 
     def _around(self, service: str) -> set[str]:

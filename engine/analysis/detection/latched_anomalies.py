@@ -7,59 +7,59 @@ metric's value at confirmation.
 
 from typing import NamedTuple
 
-from engine.analysis.detection.bursts import LONGEST
-from engine.analysis.detection.detector import Sign
-from engine.analysis.detection.impact_filter import Harm
-from engine.analysis.diagnosis.families import Measure
+from engine.analysis.detection.bursts import MAX_BURST_BINS
+from engine.analysis.detection.detector import DetectedAnomaly
+from engine.analysis.detection.impact_filter import ImpactFilter
+from engine.analysis.diagnosis.families import MetricCategory
 from engine.telemetry.bins import BIN_S
-from engine.telemetry.records import Point
+from engine.telemetry.records import MetricPoint
 
-EASED = 0.6
+RELEASE_SHARE = 0.6
 """An anomaly is released when its metric falls below this share of the value at confirmation."""
-MOST_HELD_S = LONGEST * BIN_S
+MAX_LATCHED_S = MAX_BURST_BINS * BIN_S
 """Time after which a latched anomaly becomes the new baseline, as for requests."""
-SILENT_S = 60.0
+STALE_AFTER_S = 60.0
 """An anomaly expires if no new data confirms it for this long."""
-MOST_STANDING = 64
+MAX_ACTIVE_ANOMALIES = 64
 
 
-class _Level(NamedTuple):
+class _LatchedLevel(NamedTuple):
     """A latched anomaly and the metric value that later samples are compared with."""
 
-    sign: Sign
+    sign: DetectedAnomaly
     since_s: float
     heard_s: float
     believed: float | None = None
     """Severity of the first sample after confirmation, or None until that sample arrives."""
 
 
-class HeldSigns:
-    """Sample filter that wraps ``Harm`` and tracks the metrics of confirmed anomalies."""
+class LatchedAnomalies:
+    """Sample filter that wraps ``ImpactFilter`` and tracks the metrics of confirmed anomalies."""
 
-    def __init__(self, harm: Harm) -> None:
+    def __init__(self, harm: ImpactFilter) -> None:
         self._harm = harm
-        self._levels: dict[tuple[str, str], _Level] = {}
+        self._levels: dict[tuple[str, str], _LatchedLevel] = {}
 
     def wants(self, metric: str) -> bool:
         """Check whether the metric with this name should be scored."""
         return self._harm.wants(metric)
 
-    def of(self, point: Point, *, is_rate: bool) -> Point | None:
+    def of(self, point: MetricPoint, *, is_rate: bool) -> MetricPoint | None:
         """Return the sample to score, or None to skip it."""
         judged = self._harm.of(point, is_rate=is_rate)
         if judged is not None and self._levels:
             self._compare(judged)
         return judged
 
-    def _compare(self, point: Point) -> None:
+    def _compare(self, point: MetricPoint) -> None:
         signal = (point.service, point.metric)
         level = self._levels.get(signal)
         if level is None:
             return
-        is_share_of_good = self._harm.measure(point.metric) is Measure.AVAILABILITY
+        is_share_of_good = self._harm.measure(point.metric) is MetricCategory.AVAILABILITY
         bad = 1.0 - point.value if is_share_of_good else point.value
         believed = bad if level.believed is None else level.believed
-        if bad < EASED * believed:
+        if bad < RELEASE_SHARE * believed:
             del self._levels[signal]
         else:
             self._levels[signal] = level._replace(heard_s=point.t, believed=believed)
@@ -68,17 +68,17 @@ class HeldSigns:
         """Release all latched anomalies."""
         self._levels.clear()
 
-    def hold(self, sign: Sign, now_s: float) -> None:
+    def hold(self, sign: DetectedAnomaly, now_s: float) -> None:
         """Latch an anomaly that has just been confirmed."""
         signal = (sign.service, sign.signal)
-        if signal not in self._levels and len(self._levels) < MOST_STANDING:
-            self._levels[signal] = _Level(sign, now_s, now_s)
+        if signal not in self._levels and len(self._levels) < MAX_ACTIVE_ANOMALIES:
+            self._levels[signal] = _LatchedLevel(sign, now_s, now_s)
 
-    def standing(self, now_s: float) -> list[Sign]:
+    def standing(self, now_s: float) -> list[DetectedAnomaly]:
         """Drop expired anomalies and return those that are still latched."""
         self._levels = {
             signal: level
             for signal, level in self._levels.items()
-            if now_s - level.since_s <= MOST_HELD_S and now_s - level.heard_s <= SILENT_S
+            if now_s - level.since_s <= MAX_LATCHED_S and now_s - level.heard_s <= STALE_AFTER_S
         }
         return [level.sign for level in self._levels.values()]

@@ -8,68 +8,74 @@ only when a false alarm is much less likely than a real fault.
 from collections.abc import Iterable, Sequence
 from math import exp, log
 
-from engine.analysis.detection.cusum_table import FAILED, OUTCRY
-from engine.analysis.detection.detector import LEAST_STEP_S, Detector, Sign
-from engine.analysis.detection.impact_filter import Harm
-from engine.analysis.detection.latched_anomalies import MOST_STANDING, SILENT_S, HeldSigns
-from engine.analysis.detection.metric_groups import Judged
-from engine.analysis.detection.persistence import FALSE_A_SERVICE_DAY, THRESHOLD
+from engine.analysis.detection.cusum_table import ERROR_LOG_SPIKE, FAILED
+from engine.analysis.detection.detector import MIN_STEP_S, AnomalyDetector, DetectedAnomaly
+from engine.analysis.detection.impact_filter import ImpactFilter
+from engine.analysis.detection.latched_anomalies import (
+    MAX_ACTIVE_ANOMALIES,
+    STALE_AFTER_S,
+    LatchedAnomalies,
+)
+from engine.analysis.detection.metric_groups import GroupOutliers
+from engine.analysis.detection.persistence import FALSE_ALARMS_PER_SERVICE_DAY, THRESHOLD
 from engine.analysis.detection.requests import MISSING
-from engine.analysis.diagnosis.families import Measure
+from engine.analysis.diagnosis.families import MetricCategory
 from engine.core.types import SignalKind
-from engine.telemetry.active_anomalies import StandingSign
+from engine.telemetry.active_anomalies import ActiveAnomaly
 from engine.telemetry.history import History
-from engine.telemetry.records import LogRecord, Point, Span
+from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
 
-LOOK_EVERY_S = 1.0
-TRUE_A_SERVICE_DAY = 0.01
+EVALUATE_EVERY_S = 1.0
+FAULTS_PER_SERVICE_DAY = 0.01
 """Assumed rate of real faults: one per service every 100 days."""
-SURE_ODDS = 19.0
+CONFIRMATION_ODDS = 19.0
 """Odds that a confirmed anomaly is real (95 %)."""
-SURE_OF_REQUESTS = THRESHOLD + log(SURE_ODDS * FALSE_A_SERVICE_DAY / TRUE_A_SERVICE_DAY)
+CONFIRM_REQUESTS_NATS = THRESHOLD + log(
+    CONFIRMATION_ODDS * FALSE_ALARMS_PER_SERVICE_DAY / FAULTS_PER_SERVICE_DAY
+)
 """Score that confirms a request or log anomaly: 16.2 nats, or seven almost entirely bad bins."""
-SURE_OF_METRICS = 12.0
+CONFIRM_METRICS_NATS = 12.0
 """Score that confirms a metric anomaly. Reaching it takes at least five steps.
 
 A simulated healthy fleet with varying latency and error bursts of up to two minutes exceeded it
 0.004 times per service-day.
 """
-ABOVE_SURE = 1.5
+HEADROOM_NATS = 1.5
 """Scores are capped this many nats above the confirmation threshold."""
-PARTS_A_LOOK = 2
+ROW_PARTS_PER_EVALUATION = 2
 
 _Key = tuple[str, str, str]
-_KINDS = {FAILED: SignalKind.ERRORS, MISSING: SignalKind.TRAFFIC, OUTCRY: SignalKind.LOGS}
+_KINDS = {FAILED: SignalKind.ERRORS, MISSING: SignalKind.TRAFFIC, ERROR_LOG_SPIKE: SignalKind.LOGS}
 
 
-class _Strength:
+class _CappedScore:
     """The capped score of one anomaly."""
 
     __slots__ = ("confirmed_s", "heard", "nats", "sign")
 
-    def __init__(self, sign: Sign) -> None:
+    def __init__(self, sign: DetectedAnomaly) -> None:
         self.sign = sign
         self.heard = self.nats = 0.0
         self.confirmed_s = 0.0
 
-    def hear(self, sign: Sign, most: float) -> None:
+    def hear(self, sign: DetectedAnomaly, most: float) -> None:
         """Apply the change in the detector's score, keeping the result between 0 and ``most``."""
         self.nats = min(most, max(0.0, self.nats + sign.nats - self.heard))
         self.heard, self.sign = sign.nats, sign
 
 
 class LiveDetector:
-    """Anomaly detector for a live fleet (``engine.telemetry.active_anomalies.SignDetector``)."""
+    """Anomaly detector for a live fleet (``engine.telemetry.active_anomalies.AnomalySource``)."""
 
     def __init__(self, services: Sequence[str], calls: Iterable[tuple[str, str]]) -> None:
-        self._harm = Harm(LEAST_STEP_S)
-        self._held = HeldSigns(self._harm)
-        self._detector = Detector(services, calls, LEAST_STEP_S, self._held)
-        self._requests: dict[_Key, _Strength] = {}
-        self._metrics: dict[int, dict[_Key, _Strength]] = {}
+        self._harm = ImpactFilter(MIN_STEP_S)
+        self._held = LatchedAnomalies(self._harm)
+        self._detector = AnomalyDetector(services, calls, MIN_STEP_S, self._held)
+        self._requests: dict[_Key, _CappedScore] = {}
+        self._metrics: dict[int, dict[_Key, _CappedScore]] = {}
         """Scores from the latest row of samples, by service group."""
         self._looked_s = float("-inf")
-        self._standing: list[StandingSign] = []
+        self._standing: list[ActiveAnomaly] = []
 
     @property
     def dropped(self) -> int:
@@ -80,7 +86,7 @@ class LiveDetector:
         """Subscribe to all telemetry that ``history`` receives from now on."""
         self._detector.read_along(history)
 
-    def take(self, record: Point | LogRecord | Span, times: int = 1) -> None:
+    def take(self, record: MetricPoint | LogRecord | TraceSpan, times: int = 1) -> None:
         """Ingest one record directly, without a ``History``. ``times`` is a log line's repeat count."""
         self._detector.take(record, times)
 
@@ -91,80 +97,80 @@ class LiveDetector:
         self._held.forget()
         self._looked_s = float("-inf")
 
-    def standing(self, now_s: float) -> Sequence[StandingSign]:
+    def standing(self, now_s: float) -> Sequence[ActiveAnomaly]:
         """Return the active anomalies, most likely first. The result is cached for one second."""
-        if 0.0 <= now_s - self._looked_s < LOOK_EVERY_S:
+        if 0.0 <= now_s - self._looked_s < EVALUATE_EVERY_S:
             return self._standing
         self._looked_s = now_s
         # Score only a few row parts per call to avoid blocking. Rows arrive many calls apart.
-        for judged in self._detector.metrics_judged(PARTS_A_LOOK):
+        for judged in self._detector.metrics_judged(ROW_PARTS_PER_EVALUATION):
             self._hear_metrics(judged, now_s)
         self._hear_requests(now_s)
         found = [
-            StandingSign(
+            ActiveAnomaly(
                 strength.sign.service,
                 _KINDS.get(strength.sign.signal, SignalKind.LATENCY),
                 "",
-                _likelihood(strength.nats, SURE_OF_REQUESTS),
+                _likelihood(strength.nats, CONFIRM_REQUESTS_NATS),
                 strength.sign.since_s,
             )
             for strength in self._requests.values()
-            if now_s - strength.confirmed_s <= SILENT_S
+            if now_s - strength.confirmed_s <= STALE_AFTER_S
         ]
         found += self._of_metrics(now_s)
         found.sort(key=lambda sign: (-sign.likelihood, sign.service, sign.kind))
-        self._standing = found[:MOST_STANDING]
+        self._standing = found[:MAX_ACTIVE_ANOMALIES]
         return self._standing
 
-    def _hear_metrics(self, judged: Judged, now_s: float) -> None:
+    def _hear_metrics(self, judged: GroupOutliers, now_s: float) -> None:
         """Replace a service group's scores with those from its latest row."""
         before = self._metrics.get(judged.group, {})
-        heard: dict[_Key, _Strength] = {}
+        heard: dict[_Key, _CappedScore] = {}
         for standout in judged.standouts:
             sign = self._detector.sign_of(standout, judged.at_s)
             # The score belongs to the service, whichever metric deviates most.
             key = (sign.service, "", "")
-            heard[key] = strength = before.get(key) or _Strength(sign)
-            strength.hear(sign, SURE_OF_METRICS + ABOVE_SURE)
+            heard[key] = strength = before.get(key) or _CappedScore(sign)
+            strength.hear(sign, CONFIRM_METRICS_NATS + HEADROOM_NATS)
             strength.confirmed_s = now_s
-            if strength.nats >= SURE_OF_METRICS:
+            if strength.nats >= CONFIRM_METRICS_NATS:
                 self._held.hold(sign, now_s)
         self._metrics[judged.group] = heard
 
     def _hear_requests(self, now_s: float) -> None:
         """Update the scores of request and log anomalies, which change with each new time bin."""
-        heard: dict[_Key, _Strength] = {}
+        heard: dict[_Key, _CappedScore] = {}
         for sign in self._detector.going_wrong(now_s):
             key = (sign.service, sign.signal, sign.detail)
             if key in heard:
                 continue  # Sorted by score, so a duplicate is weaker.
-            heard[key] = strength = self._requests.get(key) or _Strength(sign)
+            heard[key] = strength = self._requests.get(key) or _CappedScore(sign)
             if sign.nats != strength.heard:
                 strength.confirmed_s = now_s
-            strength.hear(sign, SURE_OF_REQUESTS + ABOVE_SURE)
+            strength.hear(sign, CONFIRM_REQUESTS_NATS + HEADROOM_NATS)
         self._requests = heard
 
-    def _of_metrics(self, now_s: float) -> list[StandingSign]:
-        nats = [(sign, SURE_OF_METRICS + ABOVE_SURE) for sign in self._held.standing(now_s)]
+    def _of_metrics(self, now_s: float) -> list[ActiveAnomaly]:
+        nats = [(sign, CONFIRM_METRICS_NATS + HEADROOM_NATS) for sign in self._held.standing(now_s)]
         held = {sign.service for sign, _ in nats}
         nats += [
             (strength.sign, strength.nats)
             for strengths in self._metrics.values()
             for strength in strengths.values()
-            if now_s - strength.confirmed_s <= SILENT_S and strength.sign.service not in held
+            if now_s - strength.confirmed_s <= STALE_AFTER_S and strength.sign.service not in held
         ]
         return [self._of_metric(sign, each) for sign, each in nats]
 
-    def _of_metric(self, sign: Sign, nats: float) -> StandingSign:
-        is_slow = self._harm.measure(sign.signal) is Measure.LATENCY
+    def _of_metric(self, sign: DetectedAnomaly, nats: float) -> ActiveAnomaly:
+        is_slow = self._harm.measure(sign.signal) is MetricCategory.LATENCY
         kind = SignalKind.LATENCY if is_slow else SignalKind.ERRORS
-        likelihood = _likelihood(nats, SURE_OF_METRICS)
-        return StandingSign(sign.service, kind, sign.signal, likelihood, sign.since_s)
+        likelihood = _likelihood(nats, CONFIRM_METRICS_NATS)
+        return ActiveAnomaly(sign.service, kind, sign.signal, likelihood, sign.since_s)
 
 
 def _likelihood(nats: float, sure: float) -> float:
     """Return the probability that an anomaly is real. Each extra nat multiplies the odds by e."""
-    return 1.0 / (1.0 + exp(sure - nats) / SURE_ODDS)
+    return 1.0 / (1.0 + exp(sure - nats) / CONFIRMATION_ODDS)
 
 
 LiveWatch = LiveDetector

@@ -7,24 +7,30 @@ counts once, because a single stack trace can have fifty lines.
 
 from math import sqrt
 
-from engine.analysis.detection.cusum_table import MOST_KINDS, OUTCRY, WARM_UP_S, Row, Rows
+from engine.analysis.detection.cusum_table import (
+    ERROR_LOG_SPIKE,
+    MAX_KINDS,
+    WARM_UP_S,
+    CusumKey,
+    CusumTable,
+)
 from engine.analysis.diagnosis.lines import OVERDISPERSION
 from engine.telemetry.bins import BIN_S
 from engine.telemetry.history import LogKey, key_of
 from engine.telemetry.records import LogRecord
-from engine.telemetry.severity import LOUD
+from engine.telemetry.severity import HIGH_SEVERITY
 from engine.telemetry.templates import TemplateMiner
 
 NEW_FOR_S = 600.0
 """A log template counts as new for this long after it first appears."""
 LEARNING_BINS = 10
 """Number of time bins from which a service's initial log baseline is learned."""
-RATE = BIN_S / NEW_FOR_S
+SMOOTHING_FACTOR = BIN_S / NEW_FOR_S
 """Weight of the latest bin in the moving average, which spans about ``NEW_FOR_S``."""
 SPREADS = 3.0
 
 
-class _Log:
+class _LogCounts:
     """Log line counts and baseline of one service."""
 
     __slots__ = ("bins", "lines", "loud", "new", "usual")
@@ -41,12 +47,12 @@ class _Log:
 class LogSurges:
     """Detects error-log spikes in all services. Lines must be added in time order."""
 
-    def __init__(self, rows: Rows) -> None:
+    def __init__(self, rows: CusumTable) -> None:
         self._rows = rows
         self._templates = TemplateMiner()
         self._seen_s: dict[LogKey, float] = {}
         """Time at which each high-severity template first appeared in each service."""
-        self._logs: dict[str, _Log] = {}
+        self._logs: dict[str, _LogCounts] = {}
         self._bin: int | None = None
         self._first_s: float | None = None
         self.dropped = 0
@@ -66,12 +72,12 @@ class LogSurges:
             self._bin = place
         log = self._logs.get(key.service)
         if log is None:
-            if len(self._logs) >= MOST_KINDS:
+            if len(self._logs) >= MAX_KINDS:
                 self.dropped += times
                 return
-            log = self._logs[key.service] = _Log()
+            log = self._logs[key.service] = _LogCounts()
         log.lines += times
-        if key.loudness == LOUD:
+        if key.loudness == HIGH_SEVERITY:
             log.loud += times
             log.new += times * self._is_new(at_s, key)
 
@@ -79,7 +85,7 @@ class LogSurges:
         assert self._first_s is not None
         first_s = self._seen_s.get(kind)
         if first_s is None:
-            if len(self._seen_s) >= MOST_KINDS:
+            if len(self._seen_s) >= MAX_KINDS:
                 self.dropped += 1
                 return False
             first_s = self._seen_s[kind] = at_s
@@ -92,15 +98,17 @@ class LogSurges:
             if log.lines:
                 self._judge(service, log, now_s)
 
-    def _judge(self, service: str, log: _Log, now_s: float) -> None:
+    def _judge(self, service: str, log: _LogCounts, now_s: float) -> None:
         most = log.usual + SPREADS * sqrt(OVERDISPERSION * log.usual)
         log.bins += 1
         if log.bins <= LEARNING_BINS:
             log.usual += (log.loud - log.usual) / log.bins
         else:
-            self._rows.add(now_s, Row(service, OUTCRY), wrong=log.new > 0 or log.loud > most)
+            self._rows.add(
+                now_s, CusumKey(service, ERROR_LOG_SPIKE), wrong=log.new > 0 or log.loud > most
+            )
             # Clip spikes so that they do not inflate the baseline.
-            log.usual += RATE * (min(log.loud, most + 1.0) - log.usual)
+            log.usual += SMOOTHING_FACTOR * (min(log.loud, most + 1.0) - log.usual)
         log.lines = log.loud = log.new = 0
 
 

@@ -9,30 +9,30 @@ from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from engine.analysis.detection.multivariate import Crowd, Standout
-from engine.analysis.detection.row_assembly import Gathering, Row, Signal
+from engine.analysis.detection.multivariate import MultivariateDetector, ServiceOutlier
+from engine.analysis.detection.row_assembly import Row, RowAssembler, Signal
 
-ENOUGH_OF_GROUP = 1_000
+TARGET_GROUP_SIGNALS = 1_000
 """Once a group has this many signals, new services go into a new group."""
-MOST_OF_GROUP = 2_000
+MAX_GROUP_SIGNALS = 2_000
 """Maximum number of signals per group. Samples of further signals are dropped and counted."""
-MOST_WAITING = 256
+MAX_QUEUED_PARTS = 256
 """Maximum number of row parts waiting to be scored. The oldest are dropped and counted."""
 
 
-class Judged(NamedTuple):
+class GroupOutliers(NamedTuple):
     """The outliers in the latest row of one service group."""
 
     at_s: float
     """Timestamp of the row's first sample."""
     group: int
-    standouts: Sequence[Standout]
+    standouts: Sequence[ServiceOutlier]
 
 
 class _Group:
     """A group of services whose metrics are scored together."""
 
-    def __init__(self, crowd: Crowd) -> None:
+    def __init__(self, crowd: MultivariateDetector) -> None:
         self.crowd = crowd
         self.signals: set[Signal] = set()
 
@@ -44,26 +44,26 @@ class MetricGroups:
         self, services: Sequence[str], calls: Iterable[tuple[str, str]], step_s: float
     ) -> None:
         self._services, self._calls = dict.fromkeys(services), tuple(calls)
-        self._gathering = Gathering(step_s)
+        self._gathering = RowAssembler(step_s)
         self._groups: list[_Group] = []
         self._group_of: dict[str, int] = {}
         self._waiting: deque[tuple[float, int, Row]] = deque()
         self.dropped = 0
-        """Number of samples dropped because of ``MOST_OF_GROUP`` or because the queue was full."""
+        """Number of samples dropped because of ``MAX_GROUP_SIGNALS`` or because the queue was full."""
 
     def add(self, at_s: float, signal: Signal, value: float) -> None:
         """Add one metric sample."""
         self._gathering.add(at_s, signal, value)
 
-    def judged(self, most: int | None = None) -> Iterator[Judged]:
+    def judged(self, most: int | None = None) -> Iterator[GroupOutliers]:
         """Score the completed rows and yield at most ``most`` results, one per group and row."""
         for at_s, row in self._gathering.done():
             self._waiting.extend((at_s, group, part) for group, part in self._parts(row))
-        while len(self._waiting) > MOST_WAITING:
+        while len(self._waiting) > MAX_QUEUED_PARTS:
             self.dropped += len(self._waiting.popleft()[2])
         for _ in range(len(self._waiting) if most is None else min(most, len(self._waiting))):
             at_s, group, part = self._waiting.popleft()
-            yield Judged(at_s, group, self._groups[group].crowd.step(part))
+            yield GroupOutliers(at_s, group, self._groups[group].crowd.step(part))
 
     def _parts(self, row: Row) -> Iterator[tuple[int, Row]]:
         """Split a row by service group, omitting groups without samples."""
@@ -78,7 +78,7 @@ class MetricGroups:
                 place = self._group_of[service] = self._with_room()
             known = self._groups[place].signals
             for signal, value in told.items():
-                if signal in known or len(known) < MOST_OF_GROUP:
+                if signal in known or len(known) < MAX_GROUP_SIGNALS:
                     known.add(signal)
                     parts.setdefault(place, {})[signal] = value
                 else:
@@ -87,6 +87,6 @@ class MetricGroups:
 
     def _with_room(self) -> int:
         """Return the index of the group for the next new service, creating a group if necessary."""
-        if not self._groups or len(self._groups[-1].signals) >= ENOUGH_OF_GROUP:
-            self._groups.append(_Group(Crowd(tuple(self._services), self._calls)))
+        if not self._groups or len(self._groups[-1].signals) >= TARGET_GROUP_SIGNALS:
+            self._groups.append(_Group(MultivariateDetector(tuple(self._services), self._calls)))
         return len(self._groups) - 1

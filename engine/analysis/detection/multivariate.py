@@ -25,42 +25,42 @@ from dataclasses import dataclass
 import numpy as np
 from numpy.typing import NDArray
 
-from engine.analysis.detection.bursts import MOST_OF_BIN
-from engine.analysis.detection.persistence import LEAST_TRIALS
+from engine.analysis.detection.bursts import MAX_NATS_PER_BIN
+from engine.analysis.detection.persistence import MIN_OBSERVATIONS
 from engine.analysis.detection.row_assembly import Signal
-from engine.analysis.diagnosis.families import Measure, View, Views
+from engine.analysis.diagnosis.families import MetricAttribution, MetricAttributor, MetricCategory
 from engine.core.stats.sample import NORMAL_MAD, is_sample
 
 Floats = NDArray[np.float64]
 
-STEPS = 60
+BASELINE_STEPS = 60
 """Number of past steps that form the baseline."""
-WARM_UP = 32
-"""Number of steps before outliers are reported. Scoring starts after ``LEARNT`` steps."""
-LEARNT = 24
-DELAY = 3
+WARM_UP_STEPS = 32
+"""Number of steps before outliers are reported. Scoring starts after ``LEARNING_STEPS`` steps."""
+LEARNING_STEPS = 24
+BASELINE_DELAY_STEPS = 3
 """Number of most recent steps that are scored but excluded from the baseline."""
 LINEAR_SHARE, LINEAR_RANGE = 0.1, 0.02
 """Fractions of the median and of the typical magnitude below which the scale is linear."""
-LEAST_SPREAD = 0.2
+MIN_SPREAD = 0.2
 """Minimum spread on the transformed scale, so that a change of 20 % is not an anomaly."""
-LENT = 0.5
+POOLED_WEIGHT = 0.5
 """Weight with which the pooled variance of a metric is added to each signal's own variance."""
-INNER = 0.8
+INNER_SHARE = 0.8
 _NORMAL_INNER = 1.2816
-WIDER = 10.0
+FAULT_SPREAD_FACTOR = 10.0
 """Assumed spread of a failing service's values, as a multiple of the baseline spread."""
-MOST_AGAINST_STEP = 4.0
-OTHER_WITNESS = float(np.log(2.0))
+MAX_DECREASE_PER_STEP = 4.0
+EXTRA_MEASURE_PENALTY = float(np.log(2.0))
 """Penalty, in nats, for each further type of measure: a fault shows in one half of the time."""
-DEPENDENCE = 1.0 / 3.0
+DEPENDENCE_EXPONENT = 1.0 / 3.0
 """A service's signals are correlated: ``n`` signals count as ``n ** DEPENDENCE`` independent tests."""
-MOST_NATS = 40.0
+MAX_NATS = 40.0
 _TINY = 1e-300
 
 
 @dataclass(frozen=True, slots=True)
-class Standout:
+class ServiceOutlier:
     """A service whose metrics currently deviate from their baseline."""
 
     service: str
@@ -72,7 +72,7 @@ class Standout:
     """Number of steps since the anomaly began (CUSUM estimate)."""
 
 
-class Crowd:
+class MultivariateDetector:
     """Anomaly detector over all metrics of a system. Call ``step`` with each row of samples.
 
     ``calls`` lists the known (caller, callee) pairs. They decide which service a metric about a
@@ -85,12 +85,14 @@ class Crowd:
         callees: dict[str, set[str]] = {}
         for caller, callee in calls:
             callees.setdefault(caller, set()).add(callee)
-        self._views = Views(services, {name: frozenset(below) for name, below in callees.items()})
+        self._views = MetricAttributor(
+            services, {name: frozenset(below) for name, below in callees.items()}
+        )
         self._signals: dict[Signal, int] = {}
         self._names: list[str] = []
-        self._seen: list[View] = []
+        self._seen: list[MetricAttribution] = []
         self._families: dict[str, int] = {}
-        self._values: Floats = np.full((STEPS + DELAY, 0), np.nan)
+        self._values: Floats = np.full((BASELINE_STEPS + BASELINE_DELAY_STEPS, 0), np.nan)
         self._told = np.zeros(0, dtype=bool)
         """Mask of the signals that were present in the latest row."""
         self._nats = np.zeros(len(self._services))
@@ -98,7 +100,7 @@ class Crowd:
         self.steps = 0
         self._sort()
 
-    def step(self, row: Mapping[Signal, float]) -> list[Standout]:
+    def step(self, row: Mapping[Signal, float]) -> list[ServiceOutlier]:
         """Score one row of samples and return the outliers, highest first; none during warm-up."""
         new = [it for it in row if it not in self._signals and it[0] in self._places]
         if new:
@@ -115,15 +117,15 @@ class Crowd:
             if signal in self._signals
         ]
         self.steps += 1
-        if self.steps <= LEARNT or not self._signals:
+        if self.steps <= LEARNING_STEPS or not self._signals:
             return []
         together, loudest = self._of_services(self._says())
-        gain = np.clip(together - self._looks, -MOST_AGAINST_STEP, MOST_OF_BIN)
+        gain = np.clip(together - self._looks, -MAX_DECREASE_PER_STEP, MAX_NATS_PER_BIN)
         # The score of a service without samples in this row stays unchanged.
         gain = np.where(loudest < 0, 0.0, gain)
-        self._nats = np.clip(self._nats + gain, 0.0, MOST_NATS)
+        self._nats = np.clip(self._nats + gain, 0.0, MAX_NATS)
         self._lasted = np.where(self._nats > 0.0, self._lasted + 1, 0)
-        return self._standouts(loudest) if self.steps > WARM_UP else []
+        return self._standouts(loudest) if self.steps > WARM_UP_STEPS else []
 
     def _meet(self, new: Sequence[Signal]) -> None:
         """Add columns for all new signals of a row at once, because each resize copies the arrays."""
@@ -133,7 +135,7 @@ class Crowd:
             view = self._views.of(*signal)
             self._seen.append(view)
             self._families.setdefault(view.family.name, len(self._families))
-        columns = np.full((STEPS + DELAY, len(new)), np.nan)
+        columns = np.full((BASELINE_STEPS + BASELINE_DELAY_STEPS, len(new)), np.nan)
         self._values = np.hstack((self._values, columns))
         self._told = np.append(self._told, np.zeros(len(new), dtype=bool))
         self._sort()
@@ -141,8 +143,8 @@ class Crowd:
     def _sort(self) -> None:
         """Rebuild the lookup arrays that depend on the set of signals."""
         measures = [view.family.measure for view in self._seen]
-        up = {Measure.LATENCY, Measure.FAILURES, Measure.RESOURCE}
-        down = {Measure.AVAILABILITY, Measure.TRAFFIC}
+        up = {MetricCategory.LATENCY, MetricCategory.FAILURES, MetricCategory.RESOURCE}
+        down = {MetricCategory.AVAILABILITY, MetricCategory.TRAFFIC}
         self._harm = np.array([(m in up) - (m in down) for m in measures], dtype=np.int64)
         self._family_of = np.array(
             [self._families[view.family.name] for view in self._seen], dtype=np.int64
@@ -159,22 +161,24 @@ class Crowd:
             ],
             dtype=np.int64,
         )
-        kinds: dict[tuple[int, Measure], int] = {}
+        kinds: dict[tuple[int, MetricCategory], int] = {}
         pairs = zip(self._subject_of.tolist(), measures, strict=True)
         self._kind_of = np.array(
             [kinds.setdefault(pair, len(kinds)) for pair in pairs], dtype=np.int64
         )
         self._service_of_kind = np.array([subject for subject, _ in kinds], dtype=np.int64)
         counted = np.bincount(self._subject_of[self._subject_of >= 0], minlength=len(self._places))
-        self._looks = DEPENDENCE * np.log(np.maximum(counted, 1))
+        self._looks = DEPENDENCE_EXPONENT * np.log(np.maximum(counted, 1))
 
     def _says(self) -> Floats:
         """Return the log-likelihood ratio of each signal's latest sample, or NaN if it has none."""
-        past = self._values[:-DELAY]
+        past = self._values[:-BASELINE_DELAY_STEPS]
         counted = np.isfinite(past).sum(0)
         ordered = np.sort(past, axis=0)
         middle = _quantile(ordered, counted, 0.5)
-        linear = 2.0 * (LINEAR_SHARE * np.abs(middle) + LINEAR_RANGE * _reach(ordered, counted))
+        linear = 2.0 * (
+            LINEAR_SHARE * np.abs(middle) + LINEAR_RANGE * _typical_magnitude(ordered, counted)
+        )
         linear += _TINY
         with np.errstate(over="ignore", invalid="ignore"):
             usual = np.arcsinh(middle / linear)
@@ -182,14 +186,17 @@ class Crowd:
             now = np.where(self._told, np.arcsinh(self._values[-1] / linear) - usual, np.nan)
         spread = np.maximum(
             NORMAL_MAD * _quantile(off, counted, 0.5),
-            _quantile(off, counted, INNER) / _NORMAL_INNER,
+            _quantile(off, counted, INNER_SHARE) / _NORMAL_INNER,
         )
         lent = self._of_families(spread)
-        z = now / np.sqrt(spread**2 + LENT * lent**2 + LEAST_SPREAD**2)
+        z = now / np.sqrt(spread**2 + POOLED_WEIGHT * lent**2 + MIN_SPREAD**2)
         harm = np.where(self._harm == 0, np.abs(z), np.maximum(self._harm * z, 0.0))
-        harm = np.where(counted >= LEAST_TRIALS - DELAY, harm, 0.0)
+        harm = np.where(counted >= MIN_OBSERVATIONS - BASELINE_DELAY_STEPS, harm, 0.0)
         square: Floats = harm * harm / 2.0
-        return np.asarray(1.5 * (np.log1p(square) - np.log1p(square / WIDER**2)) - np.log(WIDER))
+        return np.asarray(
+            1.5 * (np.log1p(square) - np.log1p(square / FAULT_SPREAD_FACTOR**2))
+            - np.log(FAULT_SPREAD_FACTOR)
+        )
 
     def _of_families(self, spread: Floats) -> Floats:
         """Return, for each signal, the median spread of all signals of the same metric."""
@@ -210,18 +217,18 @@ class Crowd:
         # The scores are sorted, so the last assignment leaves the maximum.
         of_kind = np.full(len(self._service_of_kind), -np.inf)
         of_kind[self._kind_of[order]] = says[order]
-        best = np.full(len(self._services), -MOST_AGAINST_STEP)
+        best = np.full(len(self._services), -MAX_DECREASE_PER_STEP)
         best[self._subject_of[order]] = says[order]
         loudest = np.full(len(self._services), -1, dtype=np.int64)
         loudest[self._subject_of[order]] = order
-        told = of_kind > OTHER_WITNESS
-        together = best - np.maximum(best - OTHER_WITNESS, 0.0)
-        np.add.at(together, self._service_of_kind[told], of_kind[told] - OTHER_WITNESS)
+        told = of_kind > EXTRA_MEASURE_PENALTY
+        together = best - np.maximum(best - EXTRA_MEASURE_PENALTY, 0.0)
+        np.add.at(together, self._service_of_kind[told], of_kind[told] - EXTRA_MEASURE_PENALTY)
         return together, loudest
 
-    def _standouts(self, loudest: NDArray[np.int64]) -> list[Standout]:
+    def _standouts(self, loudest: NDArray[np.int64]) -> list[ServiceOutlier]:
         found = [
-            Standout(
+            ServiceOutlier(
                 self._services[place],
                 self._names[int(loudest[place])],
                 float(nats),
@@ -233,9 +240,12 @@ class Crowd:
         return sorted(found, key=lambda standout: (-standout.nats, standout.service))
 
 
-def _reach(ordered: Floats, counted: NDArray[np.int64]) -> Floats:
+def _typical_magnitude(ordered: Floats, counted: NDArray[np.int64]) -> Floats:
     """Return each signal's typical absolute value, or its largest if the signal is mostly zero."""
-    low, high = _quantile(ordered, counted, 1.0 - INNER), _quantile(ordered, counted, INNER)
+    low, high = (
+        _quantile(ordered, counted, 1.0 - INNER_SHARE),
+        _quantile(ordered, counted, INNER_SHARE),
+    )
     usual = np.maximum(np.abs(low), np.abs(high))
     any_at_all = np.maximum(np.abs(ordered[0]), np.abs(_quantile(ordered, counted, 1.0)))
     return np.nan_to_num(np.where(usual > 0.0, usual, any_at_all))

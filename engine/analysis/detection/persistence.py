@@ -12,26 +12,31 @@ bins are in this series, and by how rare bursts of this length are (``engine.ana
 
 from math import exp, log
 
-from engine.analysis.detection.bursts import LONGEST, MEMORY, MOST_OF_BIN, Bursts
+from engine.analysis.detection.bursts import (
+    HALVE_COUNTS_AFTER,
+    MAX_BURST_BINS,
+    MAX_NATS_PER_BIN,
+    BurstLengths,
+)
 from engine.telemetry.bins import BIN_S
 
-BROKEN = 0.9
+FAULT_BAD_SHARE = 0.9
 """Assumed share of bad observations during a fault."""
-LEAST_HABIT, MOST_HABIT = 0.03, 0.5
+MIN_BASELINE_SHARE, MAX_BASELINE_SHARE = 0.03, 0.5
 """Limits on the baseline share of bad observations. A mostly bad series cannot indicate a fault."""
-LEAST_TRIALS, LEAST_BINS = 15, 8
+MIN_OBSERVATIONS, MIN_BINS = 15, 8
 """Minimum numbers of observations and of time bins for a baseline."""
-MOST_AGAINST_BIN = 1.5 * MOST_OF_BIN
-_PRIOR_WRONG = 0.5
-"""Prior for the baseline: this many bad observations out of ``LEAST_TRIALS``."""
-FALSE_A_SERVICE_DAY = 0.05
-THRESHOLD = log(86_400.0 / BIN_S / FALSE_A_SERVICE_DAY)
+MAX_DECREASE_PER_BIN = 1.5 * MAX_NATS_PER_BIN
+_PRIOR_BAD = 0.5
+"""Prior for the baseline: this many bad observations out of ``MIN_OBSERVATIONS``."""
+FALSE_ALARMS_PER_SERVICE_DAY = 0.05
+THRESHOLD = log(86_400.0 / BIN_S / FALSE_ALARMS_PER_SERVICE_DAY)
 """Alarm threshold (11.7 nats), from the bins per day and the allowed false alarm rate."""
-UNSURE = 8.0
+FREEZE_BASELINE_NATS = 8.0
 """Score at or above which the baseline is no longer updated."""
 
 
-class Persistence:
+class FailureCusum:
     """CUSUM state for one series of good or bad observations. Close its bins in time order."""
 
     __slots__ = (
@@ -47,7 +52,7 @@ class Persistence:
         "wrong",
     )
 
-    def __init__(self, bursts: Bursts | None = None) -> None:
+    def __init__(self, bursts: BurstLengths | None = None) -> None:
         """Create a series. ``bursts`` is the burst history shared by all series of the same type."""
         self._bursts = bursts
         self.trials = 0
@@ -70,15 +75,15 @@ class Persistence:
     @property
     def habit(self) -> float:
         """Baseline share of bad observations."""
-        return max(LEAST_HABIT, (self._wrong + _PRIOR_WRONG) / (self._seen + LEAST_TRIALS))
+        return max(MIN_BASELINE_SHARE, (self._wrong + _PRIOR_BAD) / (self._seen + MIN_OBSERVATIONS))
 
     def close(self) -> float:
         """Score the current bin, start the next, and return the cumulative score in nats."""
         gain = self._gain()
-        if self._seen >= LEAST_TRIALS and self._bins >= LEAST_BINS:
+        if self._seen >= MIN_OBSERVATIONS and self._bins >= MIN_BINS:
             self.nats = max(0.0, self.nats + gain)
-        self._unsure = self._unsure + 1 if self.nats >= UNSURE else 0
-        if self._unsure > LONGEST:
+        self._unsure = self._unsure + 1 if self.nats >= FREEZE_BASELINE_NATS else 0
+        if self._unsure > MAX_BURST_BINS:
             self.nats = self._seen = self._wrong = self._bins = self._bad_bins = 0.0
             self._unsure = 0
         if not self._unsure:
@@ -89,27 +94,29 @@ class Persistence:
     def _gain(self) -> float:
         """Return the current bin's log-likelihood ratio of "failing" against the baseline, in nats."""
         habit, fine = self.habit, self.trials - self.wrong
-        if habit > MOST_HABIT:
+        if habit > MAX_BASELINE_SHARE:
             self._lasted = 0
-            return -MOST_AGAINST_BIN
-        gain = self.wrong * log(BROKEN / habit) + fine * log((1.0 - BROKEN) / (1.0 - habit))
+            return -MAX_DECREASE_PER_BIN
+        gain = self.wrong * log(FAULT_BAD_SHARE / habit) + fine * log(
+            (1.0 - FAULT_BAD_SHARE) / (1.0 - habit)
+        )
         if gain > 0.0:
             self._lasted += 1
-            rarity = -log((self._bad_bins + exp(-MOST_OF_BIN)) / (self._bins + 1.0))
-            news = self._bursts.news(self._lasted) if self._bursts else MOST_OF_BIN
+            rarity = -log((self._bad_bins + exp(-MAX_NATS_PER_BIN)) / (self._bins + 1.0))
+            news = self._bursts.news(self._lasted) if self._bursts else MAX_NATS_PER_BIN
             return min(gain, rarity, news)
         # A burst that reached the alarm threshold was an incident. Do not learn it as normal.
         if self._bursts and self._lasted and self.nats < THRESHOLD:
             self._bursts.end(self._lasted)
         self._lasted = 0
-        return max(-MOST_AGAINST_BIN, gain)
+        return max(-MAX_DECREASE_PER_BIN, gain)
 
     def _learn(self) -> None:
         self._bins += 1.0
-        self._bad_bins += self.wrong > BROKEN * self.trials
-        if self._bins > MEMORY:
+        self._bad_bins += self.wrong > FAULT_BAD_SHARE * self.trials
+        if self._bins > HALVE_COUNTS_AFTER:
             self._bins, self._bad_bins = self._bins / 2.0, self._bad_bins / 2.0
         self._seen += self.trials
         self._wrong += self.wrong
-        if self._seen > MEMORY:
+        if self._seen > HALVE_COUNTS_AFTER:
             self._seen, self._wrong = self._seen / 2.0, self._wrong / 2.0

@@ -11,22 +11,22 @@ Signal = tuple[str, str]
 """A (service, metric) pair."""
 Row = dict[Signal, float]
 
-PROMPT = 0.5
+PROMPT_STEP_SHARE = 0.5
 """If most core signals arrive within this fraction of a step, the rest are assumed lost."""
-NEARLY = 0.9
+MIN_CORE_SHARE = 0.9
 """Share of the core signals that completes a row whose samples arrived promptly."""
-REMEMBERED = 3
+CORE_HISTORY_ROWS = 3
 """Number of recent rows (ended by a repeated signal) whose common signals form the core."""
 
 
-class Gathering:
+class RowAssembler:
     """Assembles metric samples into rows. Samples must be added in time order."""
 
     def __init__(self, step_s: float) -> None:
         self._step_s = step_s
         self._row: Row = {}
         self._from_s = self._to_s = 0.0
-        self._ended: deque[frozenset[Signal]] = deque(maxlen=REMEMBERED)
+        self._ended: deque[frozenset[Signal]] = deque(maxlen=CORE_HISTORY_ROWS)
         self._core: frozenset[Signal] = frozenset()
         self._of_core = 0
         """Number of core signals in the current row."""
@@ -45,8 +45,8 @@ class Gathering:
 
     def done(self) -> list[tuple[float, Row]]:
         """Return the rows completed since the last call, each with the time of its first sample."""
-        is_prompt = self._to_s - self._from_s <= PROMPT * self._step_s
-        wanted = len(self._core) * (NEARLY if is_prompt else 1.0)
+        is_prompt = self._to_s - self._from_s <= PROMPT_STEP_SHARE * self._step_s
+        wanted = len(self._core) * (MIN_CORE_SHARE if is_prompt else 1.0)
         if self._core and self._of_core >= wanted:
             self._close()
         done, self._done = self._done, []
@@ -54,7 +54,7 @@ class Gathering:
 
     def _learn(self) -> None:
         self._ended.append(frozenset(self._row))
-        if len(self._ended) == REMEMBERED:
+        if len(self._ended) == CORE_HISTORY_ROWS:
             self._core = frozenset.intersection(*self._ended)
 
     def _close(self) -> None:

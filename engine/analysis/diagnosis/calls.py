@@ -17,8 +17,13 @@ from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
-from engine.analysis.diagnosis.evidence import LEAST_WEIGHT, MOST_OF_GROUND, Ground, Reason
-from engine.analysis.diagnosis.ranking import GROUND_WEIGHT
+from engine.analysis.diagnosis.evidence import (
+    MAX_WEIGHT_PER_KIND,
+    MIN_WEIGHT,
+    CauseEvidence,
+    EvidenceKind,
+)
+from engine.analysis.diagnosis.ranking import EVIDENCE_WEIGHTS
 from engine.core.stats.bayes import log_bayes_factor
 from engine.telemetry.series import Counts, LinkSeries
 
@@ -26,26 +31,26 @@ Links = Mapping[tuple[str, str], LinkSeries]
 """Request counts for each (caller, callee) pair."""
 
 RECENT_MS = 10_500
-TEMPERED = 0.5
+TEMPERING_FACTOR = 0.5
 """Multiplier for log Bayes factors, because the symptoms of one fault are not independent."""
-MOST_WEIGHT = 12.0
-"""Maximum log odds that one service's failures contribute, before ``TEMPERED`` is applied."""
-OVER_MS = 4_500
+MAX_WEIGHT = 12.0
+"""Maximum log odds that one service's failures contribute, before ``TEMPERING_FACTOR`` is applied."""
+RECOVERED_AFTER_MS = 4_500
 """A fault has ended after this long without bad calls. Later bad calls are a new fault."""
-ONSET_REACH_MS = 90_000
-LEAST_BAD = 3
+ONSET_LOOKBACK_MS = 90_000
+MIN_BAD = 3
 HIDDEN_SHARE = 0.8
 """Share of a caller's own failures that may come from a callee whose failures are not counted."""
-UNHARMED = -1.5
+HEALTHY_CALLER_WEIGHT = -1.5
 """Log odds that each healthy caller adds to a callee whose failures are not counted."""
-LEAST_ATTEMPTS = 10
+MIN_ATTEMPTS = 10
 
 
-class Trouble(NamedTuple):
+class CallSymptoms(NamedTuple):
     """The symptoms of one service, derived from its incoming and outgoing calls."""
 
     service: str
-    ground: Ground
+    ground: EvidenceKind
     """``FAILURES`` or ``TIME``, whichever is worse."""
     weight: float
     """Tempered log odds that incoming calls fail or are slow more often than the baseline."""
@@ -67,15 +72,15 @@ class Trouble(NamedTuple):
         return max(0.0, 1.0 - sum(self.callee_shares.values()))
 
 
-class Earned(NamedTuple):
+class SuspectContribution(NamedTuple):
     """The evidence that one service's symptoms give for or against a suspect."""
 
     suspect: str
     weight: float
-    trouble: Trouble
+    trouble: CallSymptoms
 
 
-class Graph(NamedTuple):
+class DependencyGraph(NamedTuple):
     """The call graph of the services."""
 
     reached_by: Mapping[str, frozenset[str]]
@@ -86,12 +91,16 @@ class Graph(NamedTuple):
     """Broken (caller, callee) links to healthy callees. Services further down cannot be the cause."""
 
 
-def troubles(services: Sequence[str], links: Links, now_ms: int) -> dict[str, Trouble]:
+def symptoms_by_service(
+    services: Sequence[str], links: Links, now_ms: int
+) -> dict[str, CallSymptoms]:
     """Return the symptoms of each service, in the order of ``services``."""
-    return {service: _trouble(service, links, now_ms) for service in services}
+    return {service: _call_symptoms(service, links, now_ms) for service in services}
 
 
-def past_ill_links(seen: Mapping[str, Trouble], graph: Graph) -> dict[str, Trouble]:
+def attribute_broken_links(
+    seen: Mapping[str, CallSymptoms], graph: DependencyGraph
+) -> dict[str, CallSymptoms]:
     """Return the symptoms, with those of each caller on a broken link attributed to the callee.
 
     No counted call explains these failures.
@@ -103,23 +112,25 @@ def past_ill_links(seen: Mapping[str, Trouble], graph: Graph) -> dict[str, Troub
     return found
 
 
-def earned(seen: Mapping[str, Trouble], graph: Graph) -> list[Earned]:
+def suspect_contributions(
+    seen: Mapping[str, CallSymptoms], graph: DependencyGraph
+) -> list[SuspectContribution]:
     """Return the non-negligible evidence that each service's symptoms give about each suspect."""
     found = []
     for suspect in seen:
         hidden = graph.hidden.get(suspect, frozenset())
         for name, trouble in seen.items():
             weight = trouble.weight * _explained(suspect, trouble, graph)
-            if name in hidden and trouble.weight <= 0 and trouble.attempts >= LEAST_ATTEMPTS:
-                weight = UNHARMED
-            if abs(weight) >= LEAST_WEIGHT:
-                found.append(Earned(suspect, weight, trouble))
+            if name in hidden and trouble.weight <= 0 and trouble.attempts >= MIN_ATTEMPTS:
+                weight = HEALTHY_CALLER_WEIGHT
+            if abs(weight) >= MIN_WEIGHT:
+                found.append(SuspectContribution(suspect, weight, trouble))
     return found
 
 
-def call_reasons(found: Sequence[Earned]) -> list[Reason]:
+def call_reasons(found: Sequence[SuspectContribution]) -> list[CauseEvidence]:
     """Return one reason per suspect with a positive total, scaled to the range of other evidence."""
-    by_suspect: dict[str, list[Earned]] = defaultdict(list)
+    by_suspect: dict[str, list[SuspectContribution]] = defaultdict(list)
     for each in found:
         by_suspect[each.suspect].append(each)
     totals = {name: sum(each.weight for each in of) for name, of in by_suspect.items()}
@@ -128,16 +139,18 @@ def call_reasons(found: Sequence[Earned]) -> list[Reason]:
         return []
     # Cancel out the ranking's weight for this evidence type. If the top total exceeds the cap,
     # scale all totals down so that the top suspect gets the cap.
-    part = min(1.0 / GROUND_WEIGHT[Ground.CALLS], MOST_OF_GROUND / most)
+    part = min(1.0 / EVIDENCE_WEIGHTS[EvidenceKind.CALLS], MAX_WEIGHT_PER_KIND / most)
     reasons = []
     for name, total in totals.items():
         strongest = max(by_suspect[name], key=lambda each: each.weight).trouble
         if total > 0:
-            reasons.append(Reason(name, Ground.CALLS, part * total, "calls", strongest.caller))
+            reasons.append(
+                CauseEvidence(name, EvidenceKind.CALLS, part * total, "calls", strongest.caller)
+            )
     return reasons
 
 
-def _explained(suspect: str, trouble: Trouble, graph: Graph) -> float:
+def _explained(suspect: str, trouble: CallSymptoms, graph: DependencyGraph) -> float:
     """Return the share of a service's symptoms that a fault in ``suspect`` would explain."""
     if trouble.service == suspect:
         return trouble.own_share
@@ -156,14 +169,14 @@ def _explained(suspect: str, trouble: Trouble, graph: Graph) -> float:
 # --- Symptoms of one service ----------------------------------------------------------------------
 
 
-def _trouble(service: str, links: Links, now_ms: int) -> Trouble:
+def _call_symptoms(service: str, links: Links, now_ms: int) -> CallSymptoms:
     into = {caller: at for (caller, callee), at in links.items() if callee == service}
-    failures, worst = _weight(into, Ground.FAILURES, now_ms)
-    late, latest = _weight(into, Ground.TIME, now_ms)
-    ground, weight, caller = Ground.FAILURES, failures, worst
+    failures, worst = _weight(into, EvidenceKind.FAILURES, now_ms)
+    late, latest = _weight(into, EvidenceKind.TIME, now_ms)
+    ground, weight, caller = EvidenceKind.FAILURES, failures, worst
     if late > failures:
-        ground, weight, caller = Ground.TIME, late, latest
-    return Trouble(
+        ground, weight, caller = EvidenceKind.TIME, late, latest
+    return CallSymptoms(
         service=service,
         ground=ground,
         weight=weight,
@@ -180,37 +193,37 @@ def _recent(series: LinkSeries, now_ms: int) -> Counts:
     return series.counts(now_ms - RECENT_MS, now_ms)
 
 
-def _bad(series: LinkSeries, counts: Counts, ground: Ground) -> int:
-    return series.failures(counts) if ground is Ground.FAILURES else counts.late
+def _bad(series: LinkSeries, counts: Counts, ground: EvidenceKind) -> int:
+    return series.failures(counts) if ground is EvidenceKind.FAILURES else counts.late
 
 
-def _weight(into: Mapping[str, LinkSeries], ground: Ground, now_ms: int) -> tuple[float, str]:
+def _weight(into: Mapping[str, LinkSeries], ground: EvidenceKind, now_ms: int) -> tuple[float, str]:
     """Return the weight of the worst incoming link of a service, and that link's caller."""
     best, worst = 0.0, ""
     for caller, series in into.items():
         counts, habit = _recent(series, now_ms), series.habit
-        usual = habit.error_share if ground is Ground.FAILURES else series.late_share
+        usual = habit.error_share if ground is EvidenceKind.FAILURES else series.late_share
         bad = _bad(series, counts, ground)
         factor = log_bayes_factor(bad, counts.attempts, usual, habit.requests)
-        if bad >= LEAST_BAD and factor > best and not _is_over(series, ground, now_ms):
-            best, worst = min(MOST_WEIGHT, factor), caller
-    return TEMPERED * best, worst
+        if bad >= MIN_BAD and factor > best and not _has_recovered(series, ground, now_ms):
+            best, worst = min(MAX_WEIGHT, factor), caller
+    return TEMPERING_FACTOR * best, worst
 
 
-def _is_over(series: LinkSeries, ground: Ground, now_ms: int) -> bool:
+def _has_recovered(series: LinkSeries, ground: EvidenceKind, now_ms: int) -> bool:
     """Check whether the link had at least five calls in the last seconds and all were good."""
-    counts = series.counts(now_ms - OVER_MS, now_ms)
+    counts = series.counts(now_ms - RECOVERED_AFTER_MS, now_ms)
     return counts.attempts >= 5 and not _bad(series, counts, ground)
 
 
 def _is_unanswered(series: LinkSeries, now_ms: int) -> bool:
     """Check whether the callee receives bytes but sends none, as a hung process does."""
-    counts = series.counts(now_ms - OVER_MS, now_ms)
+    counts = series.counts(now_ms - RECOVERED_AFTER_MS, now_ms)
     return counts.asked_bytes > 0 and not counts.answered_bytes and counts.span_ms >= 1_500
 
 
 def _callee_shares(
-    service: str, links: Links, into: Mapping[str, LinkSeries], ground: Ground, now_ms: int
+    service: str, links: Links, into: Mapping[str, LinkSeries], ground: EvidenceKind, now_ms: int
 ) -> dict[str, float]:
     """Return the share of incoming failures or excess latency that each outgoing link explains."""
     incoming = sum(_amount(series, ground, now_ms) for series in into.values())
@@ -225,10 +238,10 @@ def _callee_shares(
     return shares
 
 
-def _amount(series: LinkSeries, ground: Ground, now_ms: int) -> float:
+def _amount(series: LinkSeries, ground: EvidenceKind, now_ms: int) -> float:
     """Return the recent failures, or the milliseconds above baseline (estimated if not measured)."""
     counts = _recent(series, now_ms)
-    if ground is Ground.FAILURES:
+    if ground is EvidenceKind.FAILURES:
         return series.failures(counts)
     usual = series.habit.mean_ms
     if counts.busy_ms and usual is not None:
@@ -236,17 +249,17 @@ def _amount(series: LinkSeries, ground: Ground, now_ms: int) -> float:
     return 1_000.0 * counts.late
 
 
-def _onset(into: Mapping[str, LinkSeries], ground: Ground, now_ms: int) -> int | None:
+def _onset(into: Mapping[str, LinkSeries], ground: EvidenceKind, now_ms: int) -> int | None:
     """Return the start of the most recent uninterrupted period with bad calls."""
     begins = sorted(
         (step.begin_ms - series.lag_ms, step.end_ms - series.lag_ms)
         for series in into.values()
-        for step in series.steps(now_ms - ONSET_REACH_MS, now_ms)
+        for step in series.steps(now_ms - ONSET_LOOKBACK_MS, now_ms)
         if (bad := _bad(series, step.counts, ground)) and bad * 20 >= step.counts.attempts > 0
     )
     onset_ms = None
     for begin_ms, end_ms in reversed(begins):
-        if onset_ms is not None and onset_ms - end_ms > OVER_MS:
+        if onset_ms is not None and onset_ms - end_ms > RECOVERED_AFTER_MS:
             break
         onset_ms = begin_ms if onset_ms is None else min(onset_ms, begin_ms)
     return onset_ms

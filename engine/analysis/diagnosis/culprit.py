@@ -11,58 +11,62 @@ from collections.abc import Mapping, Sequence
 from math import log1p
 from typing import NamedTuple
 
-from engine.analysis.diagnosis.diffs import Reading, Risk, read_diff, words_of
-from engine.analysis.diagnosis.ranking import Ranking, Suspect
+from engine.analysis.diagnosis.diffs import ChangeRisk, DiffAnalysis, read_diff, words_of
+from engine.analysis.diagnosis.ranking import RankedSuspect, Ranking
 from engine.core.stats.bayes import softmax
 from engine.telemetry.bins import BIN_S
-from engine.telemetry.context import Change, Page
+from engine.telemetry.context import ChangeEvent, ExternalPage
 from engine.telemetry.history import History
 
 NONE = "none"
-NOBODY = 1.3
+NO_CHANGE_SCORE = 1.3
 """Log odds of "no change is responsible", which a change must exceed."""
 SOON_S = 300.0
 """Typical delay between a bad change and its symptoms."""
-FIRST, NEAR, FAR = 2.0, 0.5, -3.0
+TOP_SUSPECT_SCORE, RUNNER_UP_SCORE, OTHER_SERVICE_SCORE = 2.0, 0.5, -3.0
 """Scores for a change to the top suspect, to one of the next two, and to any other service."""
-NAMED = 1.2
+NAMED_CAUSE_SCORE = 1.2
 """Bonus for a cause, internal or external, that the symptoms mention by name."""
-FLAG = -1.0
+FLAG_SCORE = -1.0
 """Penalty for flag changes, which are frequent and designed to be safe."""
 
-_FILLING = frozenset({"memory", "oom", "oomkilled", "rss", "heap", "killed", "disk", "full"})
+_EXHAUSTION_WORDS = frozenset(
+    {"memory", "oom", "oomkilled", "rss", "heap", "killed", "disk", "full"}
+)
 """Words that indicate resource exhaustion."""
 _EXPIRED = frozenset({"expired", "expiry", "expire", "notafter"})
 """Words that indicate an expiry, which is not caused by a change."""
 
 
-class Blame(NamedTuple):
+class ScoredChange(NamedTuple):
     """A change with its score as the cause of an incident."""
 
-    change: Change
+    change: ChangeEvent
     score: float
 
 
-class Verdict(NamedTuple):
+class ChangeVerdict(NamedTuple):
     """The change that most likely caused an incident, with the scored candidates."""
 
     ref: str | None
     """The change's reference, ``none`` if no change is responsible, or None without candidates."""
-    weighed: tuple[Blame, ...]
+    weighed: tuple[ScoredChange, ...]
     onset_s: float
 
 
-def blame(history: History, ranking: Ranking, page: Page | None, onset_s: float) -> Verdict:
+def blame(
+    history: History, ranking: Ranking, page: ExternalPage | None, onset_s: float
+) -> ChangeVerdict:
     """Return the change, if any, that caused the fault that ``ranking`` found."""
     if not history.changes or not ranking.suspects:
-        return Verdict(None, (), onset_s)
+        return ChangeVerdict(None, (), onset_s)
     symptoms = _symptoms(ranking.suspects, page)
-    live = _gone_live(history.changes)
+    live = _deployed_changes(history.changes)
     common = Counter(word for _, reading in live for word in reading.touched)
     places = {suspect.service: place for place, suspect in enumerate(ranking.suspects)}
     weighed = sorted(
         (
-            Blame(change, _score(change, reading, symptoms, common, places, onset_s))
+            ScoredChange(change, _score(change, reading, symptoms, common, places, onset_s))
             for change, reading in live
             # The start time is only accurate to one bin.
             if change.at_s <= onset_s + BIN_S
@@ -70,22 +74,22 @@ def blame(history: History, ranking: Ranking, page: Page | None, onset_s: float)
         key=lambda each: -each.score,
     )
     # A release may be listed once per region or retry. Keep only its best entry.
-    best: dict[tuple[str, str], Blame] = {}
+    best: dict[tuple[str, str], ScoredChange] = {}
     for each in weighed:
         best.setdefault((each.change.service, each.change.ref), each)
     weighed = list(best.values())
     ref = NONE
     if weighed:
-        nobody = NOBODY + (0.0 if _EXPIRED.isdisjoint(symptoms) else NAMED)
+        nobody = NO_CHANGE_SCORE + (0.0 if _EXPIRED.isdisjoint(symptoms) else NAMED_CAUSE_SCORE)
         # Blame a change only if it is more likely than all the alternatives together.
         likeliest = softmax([*(each.score for each in weighed), nobody])[0]
         ref = weighed[0].change.ref if likeliest > 0.5 else NONE
-    return Verdict(ref, tuple(weighed[:8]), onset_s)
+    return ChangeVerdict(ref, tuple(weighed[:8]), onset_s)
 
 
-def _gone_live(changes: Sequence[Change]) -> list[tuple[Change, Reading]]:
+def _deployed_changes(changes: Sequence[ChangeEvent]) -> list[tuple[ChangeEvent, DiffAnalysis]]:
     """Return the deployed changes with their diffs, plus the commits if none matches a deployment."""
-    carried: dict[str, Change] = {c.ref: c for c in changes if c.kind == "commit"}
+    carried: dict[str, ChangeEvent] = {c.ref: c for c in changes if c.kind == "commit"}
     effective = [change for change in changes if change.kind != "commit"]
     if not any(change.ref in carried for change in effective):
         effective = [*effective, *carried.values()]
@@ -96,7 +100,7 @@ def _gone_live(changes: Sequence[Change]) -> list[tuple[Change, Reading]]:
     return found
 
 
-def _symptoms(suspects: Sequence[Suspect], page: Page | None) -> frozenset[str]:
+def _symptoms(suspects: Sequence[RankedSuspect], page: ExternalPage | None) -> frozenset[str]:
     """Return the words in the top three suspects' signals and in the page."""
     told = [reason.signal for suspect in suspects[:3] for reason in suspect.reasons]
     told += [page.metric, page.summary] if page is not None else []
@@ -104,22 +108,26 @@ def _symptoms(suspects: Sequence[Suspect], page: Page | None) -> frozenset[str]:
 
 
 def _score(
-    change: Change,
-    reading: Reading,
+    change: ChangeEvent,
+    reading: DiffAnalysis,
     symptoms: frozenset[str],
     common: Counter[str],
     places: Mapping[str, int],
     onset_s: float,
 ) -> float:
     place = places.get(change.service, 99) if change.service else 1
-    score = FIRST if place == 0 else NEAR if place <= 2 else FAR
-    if Risk.GROWTH not in reading.risks or _FILLING.isdisjoint(symptoms):
+    score = (
+        TOP_SUSPECT_SCORE if place == 0 else RUNNER_UP_SCORE if place <= 2 else OTHER_SERVICE_SCORE
+    )
+    if ChangeRisk.GROWTH not in reading.risks or _EXHAUSTION_WORDS.isdisjoint(symptoms):
         # Penalize old changes, except for leaks, which take time to show.
         score -= log1p(max(0.0, onset_s - change.at_s) / SOON_S)
     if change.kind in ("flag", "config") and not reading.changed:
-        score += FLAG
+        score += FLAG_SCORE
     if reading.cosmetic:
         named = reading.touched & symptoms
         is_named = any(common[word] == 1 and not word.isdigit() for word in named)
-        return score + (NAMED if is_named and Risk.DEPENDENCY in reading.risks else -2.0)
+        return score + (
+            NAMED_CAUSE_SCORE if is_named and ChangeRisk.DEPENDENCY in reading.risks else -2.0
+        )
     return score + sum(reading.risks.values())

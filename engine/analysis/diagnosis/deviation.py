@@ -13,11 +13,11 @@ import numpy as np
 from numpy.typing import NDArray
 
 from engine.core.stats.sample import NORMAL_MAD
-from engine.telemetry.history import Series
+from engine.telemetry.history import MetricSeries
 
-LEAST_BEFORE = 8
+MIN_BASELINE_SAMPLES = 8
 """Minimum number of samples for a baseline."""
-MOST_BEFORE = 1_024
+MAX_BASELINE_SAMPLES = 1_024
 RELATIVE_FLOOR = 0.05
 """Minimum scale as a share of the median."""
 RANGE_FLOOR = 0.02
@@ -41,7 +41,7 @@ class Deviation(NamedTuple):
     """Median in the analysis window."""
 
 
-class Stretch(NamedTuple):
+class AnalysisWindow(NamedTuple):
     """The time range to diagnose. Earlier samples form the baseline."""
 
     from_s: float
@@ -50,12 +50,12 @@ class Stretch(NamedTuple):
     """Time of the page, if there was one."""
 
     @property
-    def with_lead(self) -> "Stretch":
+    def with_lead(self) -> "AnalysisWindow":
         """The window extended backwards to twice its length, to include the onset if the page was late."""
         return self._replace(from_s=2.0 * self.from_s - self.to_s)
 
 
-class Cut(NamedTuple):
+class SplitSeries(NamedTuple):
     """A signal's samples, split into those before and those within the analysis window."""
 
     before: Floats
@@ -64,8 +64,10 @@ class Cut(NamedTuple):
     """Index in ``within`` of the sample that triggered the page, or -1."""
 
 
-def cut(series: Series, from_s: float, to_s: float, focus_s: float | None = None) -> Cut:
-    """Split a series into up to ``MOST_BEFORE`` baseline samples and those in ``from_s..to_s``.
+def split_series(
+    series: MetricSeries, from_s: float, to_s: float, focus_s: float | None = None
+) -> SplitSeries:
+    """Split a series into up to ``MAX_BASELINE_SAMPLES`` baseline samples and those in ``from_s..to_s``.
 
     ``focus_s`` is the time of the page. The latest sample at that time is not treated as noise.
     """
@@ -76,30 +78,32 @@ def cut(series: Series, from_s: float, to_s: float, focus_s: float | None = None
     if focus_s is not None:
         focus = int(np.searchsorted(times, focus_s, side="right")) - 1 - int(first)
         focus = focus if 0 <= focus < last - first else -1
-    before = values[max(0, int(first) - MOST_BEFORE) : first]
-    return Cut(before.copy(), values[first:last].copy(), focus)
+    before = values[max(0, int(first) - MAX_BASELINE_SAMPLES) : first]
+    return SplitSeries(before.copy(), values[first:last].copy(), focus)
 
 
 def deviations(
-    cuts: Iterable[Cut], relative_floor: float = RELATIVE_FLOOR
+    cuts: Iterable[SplitSeries], relative_floor: float = RELATIVE_FLOOR
 ) -> list[Deviation | None]:
     """Return each signal's deviation, or None if it has no baseline or no samples in the window."""
     listed = list(cuts)
     found: list[Deviation | None] = [None] * len(listed)
     alike: dict[tuple[int, int, int], list[int]] = {}
     for place, each in enumerate(listed):
-        if len(each.before) >= LEAST_BEFORE and len(each.within):
+        if len(each.before) >= MIN_BASELINE_SAMPLES and len(each.within):
             alike.setdefault((len(each.before), len(each.within), each.focus), []).append(place)
     for (_, _, focus), places in alike.items():
         before = np.stack([listed[place].before for place in places])
         within = np.stack([listed[place].within for place in places])
-        rows = _of_alike(before, within, focus, relative_floor)
+        rows = _batch_deviations(before, within, focus, relative_floor)
         for place, deviation in zip(places, rows, strict=True):
             found[place] = deviation
     return found
 
 
-def _of_alike(before: Floats, within: Floats, focus: int, relative_floor: float) -> list[Deviation]:
+def _batch_deviations(
+    before: Floats, within: Floats, focus: int, relative_floor: float
+) -> list[Deviation]:
     """Return the deviations of signals with equal sample counts, given as one signal per row."""
     ordered = np.sort(before, axis=1)
     habit = np.median(ordered, axis=1)

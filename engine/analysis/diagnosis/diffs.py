@@ -20,7 +20,7 @@ MAX_LINES = 5_000
 
 _WORD = re.compile(r"[A-Z]+(?=[A-Z][a-z])|[A-Z]?[a-z]+|[A-Z]+(?![a-z])|\d+(?:\.\d+)?")
 _NUMBER = re.compile(r"\d+(?:\.\d+)?\Z")
-_LOOKS = re.compile(
+_COSMETIC_PATHS = re.compile(
     r"(?i)(?:\.(?:css|scss|less|md|rst|txt|svg|png|html?|adoc)\Z|(?:\A|/)(?:docs?|tests?|__tests__|testdata|spec|i18n|locales?|theme)(?:/|\.|s?\Z)"
     r"|_test\.|\.test\.|\.spec\.|(?:\A|/)test_|(?:\A|/)(?:readme|changelog|licen[cs]e|codeowners)(?:[.-][\w.-]*)?\Z|\.github/)"
 )
@@ -30,7 +30,7 @@ _DEPENDENCIES = re.compile(
 _LOGGING = re.compile(r"(?i)\b(?:log|logger|logging|print|printf|debug|info|warn|slog|zap)[.(!]")
 
 
-class Risk(StrEnum):
+class ChangeRisk(StrEnum):
     """A type of change that is known to break services."""
 
     BOUND = "bound"
@@ -53,7 +53,7 @@ class Risk(StrEnum):
     """Behaviour changed in a way that fits no other category."""
 
 
-_BOUNDS = frozenset([
+_LIMIT_WORDS = frozenset([
     "timeout", "deadline", "limit", "limits", "max", "min", "size", "pool", "budget", "ttl",
     "interval", "capacity", "threshold", "quota", "concurrency", "workers", "replicas",
     "memory", "cpu", "heap", "buffer", "batch", "rate", "window", "depth", "burst", "conns",
@@ -76,18 +76,18 @@ _TRUST = frozenset([
     "tls", "ssl", "cert", "certificate", "cipher", "token", "auth", "oauth", "jwt", "role",
     "policy", "permission", "secret", "key", "ca", "verify",
 ])  # fmt: skip
-_KEEPS = frozenset(["append", "push", "add", "put", "insert", "accumulate", "accumulates"])
-_LETS_GO = frozenset([
+_GROWTH_WORDS = frozenset(["append", "push", "add", "put", "insert", "accumulate", "accumulates"])
+_EVICTION_WORDS = frozenset([
     "evict", "evicted", "lru", "ttl", "expire", "max", "limit", "bounded", "pop", "clear",
     "delete",
 ])  # fmt: skip
 _TEXT = re.compile(r"""["'`]([\w.:/-]{2,60})["'`]""")
 
 
-class Reading(NamedTuple):
+class DiffAnalysis(NamedTuple):
     """The risks and words found in one diff."""
 
-    risks: dict[Risk, float]
+    risks: dict[ChangeRisk, float]
     """Non-negative score of each risk. Empty if no recognizable behaviour changed."""
     changed: frozenset[str]
     """Words whose counts differ between the removed and the added lines."""
@@ -97,7 +97,7 @@ class Reading(NamedTuple):
     """Whether only styling, documentation, tests or dependency versions changed."""
 
 
-class Changed(msgspec.Struct, frozen=True):
+class DiffLine(msgspec.Struct, frozen=True):
     """A line that a diff adds or removes."""
 
     number: int
@@ -111,10 +111,10 @@ def is_changed(line: str) -> bool:
     return line[:1] in ("+", "-") and not names_file and bool(line[1:].strip())
 
 
-def changed_lines(change: str) -> Iterator[Changed]:
+def changed_lines(change: str) -> Iterator[DiffLine]:
     """Yield the added and removed lines of a diff, with their line numbers in the diff."""
     lines = enumerate(change.splitlines()[:MAX_LINES], 1)
-    return (Changed(number, line) for number, line in lines if is_changed(line))
+    return (DiffLine(number, line) for number, line in lines if is_changed(line))
 
 
 def words_of(text: str) -> list[str]:
@@ -122,21 +122,23 @@ def words_of(text: str) -> list[str]:
     return [word.lower() for word in _WORD.findall(text[:MAX_DIFF])]
 
 
-def read_diff(diff: str, files: Iterable[str], summary: str) -> Reading:
+def read_diff(diff: str, files: Iterable[str], summary: str) -> DiffAnalysis:
     """Analyse a change from its diff or, without a diff, from its file names and summary."""
     named = list(files)[:MAX_FILES]
     removed, added = _sides(diff[:MAX_DIFF])
     gone, new = Counter(words_of(removed)), Counter(words_of(added))
     less, more = gone - new, new - gone
     touched = {*gone, *new, *words_of(" ".join(named)), *words_of(summary)}
-    cosmetic = bool(named) and all(_LOOKS.search(name) for name in named)
+    cosmetic = bool(named) and all(_COSMETIC_PATHS.search(name) for name in named)
     patched = bool(named) and all(_DEPENDENCIES.search(name) for name in named)
     if cosmetic or patched:
-        risks = {Risk.DEPENDENCY: 1.0} if patched and diff else {}
-        return Reading(risks, frozenset(), frozenset(touched), cosmetic=True)
+        risks = {ChangeRisk.DEPENDENCY: 1.0} if patched and diff else {}
+        return DiffAnalysis(risks, frozenset(), frozenset(touched), cosmetic=True)
     if not diff:
-        return Reading({Risk.BEHAVIOUR: 0.3}, frozenset(), frozenset(touched), cosmetic=False)
-    return Reading(
+        return DiffAnalysis(
+            {ChangeRisk.BEHAVIOUR: 0.3}, frozenset(), frozenset(touched), cosmetic=False
+        )
+    return DiffAnalysis(
         _risks(removed, added, less, more),
         frozenset({*less, *more}),
         frozenset(touched),
@@ -158,33 +160,35 @@ def _code(line: str) -> str:
     return _COMMENT.sub("", line)
 
 
-def _risks(removed: str, added: str, less: Counter[str], more: Counter[str]) -> dict[Risk, float]:
+def _risks(
+    removed: str, added: str, less: Counter[str], more: Counter[str]
+) -> dict[ChangeRisk, float]:
     """Score each risk from the words that differ between the removed and the added lines."""
     net = {*less, *more}
     numbers = sum(bool(_NUMBER.match(word)) for word in net)
     near = {*words_of(removed), *words_of(added)}
-    risks: dict[Risk, float] = {}
+    risks: dict[ChangeRisk, float] = {}
     replaced = any(_NUMBER.match(word) for word in less)
     # Count only limits that were replaced or removed, not newly added ones.
-    if numbers and near & _BOUNDS and (replaced or set(less) & _BOUNDS):
-        risks[Risk.BOUND] = 1.0 + 0.5 * bool(net & _BOUNDS)
+    if numbers and near & _LIMIT_WORDS and (replaced or set(less) & _LIMIT_WORDS):
+        risks[ChangeRisk.BOUND] = 1.0 + 0.5 * bool(net & _LIMIT_WORDS)
     checks_gone = less["if"] + less["nil"] + less["null"] + less["none"] + less["default"]
     if checks_gone:
-        risks[Risk.GUARD] = 1.5
+        risks[ChangeRisk.GUARD] = 1.5
     let_go = set(less) & _RETRIES
     if let_go:
-        risks[Risk.RETRY] = min(1.5, 0.75 * len(let_go))
+        risks[ChangeRisk.RETRY] = min(1.5, 0.75 * len(let_go))
     if set(more) & _QUERIES:
         in_loop = bool(set(words_of(added)) & _LOOPS)
-        risks[Risk.QUERY] = 0.7 + 0.8 * in_loop + 0.5 * ("select" in more or "table" in more)
-    if set(more) & _KEEPS and not set(more) & _LETS_GO:
-        risks[Risk.GROWTH] = 1.0
+        risks[ChangeRisk.QUERY] = 0.7 + 0.8 * in_loop + 0.5 * ("select" in more or "table" in more)
+    if set(more) & _GROWTH_WORDS and not set(more) & _EVICTION_WORDS:
+        risks[ChangeRisk.GROWTH] = 1.0
     if set(_TEXT.findall(removed)) - set(_TEXT.findall(added)) and _TEXT.search(added):
-        risks[Risk.NAME] = 1.0
+        risks[ChangeRisk.NAME] = 1.0
     if net & _TRUST:
-        risks[Risk.TRUST] = 0.6
+        risks[ChangeRisk.TRUST] = 0.6
     left = sum(less.values()) + sum(more.values())
     total = max(1, len(words_of(removed)) + len(words_of(added)))
     if left / total > 0.3 and left > 3:
-        risks[Risk.BEHAVIOUR] = 0.5
+        risks[ChangeRisk.BEHAVIOUR] = 0.5
     return risks

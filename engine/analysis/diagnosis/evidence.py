@@ -4,13 +4,13 @@ from enum import StrEnum
 from math import log
 from typing import NamedTuple
 
-MOST_OF_GROUND = 8.0
+MAX_WEIGHT_PER_KIND = 8.0
 """Maximum weight, in nats, of one type of evidence, however many signals show it."""
-LEAST_WEIGHT = 0.05
+MIN_WEIGHT = 0.05
 """Evidence with a lower weight is not reported."""
 
 
-class Ground(StrEnum):
+class EvidenceKind(StrEnum):
     """The type of symptom that a piece of evidence is based on."""
 
     TIME = "time"
@@ -39,11 +39,11 @@ class Ground(StrEnum):
     """The symptoms began when the service was changed."""
 
 
-class Reason(NamedTuple):
+class CauseEvidence(NamedTuple):
     """One piece of evidence that a service is the root cause."""
 
     service: str
-    ground: Ground
+    ground: EvidenceKind
     weight: float
     """Natural-log odds, before the weight of the evidence type is applied."""
     signal: str
@@ -54,6 +54,6 @@ class Reason(NamedTuple):
     """ID of the log template, for evidence from logs."""
 
 
-def surprise(deviation: float) -> float:
+def deviation_log_odds(deviation: float) -> float:
     """Return a deviation's log-likelihood ratio under heavy-tailed noise (Student's t, 2 d.f.)."""
     return log(1.0 + deviation * deviation / 2.0)

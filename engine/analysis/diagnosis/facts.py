@@ -9,33 +9,33 @@ from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
-from engine.analysis.diagnosis.calls import Graph, Trouble
-from engine.analysis.diagnosis.evidence import LEAST_WEIGHT, Ground, Reason
-from engine.analysis.diagnosis.internal_state import Inside, inside_reasons
-from engine.consensus.cluster.findings import Complaint, ComplaintKind
+from engine.analysis.diagnosis.calls import CallSymptoms, DependencyGraph
+from engine.analysis.diagnosis.evidence import MIN_WEIGHT, CauseEvidence, EvidenceKind
+from engine.analysis.diagnosis.internal_state import ServiceInternals, internal_state_evidence
+from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine.core.types import SignalKind
 
 ONSET_SLACK_MS = 3_000
 LATEST_ONSET_MS = 60_000
 """A release is not blamed for failures that begin more than this long after it went live."""
-LATEST_SAID_MS = 600_000
+LATEST_REPORTED_ONSET_MS = 600_000
 """Maximum delay from a release to an orchestrator report that no instance works.
 
 It is long because the orchestrator retries several times before it reports the failure.
 """
-STARTED_MS = 60_000
+POD_STARTUP_MS = 60_000
 """Time allowed from the creation of a pod to the start of its program."""
-GONE = (0.0, 2.0, 5.0)
+DOWN_WEIGHTS = (0.0, 2.0, 5.0)
 """Weight by the number of consecutive "down" statuses. The last applies to all higher counts."""
 NOT_ANSWERING = 1.5
-MOST_NOT_ANSWERING = 4.5
-SURELY_STUCK = 6
+MAX_NOT_ANSWERING = 4.5
+HUNG_AFTER_CHECKS = 6
 """Count of unanswered health checks at which a service is considered hung.
 
 On a user's fleet each check counts as three, so two are enough. A stopped process gets this count directly.
 """
-UNWELL = 0.5
-MOST_UNWELL = 1.0
+UNHEALTHY_WEIGHT = 0.5
+MAX_UNHEALTHY_WEIGHT = 1.0
 TLS_FAILURE = 8.0
 """Weight of a TLS failure. No other service can cause one, and it explains their lost traffic."""
 ALERTED = 5.0
@@ -53,20 +53,20 @@ HINT = 0.25
 
 A new error is unconfirmed while the log has not been followed for long enough.
 """
-COMPLAINT = 6.0
+FINDING_WEIGHT = 6.0
 """Weight of an object that the orchestrator reports as faulty.
 
 It exceeds the weight of an exited process, which another service may have caused.
 """
 SYMPTOM = 4.0
 """Weight of an instance that exits or is not ready for an unknown reason."""
-RUNS_AGAIN = 0.6
+PARTIAL_OUTAGE_FACTOR = 0.6
 """Discount for a service with some working pods, when another service has none."""
-LEAST_COMPLAINT = 0.5
-MOST_VICTIMS = 4
+MIN_FINDING_WEIGHT = 0.5
+MAX_AFFECTED_SERVICES = 4
 
 
-class Fact(NamedTuple):
+class ServiceFacts(NamedTuple):
     """The live state of one service, apart from its request counts."""
 
     service: str
@@ -96,11 +96,11 @@ class Fact(NamedTuple):
     """Time at which the latest release went live, if it is recent."""
     new_template: str = ""
     """Template of an error message that first appeared after the symptoms began."""
-    complaints: tuple[Complaint, ...] = ()
+    complaints: tuple[OrchestratorFinding, ...] = ()
     """The orchestrator's findings on why the service's instances do not work, strongest first."""
     named_cause: bool = False
     """Whether the service's log names a cause that only a person can fix."""
-    inside: Inside = Inside()
+    inside: ServiceInternals = ServiceInternals()
     stands_still: bool = False
     """Whether the service's backlog is stalled and growing."""
     fails_tls: bool = False
@@ -122,10 +122,10 @@ class Fact(NamedTuple):
         )
 
 
-_UNCONNECTED = Graph({}, {})
+_UNCONNECTED = DependencyGraph({}, {})
 
 
-def onset_ms(trouble: Trouble, fact: Fact) -> int | None:
+def onset_ms(trouble: CallSymptoms, fact: ServiceFacts) -> int | None:
     """Return when a service's symptoms began, from its request counts or its live state."""
     began = [trouble.onset_ms, fact.gone_ms, fact.alerted_ms]
     known = [at_ms for at_ms in began if at_ms is not None]
@@ -134,28 +134,32 @@ def onset_ms(trouble: Trouble, fact: Fact) -> int | None:
     return min(known, default=None)
 
 
-def follows_change(trouble: Trouble, fact: Fact) -> bool:
+def follows_change(trouble: CallSymptoms, fact: ServiceFacts) -> bool:
     """Check whether the service's symptoms began shortly after its latest change."""
     began_ms, changed_ms = onset_ms(trouble, fact), fact.newest_change_ms
-    said = _brought_by_release(fact)
+    said = _release_finding(fact)
     if changed_ms is not None and began_ms is None and said is not None:
         # A finding about a pod dates from its creation, but a release dates from its start.
-        began_ms = changed_ms if abs(said.since_ms - changed_ms) <= STARTED_MS else said.since_ms
+        began_ms = (
+            changed_ms if abs(said.since_ms - changed_ms) <= POD_STARTUP_MS else said.since_ms
+        )
     if changed_ms is None or began_ms is None:
         return False
-    latest_ms = LATEST_SAID_MS if said is not None else LATEST_ONSET_MS
+    latest_ms = LATEST_REPORTED_ONSET_MS if said is not None else LATEST_ONSET_MS
     return -ONSET_SLACK_MS <= began_ms - changed_ms <= latest_ms
 
 
-def _brought_by_release(fact: Fact) -> Complaint | None:
+def _release_finding(fact: ServiceFacts) -> OrchestratorFinding | None:
     """Return the first finding that affects all instances and that a release could have caused."""
     said = (it for it in fact.complaints if not it.serves and it.meaning.release_may_bring)
     return next(said, None)
 
 
 def fact_reasons(
-    facts: Mapping[str, Fact], seen: Mapping[str, Trouble], graph: Graph = _UNCONNECTED
-) -> list[Reason]:
+    facts: Mapping[str, ServiceFacts],
+    seen: Mapping[str, CallSymptoms],
+    graph: DependencyGraph = _UNCONNECTED,
+) -> list[CauseEvidence]:
     """Return the evidence that each service's live state gives about that service."""
     found = []
     is_down = any(it.complaints and _is_down(it.complaints[0]) for it in facts.values())
@@ -163,30 +167,33 @@ def fact_reasons(
     for service, fact in facts.items():
         below = [facts[it] for it in facts if _depends(service, it, graph)]
         weights = {
-            Ground.GONE: _liveness(fact, seen[service], below),
-            Ground.EVENTS: _complaint(fact, below, victims, is_down=is_down),
-            Ground.ALERT: (ALERTED + HINT * fact.alerts) if fact.alerts else 0.0,
-            Ground.RUNNING_OUT: RUNNING_OUT if fact.running_out or fact.stands_still else 0.0,
-            Ground.CHANGE: _change(fact, seen[service]),
-            Ground.LINES: _lines(fact, seen[service]),
+            EvidenceKind.GONE: _liveness(fact, seen[service], below),
+            EvidenceKind.EVENTS: _finding_weight(fact, below, victims, is_down=is_down),
+            EvidenceKind.ALERT: (ALERTED + HINT * fact.alerts) if fact.alerts else 0.0,
+            EvidenceKind.RUNNING_OUT: RUNNING_OUT if fact.running_out or fact.stands_still else 0.0,
+            EvidenceKind.CHANGE: _change(fact, seen[service]),
+            EvidenceKind.LINES: _lines(fact, seen[service]),
         }
         signals = {
-            Ground.RUNNING_OUT: fact.running_out or str(SignalKind.QUEUE),
-            Ground.LINES: fact.new_template,
+            EvidenceKind.RUNNING_OUT: fact.running_out or str(SignalKind.QUEUE),
+            EvidenceKind.LINES: fact.new_template,
         }
         if fact.complaints:
-            signals[Ground.EVENTS] = fact.complaints[0].in_words
+            signals[EvidenceKind.EVENTS] = fact.complaints[0].in_words
         found += [
-            Reason(service, ground, weight, signals.get(ground, str(ground)))
+            CauseEvidence(service, ground, weight, signals.get(ground, str(ground)))
             for ground, weight in weights.items()
-            if weight >= LEAST_WEIGHT
+            if weight >= MIN_WEIGHT
         ]
-        found += inside_reasons(service, fact.inside)
+        found += internal_state_evidence(service, fact.inside)
     return found
 
 
-def left_waiting(
-    facts: Mapping[str, Fact], graph: Graph, now_ms: int, among: Collection[str] | None = None
+def blocked_callers(
+    facts: Mapping[str, ServiceFacts],
+    graph: DependencyGraph,
+    now_ms: int,
+    among: Collection[str] | None = None,
 ) -> frozenset[str]:
     """Return the callers that depend on a service that has just gone down or is hung.
 
@@ -197,31 +204,31 @@ def left_waiting(
     return frozenset(
         caller
         for service, fact in facts.items()
-        if _is_out(fact, now_ms) and (among is None or service in among)
+        if _is_newly_down_or_hung(fact, now_ms) and (among is None or service in among)
         for caller in graph.reached_by.get(service, ())
         if _depends(caller, service, graph) and not (caller in facts and facts[caller].is_halted)
     )
 
 
-def _is_out(fact: Fact, now_ms: int) -> bool:
+def _is_newly_down_or_hung(fact: ServiceFacts, now_ms: int) -> bool:
     if fact.gone_ms is not None:
         # The callers of a service that has been down for long evidently work without it.
         return fact.gone > 1 and now_ms - fact.gone_ms <= LATEST_ONSET_MS
-    return max(fact.silent, fact.refused) >= SURELY_STUCK
+    return max(fact.silent, fact.refused) >= HUNG_AFTER_CHECKS
 
 
-def _is_down(complaint: Complaint) -> bool:
+def _is_down(complaint: OrchestratorFinding) -> bool:
     return complaint.meaning.keeps_from_work and not complaint.serves
 
 
-def _is_partial(complaint: Complaint) -> bool:
+def _is_partial(complaint: OrchestratorFinding) -> bool:
     """Check whether a finding affects only one node or instance while others keep serving."""
-    is_one = complaint.meaning.restart_may_mend or complaint.kind is ComplaintKind.NODE
+    is_one = complaint.meaning.restart_may_mend or complaint.kind is OrchestratorFindingKind.NODE
     return complaint.serves and is_one
 
 
-def _complaint(
-    fact: Fact, below: Sequence[Fact], victims: Mapping[str, int], *, is_down: bool
+def _finding_weight(
+    fact: ServiceFacts, below: Sequence[ServiceFacts], victims: Mapping[str, int], *, is_down: bool
 ) -> float:
     """Return the weight that the orchestrator's finding adds to that of a "down" status.
 
@@ -232,36 +239,36 @@ def _complaint(
         return 0.0
     if not fact.complaints[0].meaning.keeps_from_work:
         is_weak = fact.complaints[0].meaning.is_symptom or fact.complaints[0].suffers
-        return LEAST_COMPLAINT / (1 + is_weak)
-    weight = COMPLAINT
+        return MIN_FINDING_WEIGHT / (1 + is_weak)
+    weight = FINDING_WEIGHT
     if fact.complaints[0].suffers:
-        weight = LEAST_COMPLAINT
+        weight = MIN_FINDING_WEIGHT
     elif fact.complaints[0].meaning.is_symptom:
-        weight = LEAST_COMPLAINT if any(map(_does_not_work, below)) else SYMPTOM
+        weight = MIN_FINDING_WEIGHT if any(map(_does_not_work, below)) else SYMPTOM
     if is_down and _is_partial(fact.complaints[0]):
-        weight *= RUNS_AGAIN
-    others = min(MOST_VICTIMS, victims[fact.complaints[0].thing] - 1)
+        weight *= PARTIAL_OUTAGE_FACTOR
+    others = min(MAX_AFFECTED_SERVICES, victims[fact.complaints[0].thing] - 1)
     weight += HINT * others
-    return max(LEAST_COMPLAINT, weight - GONE[min(fact.gone, len(GONE) - 1)])
+    return max(MIN_FINDING_WEIGHT, weight - DOWN_WEIGHTS[min(fact.gone, len(DOWN_WEIGHTS) - 1)])
 
 
-def _does_not_work(fact: Fact) -> bool:
+def _does_not_work(fact: ServiceFacts) -> bool:
     return bool(fact.gone) or any(it.meaning.keeps_from_work for it in fact.complaints)
 
 
-def _lines(fact: Fact, trouble: Trouble) -> float:
+def _lines(fact: ServiceFacts, trouble: CallSymptoms) -> float:
     if fact.named_cause:
         return ALERTED
     return HINT * trouble.own_share if fact.new_template else 0.0
 
 
-def _depends(caller: str, callee: str, graph: Graph) -> bool:
+def _depends(caller: str, callee: str, graph: DependencyGraph) -> bool:
     """Check whether ``caller`` depends on ``callee``, directly or not, and not the reverse."""
     above = graph.reached_by.get(callee, frozenset())
     return caller != callee and caller in above and callee not in graph.reached_by.get(caller, ())
 
 
-def _liveness(fact: Fact, trouble: Trouble, below: Sequence[Fact]) -> float:
+def _liveness(fact: ServiceFacts, trouble: CallSymptoms, below: Sequence[ServiceFacts]) -> float:
     """Return the weight of the evidence that a service is down or hung.
 
     Many health checks also test the service's dependencies. A failed check is therefore ignored
@@ -270,15 +277,15 @@ def _liveness(fact: Fact, trouble: Trouble, below: Sequence[Fact]) -> float:
     if fact.fails_tls:
         return TLS_FAILURE
     if not fact.is_halted and any(it.gone or it.refused or it.silent for it in below):
-        return GONE[min(fact.gone, len(GONE) - 1)]
+        return DOWN_WEIGHTS[min(fact.gone, len(DOWN_WEIGHTS) - 1)]
     not_answering = max(fact.refused, fact.silent, trouble.unanswered)
-    ill = min(MOST_NOT_ANSWERING, NOT_ANSWERING * not_answering)
-    ill += min(MOST_UNWELL, UNWELL * fact.unwell)
-    return max(GONE[min(fact.gone, len(GONE) - 1)], ill)
+    ill = min(MAX_NOT_ANSWERING, NOT_ANSWERING * not_answering)
+    ill += min(MAX_UNHEALTHY_WEIGHT, UNHEALTHY_WEIGHT * fact.unwell)
+    return max(DOWN_WEIGHTS[min(fact.gone, len(DOWN_WEIGHTS) - 1)], ill)
 
 
-def _change(fact: Fact, trouble: Trouble) -> float:
+def _change(fact: ServiceFacts, trouble: CallSymptoms) -> float:
     if not follows_change(trouble, fact):
         return 0.0
-    is_sure = fact.gone or fact.running_out or _brought_by_release(fact) is not None
+    is_sure = fact.gone or fact.running_out or _release_finding(fact) is not None
     return 1.0 if is_sure else trouble.own_share

@@ -14,7 +14,7 @@ from typing import NamedTuple
 MAX_NAME = 200
 
 
-class Measure(StrEnum):
+class MetricCategory(StrEnum):
     """The category of a metric, which determines how its values are interpreted."""
 
     LATENCY = "latency"
@@ -32,30 +32,30 @@ class Measure(StrEnum):
     UNKNOWN = "unknown"
 
 
-class Family(NamedTuple):
+class MetricFamily(NamedTuple):
     """All metrics with the same name, across services."""
 
     name: str
-    measure: Measure
+    measure: MetricCategory
     outward: bool
     """Whether the metric measures outgoing calls, and so describes other services."""
 
 
-class View(NamedTuple):
+class MetricAttribution(NamedTuple):
     """The service that a metric describes, and the service that observed it."""
 
-    family: Family
+    family: MetricFamily
     subject: str
     witness: str
     """The other service if the metric describes an edge, otherwise the subject."""
 
 
-_WORDS: tuple[tuple[Measure, frozenset[str]], ...] = (
-    (Measure.AVAILABILITY, frozenset({
+_WORDS: tuple[tuple[MetricCategory, frozenset[str]], ...] = (
+    (MetricCategory.AVAILABILITY, frozenset({
         "availability", "available", "success", "successes", "ok", "uptime", "up",
         "healthy", "ready",
     })),
-    (Measure.FAILURES, frozenset({
+    (MetricCategory.FAILURES, frozenset({
         "error", "errors", "err", "fail", "failed", "failure", "failures", "fault",
         "faults", "exception", "exceptions", "5xx", "4xx", "500", "502", "503", "504",
         "timeout", "timeouts", "cancelled", "canceled", "rejected", "rejections",
@@ -63,21 +63,21 @@ _WORDS: tuple[tuple[Measure, frozenset[str]], ...] = (
         "restarts", "oom", "oomkilled", "evicted", "aborted", "denied", "unavailable",
         "shed", "breached", "deadlocks",
     })),
-    (Measure.RESOURCE, frozenset({
+    (MetricCategory.RESOURCE, frozenset({
         "cpu", "memory", "mem", "rss", "heap", "gc", "disk", "fs", "inode", "inodes",
         "fd", "fds", "thread", "threads", "goroutines", "pool", "conn", "connections",
         "queue", "backlog", "lag", "depth", "swap", "load", "utilization", "saturation",
         "pending", "waiting", "capacity", "cache", "hit", "evictions", "usage", "used",
         "free", "quota", "sockets",
     })),
-    (Measure.ACTIVITY, frozenset({
+    (MetricCategory.ACTIVITY, frozenset({
         "bytes", "syscall", "syscalls", "net", "network", "io", "iops", "pages", "packets",
     })),
-    (Measure.LATENCY, frozenset({
+    (MetricCategory.LATENCY, frozenset({
         "latency", "duration", "time", "rt", "rtt", "delay", "elapsed", "p50", "p75",
         "p90", "p95", "p99", "p999", "response", "wait", "ms", "seconds", "milliseconds",
     })),
-    (Measure.TRAFFIC, frozenset({
+    (MetricCategory.TRAFFIC, frozenset({
         "request", "requests", "req", "rps", "qps", "tps", "ops", "throughput", "calls",
         "hits", "invocations", "workload", "rate", "count", "total", "messages",
         "traffic", "orders", "logins", "sessions",
@@ -88,14 +88,14 @@ _SPLIT = re.compile(r"[^A-Za-z0-9]+|(?<=[a-z0-9])(?=[A-Z])")
 _OTHER = "*"
 
 
-def family(name: str) -> Family:
+def family(name: str) -> MetricFamily:
     """Classify a metric by the words in its name."""
     words = {word.lower() for word in _SPLIT.split(name[:MAX_NAME]) if word}
-    measure = next((measure for measure, known in _WORDS if words & known), Measure.UNKNOWN)
-    return Family(name, measure, bool(words & _OUTWARD))
+    measure = next((measure for measure, known in _WORDS if words & known), MetricCategory.UNKNOWN)
+    return MetricFamily(name, measure, bool(words & _OUTWARD))
 
 
-class Views:
+class MetricAttributor:
     """Attributes metrics to services using the call graph. Caches each name's classification."""
 
     def __init__(self, services: Sequence[str], callees: Mapping[str, Collection[str]]) -> None:
@@ -103,21 +103,21 @@ class Views:
         names = "|".join(re.escape(name) for name in longest_first) or r"\Z\A"
         self._inside = re.compile(rf"(?<![A-Za-z0-9])(?:{names})(?![A-Za-z0-9])")
         self._callees = {caller: frozenset(called) for caller, called in callees.items()}
-        self._families: dict[str, Family] = {}
+        self._families: dict[str, MetricFamily] = {}
 
-    def of(self, service: str, metric: str) -> View:
+    def of(self, service: str, metric: str) -> MetricAttribution:
         """Return which service is described by ``metric`` as reported by ``service``."""
         found = self._inside.search(metric)
         if found is None or found[0] == service:
-            return View(self._family(metric), service, service)
+            return MetricAttribution(self._family(metric), service, service)
         other = found[0]
         name = metric.replace(other, _OTHER)
         # An edge's metric describes the callee.
         if service in self._callees.get(other, ()):
-            return View(self._family(name), service, other)
-        return View(self._family(name), other, service)
+            return MetricAttribution(self._family(name), service, other)
+        return MetricAttribution(self._family(name), other, service)
 
-    def _family(self, name: str) -> Family:
+    def _family(self, name: str) -> MetricFamily:
         known = self._families.get(name)
         if known is None:
             known = self._families[name] = family(name)

@@ -8,27 +8,27 @@ from collections.abc import Iterator, Mapping
 from types import MappingProxyType
 from typing import NamedTuple
 
-from engine.analysis.diagnosis.evidence import Ground, Reason
+from engine.analysis.diagnosis.evidence import CauseEvidence, EvidenceKind
 from engine.core.types import FaultKind
 
-TOLD = 7.0
+REPORTED_WEIGHT = 7.0
 """Weight of a blocking session or a full data store, on a par with an orchestrator finding."""
-FLOODED = 3.0
-SURELY = 14.0
+OVERLOAD_WEIGHT = 3.0
+CERTAIN_WEIGHT = 14.0
 """Weight of an explicitly reported fault type. It outweighs all others, such as crash or hang."""
-PER_TIMES = 14.0
+WEIGHT_PER_LOAD_MULTIPLE = 14.0
 """Weight of overload per multiple of normal load above 1. Below about 1.5 times, errors are as likely."""
-PLAINLY = 11.0
+EXPLICIT_WEIGHT = 11.0
 """Weight of a cause named in a log, or of resource exhaustion.
 
 It outweighs the symptoms seen by callers and a preceding release.
 """
-UNANSWERED = 9.0
+UNREACHABLE_WEIGHT = 9.0
 """Weight of an unreachable service, and the cap for a hang, which looks the same to callers.
 
 It outweighs a preceding release.
 """
-NAMED: Mapping[str, FaultKind] = MappingProxyType(
+FAULT_KIND_BY_CAUSE: Mapping[str, FaultKind] = MappingProxyType(
     {
         "disk-full": FaultKind.USED_UP,
         "database-full": FaultKind.USED_UP,
@@ -52,7 +52,7 @@ NAMED: Mapping[str, FaultKind] = MappingProxyType(
 """Fault type for each known cause that a log can name."""
 
 
-class Inside(NamedTuple):
+class ServiceInternals(NamedTuple):
     """The internal state of one service."""
 
     settings_ms: int | None = None
@@ -71,29 +71,35 @@ class Inside(NamedTuple):
     """ID in ``engine.telemetry.known_causes`` of the cause that the service's log names."""
 
 
-def inside_reasons(service: str, inside: Inside) -> Iterator[Reason]:
+def internal_state_evidence(service: str, inside: ServiceInternals) -> Iterator[CauseEvidence]:
     """Yield the evidence against ``service`` from its internal state."""
     if inside.waiting:
         words = f"{inside.waiting} sessions wait for one that holds a lock"
-        yield Reason(service, Ground.EVENTS, TOLD, words)
+        yield CauseEvidence(service, EvidenceKind.EVENTS, REPORTED_WEIGHT, words)
     if inside.is_full:
-        yield Reason(service, Ground.EVENTS, TOLD, "it is full and refuses more")
+        yield CauseEvidence(
+            service, EvidenceKind.EVENTS, REPORTED_WEIGHT, "it is full and refuses more"
+        )
     if inside.has_ill_run:
-        yield Reason(service, Ground.EVENTS, TOLD, "one of its runs does not answer")
+        yield CauseEvidence(
+            service, EvidenceKind.EVENTS, REPORTED_WEIGHT, "one of its runs does not answer"
+        )
     if inside.asked_times:
-        yield Reason(service, Ground.RESOURCE, FLOODED, "requests")
+        yield CauseEvidence(service, EvidenceKind.RESOURCE, OVERLOAD_WEIGHT, "requests")
 
 
-def inside_weights(inside: Inside) -> dict[FaultKind, float]:
+def internal_fault_weights(inside: ServiceInternals) -> dict[FaultKind, float]:
     """Return the weight of each fault type that the internal state indicates, if any."""
     weights = {
-        FaultKind.HANG: SURELY if inside.has_ill_run else 0.0,
-        FaultKind.LOCKED: SURELY if inside.waiting else 0.0,
-        FaultKind.USED_UP: SURELY if inside.is_full else 0.0,
-        FaultKind.UNREACHABLE: UNANSWERED if inside.is_cut_off else 0.0,
-        FaultKind.OVERLOADED: min(PLAINLY, PER_TIMES * max(0.0, inside.asked_times - 1.0)),
+        FaultKind.HANG: CERTAIN_WEIGHT if inside.has_ill_run else 0.0,
+        FaultKind.LOCKED: CERTAIN_WEIGHT if inside.waiting else 0.0,
+        FaultKind.USED_UP: CERTAIN_WEIGHT if inside.is_full else 0.0,
+        FaultKind.UNREACHABLE: UNREACHABLE_WEIGHT if inside.is_cut_off else 0.0,
+        FaultKind.OVERLOADED: min(
+            EXPLICIT_WEIGHT, WEIGHT_PER_LOAD_MULTIPLE * max(0.0, inside.asked_times - 1.0)
+        ),
     }
-    if inside.named in NAMED:
-        kind = NAMED[inside.named]
-        weights[kind] = max(PLAINLY, weights.get(kind, 0.0))
+    if inside.named in FAULT_KIND_BY_CAUSE:
+        kind = FAULT_KIND_BY_CAUSE[inside.named]
+        weights[kind] = max(EXPLICIT_WEIGHT, weights.get(kind, 0.0))
     return {kind: weight for kind, weight in weights.items() if weight}

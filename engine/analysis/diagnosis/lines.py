@@ -8,29 +8,29 @@ import re
 from collections.abc import Sequence
 from math import sqrt
 
-from engine.analysis.diagnosis.evidence import Ground, Reason, surprise
+from engine.analysis.diagnosis.evidence import CauseEvidence, EvidenceKind, deviation_log_odds
 from engine.telemetry.bins import BIN_S
 from engine.telemetry.history import History
-from engine.telemetry.severity import LOUD
+from engine.telemetry.severity import HIGH_SEVERITY
 
 OVERDISPERSION = 4.0
 """Variance of line counts relative to independent events, because lines come in bursts."""
 ONSET_ERROR_S = 30.0
 """Amount by which the reported start of a fault may be late."""
-LEAST_BEFORE_S = 120.0
+MIN_HISTORY_S = 120.0
 """Minimum log history before the analysis window that is needed to recognize new templates."""
 
 
-def line_reasons(history: History, from_s: float, to_s: float) -> list[Reason]:
+def line_reasons(history: History, from_s: float, to_s: float) -> list[CauseEvidence]:
     """Return the evidence from the log lines in ``from_s..to_s``."""
     began_s = history.logs_from_s
     first_s = from_s // BIN_S * BIN_S
-    if began_s is None or first_s - began_s < LEAST_BEFORE_S:
+    if began_s is None or first_s - began_s < MIN_HISTORY_S:
         return []
     share = (to_s - first_s) / (first_s - began_s)
-    best: dict[str, Reason] = {}
+    best: dict[str, CauseEvidence] = {}
     for key, counted in history.logs.items():
-        if key.loudness != LOUD:
+        if key.loudness != HIGH_SEVERITY:
             continue
         before = sum(each.count for each in counted.between(float("-inf"), first_s))
         within = sum(each.count for each in counted.between(first_s, to_s))
@@ -42,7 +42,9 @@ def line_reasons(history: History, from_s: float, to_s: float) -> list[Reason]:
         weight = _weight(before * share, within)
         if weight > 0 and (key.service not in best or weight > best[key.service].weight):
             text = history.templates.text(key.template)
-            best[key.service] = Reason(key.service, Ground.LINES, weight, text, "", key.template)
+            best[key.service] = CauseEvidence(
+                key.service, EvidenceKind.LINES, weight, text, "", key.template
+            )
     # Errors count for less when many services log them at the same time.
     total = sum(reason.weight for reason in best.values())
     best = {n: r._replace(weight=r.weight * r.weight / total) for n, r in best.items()}
@@ -53,10 +55,10 @@ def line_reasons(history: History, from_s: float, to_s: float) -> list[Reason]:
 def _weight(expected: float, came: float) -> float:
     """Return the weight of a template from its expected and its observed count."""
     off = (came - expected) / sqrt(OVERDISPERSION * expected + 1.0)
-    return surprise(max(0.0, off))
+    return deviation_log_odds(max(0.0, off))
 
 
-def _mentions(services: Sequence[str], told: Sequence[Reason]) -> list[Reason]:
+def _mentions(services: Sequence[str], told: Sequence[CauseEvidence]) -> list[CauseEvidence]:
     """Return evidence against the services named in error lines. Only known names are matched."""
     known = frozenset(services)
     found = []

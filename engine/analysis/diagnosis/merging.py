@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from statistics import median
 
 
-def merged(opinions: Sequence[Mapping[str, float]], f: int) -> dict[str, float]:
+def merge_rankings(opinions: Sequence[Mapping[str, float]], f: int) -> dict[str, float]:
     """Merge the agents' scores per service into scores from 0 to 1, highest first.
 
     An empty opinion means that the agent found nothing. The result is empty if at least half of the

@@ -11,19 +11,29 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from engine.analysis.diagnosis.deviation import (
-    LEAST_BEFORE,
-    Cut,
+    MIN_BASELINE_SAMPLES,
+    AnalysisWindow,
     Deviation,
-    Stretch,
-    cut,
+    SplitSeries,
     deviations,
+    split_series,
 )
-from engine.analysis.diagnosis.evidence import MOST_OF_GROUND, Ground, Reason, surprise
-from engine.analysis.diagnosis.families import Family, Measure, View, Views
+from engine.analysis.diagnosis.evidence import (
+    MAX_WEIGHT_PER_KIND,
+    CauseEvidence,
+    EvidenceKind,
+    deviation_log_odds,
+)
+from engine.analysis.diagnosis.families import (
+    MetricAttribution,
+    MetricAttributor,
+    MetricCategory,
+    MetricFamily,
+)
 from engine.telemetry.history import History
-from engine.telemetry.rates import rated
+from engine.telemetry.rates import as_rate_series
 
-ELSEWHERE = 0.85
+CROSS_METRIC_SHARE = 0.85
 """Share of a service's loss attributed to a callee that deviates in a different metric."""
 INDIRECT = 0.3
 """Weight of client-side metrics, and of other metrics in the same category as the alerting one."""
@@ -34,10 +44,10 @@ REGULAR = 0.8
 """A signal is regular if it has at least this share of the longest series' samples."""
 
 
-class Seen(NamedTuple):
+class MetricDeviation(NamedTuple):
     """A metric with its deviation from the baseline."""
 
-    view: View
+    view: MetricAttribution
     metric: str
     deviation: Deviation
 
@@ -45,7 +55,7 @@ class Seen(NamedTuple):
 class MetricEvidence(NamedTuple):
     """The evidence derived from metrics."""
 
-    reasons: list[Reason]
+    reasons: list[CauseEvidence]
     harm: dict[str, float]
     """Each service's largest latency or failure deviation, whichever service caused it."""
 
@@ -53,7 +63,7 @@ class MetricEvidence(NamedTuple):
 def metric_evidence(
     history: History,
     callees: Mapping[str, frozenset[str]],
-    stretch: Stretch,
+    stretch: AnalysisWindow,
     span_losses: Mapping[str, float],
     paged: str = "",
 ) -> MetricEvidence:
@@ -61,48 +71,57 @@ def metric_evidence(
 
     ``span_losses`` gives each service's latency deviation as measured by spans.
     """
-    views = Views(history.services, callees)
+    views = MetricAttributor(history.services, callees)
     keyed = [
-        (views.of(service, metric), service, metric, cut(rated(metric, series), *stretch))
+        (
+            views.of(service, metric),
+            service,
+            metric,
+            split_series(as_rate_series(metric, series), *stretch),
+        )
         for (service, metric), series in history.series.items()
     ]
-    seen = list(_seen((view, metric, each) for view, _, metric, each in keyed))
+    seen = list(_metric_deviations((view, metric, each) for view, _, metric, each in keyed))
     traffic = _traffic(seen)
-    reasons: list[Reason] = []
+    reasons: list[CauseEvidence] = []
     harm: dict[str, float] = defaultdict(float)
     for measure, ground in (
-        (Measure.LATENCY, Ground.TIME),
-        (Measure.FAILURES, Ground.FAILURES),
-        (Measure.AVAILABILITY, Ground.FAILURES),
+        (MetricCategory.LATENCY, EvidenceKind.TIME),
+        (MetricCategory.FAILURES, EvidenceKind.FAILURES),
+        (MetricCategory.AVAILABILITY, EvidenceKind.FAILURES),
     ):
         of_measure = [each for each in seen if each.view.family.measure is measure]
         for each in of_measure:
             subject = each.view.subject
-            harm[subject] = max(harm[subject], _harm(each)[0])
-        reasons += _accounts(of_measure, ground, callees, traffic, span_losses, paged)
+            harm[subject] = max(harm[subject], _harmful_deviation(each)[0])
+        reasons += _attribute_losses(of_measure, ground, callees, traffic, span_losses, paged)
     reasons += _missing(seen, callees)
     reasons += _resources(seen)
     reasons += _silent(keyed)
     return MetricEvidence(reasons, dict(harm))
 
 
-def _seen(keyed: Iterable[tuple[View, str, Cut]]) -> Iterable[Seen]:
+def _metric_deviations(
+    keyed: Iterable[tuple[MetricAttribution, str, SplitSeries]],
+) -> Iterable[MetricDeviation]:
     listed = list(keyed)
     floors = {True: AVAILABILITY_FLOOR, False: None}
     for is_share in (False, True):
-        part = [k for k in listed if (k[0].family.measure is Measure.AVAILABILITY) is is_share]
+        part = [
+            k for k in listed if (k[0].family.measure is MetricCategory.AVAILABILITY) is is_share
+        ]
         floor = floors[is_share]
         cuts = [each for _, _, each in part]
         found = deviations(cuts) if floor is None else deviations(cuts, floor)
         for (view, metric, _), deviation in zip(part, found, strict=True):
             if deviation is not None:
-                yield Seen(view, metric, deviation)
+                yield MetricDeviation(view, metric, deviation)
 
 
-def _harm(seen: Seen) -> tuple[float, float]:
+def _harmful_deviation(seen: MetricDeviation) -> tuple[float, float]:
     """Return a signal's deviation in the harmful direction, as a score and in its own unit."""
     deviation = seen.deviation
-    if seen.view.family.measure is Measure.AVAILABILITY:
+    if seen.view.family.measure is MetricCategory.AVAILABILITY:
         return deviation.down, deviation.down_amount
     return deviation.up, deviation.up_amount
 
@@ -110,12 +129,12 @@ def _harm(seen: Seen) -> tuple[float, float]:
 # --- Traffic --------------------------------------------------------------------------------------
 
 
-def _traffic(seen: Iterable[Seen]) -> dict[str, float]:
+def _traffic(seen: Iterable[MetricDeviation]) -> dict[str, float]:
     """Return each service's current traffic, using the traffic metric that most services have."""
     by_family: dict[str, dict[str, float]] = defaultdict(dict)
     for each in seen:
         view = each.view
-        if view.family.measure is Measure.TRAFFIC and view.witness == view.subject:
+        if view.family.measure is MetricCategory.TRAFFIC and view.witness == view.subject:
             by_family[view.family.name][view.subject] = max(each.deviation.now, 0.0)
     if not by_family:
         return {}
@@ -135,20 +154,20 @@ class _Loss(NamedTuple):
     witness: str
 
 
-def _accounts(
-    seen: list[Seen],
-    ground: Ground,
+def _attribute_losses(
+    seen: list[MetricDeviation],
+    ground: EvidenceKind,
     callees: Mapping[str, frozenset[str]],
     traffic: Mapping[str, float],
     span_losses: Mapping[str, float],
     paged: str,
-) -> list[Reason]:
+) -> list[CauseEvidence]:
     """Return each service's strongest evidence of a loss that its callees do not explain."""
-    by_family: dict[Family, dict[str, _Loss]] = defaultdict(dict)
+    by_family: dict[MetricFamily, dict[str, _Loss]] = defaultdict(dict)
     worst: dict[str, float] = defaultdict(float, span_losses)
     for each in seen:
         subject, family = each.view.subject, each.view.family
-        off, amount = _harm(each)
+        off, amount = _harmful_deviation(each)
         if family.outward and callees.get(subject):
             # The callees are known, and their own metrics are more reliable.
             continue
@@ -159,7 +178,7 @@ def _accounts(
         if known is None or loss.amount > known.amount:
             by_family[family][subject] = loss
     is_about = any(family.name == paged for family in by_family)
-    best: dict[str, Reason] = {}
+    best: dict[str, CauseEvidence] = {}
     for family, losses in by_family.items():
         part = INDIRECT if is_about and family.name != paged else 1.0
         for reason in _of_family(family, losses, ground, callees, worst):
@@ -170,12 +189,12 @@ def _accounts(
 
 
 def _of_family(
-    family: Family,
+    family: MetricFamily,
     losses: Mapping[str, _Loss],
-    ground: Ground,
+    ground: EvidenceKind,
     callees: Mapping[str, frozenset[str]],
     worst: Mapping[str, float],
-) -> Iterable[Reason]:
+) -> Iterable[CauseEvidence]:
     # A deviation of less than one scale counts only in proportion.
     felt = {n: loss.amount * min(1.0, loss.off) for n, loss in losses.items()}
     own = {
@@ -187,14 +206,16 @@ def _of_family(
     if total <= 0:
         return
     # The size of each loss sets the order; its statistical surprise sets the overall weight.
-    says = sum(surprise(losses[name].off) * amount for name, amount in own.items()) / total
+    says = (
+        sum(deviation_log_odds(losses[name].off) * amount for name, amount in own.items()) / total
+    )
     most = max(own.values())
     for name, amount in own.items():
         loss = losses[name]
         weight = says * amount / most * (INDIRECT if family.outward else 1.0)
         if weight > 0:
             witness = loss.witness if loss.witness != name else ""
-            yield Reason(name, ground, weight, loss.metric, witness)
+            yield CauseEvidence(name, ground, weight, loss.metric, witness)
 
 
 def _explained(
@@ -213,56 +234,66 @@ def _explained(
     explained = min(1.0, same / loss.amount)
     elsewhere = max((worst.get(callee, 0.0) for callee in below), default=0.0)
     if elsewhere >= max(1.0, loss.off):
-        explained = max(explained, ELSEWHERE)
+        explained = max(explained, CROSS_METRIC_SHARE)
     return explained
 
 
 # --- Missing calls --------------------------------------------------------------------------------
 
 
-def _missing(seen: Iterable[Seen], callees: Mapping[str, frozenset[str]]) -> list[Reason]:
+def _missing(
+    seen: Iterable[MetricDeviation], callees: Mapping[str, frozenset[str]]
+) -> list[CauseEvidence]:
     """Return evidence against callers whose callee's traffic fell more than their own."""
     drops: dict[str, tuple[float, float, str]] = {}
     for each in seen:
         view, deviation = each.view, each.deviation
-        if view.family.measure is not Measure.TRAFFIC or view.family.outward:
+        if view.family.measure is not MetricCategory.TRAFFIC or view.family.outward:
             continue
         share = 1.0 - deviation.now / deviation.habit if deviation.habit > 0 else 0.0
         known = drops.get(view.subject, (0.0, 0.0, ""))
         drops[view.subject] = max(known, (max(0.0, share), deviation.down, each.metric))
-    reasons: dict[str, Reason] = {}
+    reasons: dict[str, CauseEvidence] = {}
     for caller, below in callees.items():
         own_drop = drops.get(caller, (0.0, 0.0, ""))[0]
         for callee in sorted(below):
             share, off, metric = drops.get(callee, (0.0, 0.0, ""))
-            weight = surprise(off) * max(0.0, share - own_drop)
+            weight = deviation_log_odds(off) * max(0.0, share - own_drop)
             if weight > 0 and (caller not in reasons or weight > reasons[caller].weight):
-                reasons[caller] = Reason(caller, Ground.MISSING, weight, metric, callee)
+                reasons[caller] = CauseEvidence(
+                    caller, EvidenceKind.MISSING, weight, metric, callee
+                )
     return list(reasons.values())
 
 
 # --- Resources and missing data -------------------------------------------------------------------
 
 
-def _resources(seen: Iterable[Seen]) -> list[Reason]:
+def _resources(seen: Iterable[MetricDeviation]) -> list[CauseEvidence]:
     """Return evidence from each service's top resource deviation plus half of its second."""
     found: dict[str, list[tuple[float, str]]] = defaultdict(list)
     for each in seen:
-        if each.view.family.measure not in (Measure.RESOURCE, Measure.ACTIVITY, Measure.UNKNOWN):
+        if each.view.family.measure not in (
+            MetricCategory.RESOURCE,
+            MetricCategory.ACTIVITY,
+            MetricCategory.UNKNOWN,
+        ):
             continue
-        part = 1.0 if each.view.family.measure is Measure.RESOURCE else ACTIVITY
+        part = 1.0 if each.view.family.measure is MetricCategory.RESOURCE else ACTIVITY
         off = max(each.deviation.up, each.deviation.down)
-        found[each.view.subject].append((part * surprise(off), each.metric))
+        found[each.view.subject].append((part * deviation_log_odds(off), each.metric))
     reasons = []
     for service, weights in found.items():
         weights.sort(reverse=True)
         weight = weights[0][0] + 0.5 * (weights[1][0] if len(weights) > 1 else 0.0)
         if weight > 0:
-            reasons.append(Reason(service, Ground.RESOURCE, weight, weights[0][1]))
+            reasons.append(CauseEvidence(service, EvidenceKind.RESOURCE, weight, weights[0][1]))
     return reasons
 
 
-def _silent(keyed: Iterable[tuple[View, str, str, Cut]]) -> list[Reason]:
+def _silent(
+    keyed: Iterable[tuple[MetricAttribution, str, str, SplitSeries]],
+) -> list[CauseEvidence]:
     """Return evidence against services where most regular signals stopped while others continue."""
     usual, longest = 0, 0
     listed = list(keyed)
@@ -272,12 +303,15 @@ def _silent(keyed: Iterable[tuple[View, str, str, Cut]]) -> list[Reason]:
         return []
     counts: dict[str, list[int]] = defaultdict(lambda: [0, 0])
     for _, service, _, each in listed:
-        if len(each.before) >= max(LEAST_BEFORE, REGULAR * usual):
+        if len(each.before) >= max(MIN_BASELINE_SAMPLES, REGULAR * usual):
             counts[service][0] += 1
             counts[service][1] += len(each.within) <= longest // 4
     return [
-        Reason(
-            service, Ground.SILENT, MOST_OF_GROUND * gone / regular, f"{gone} of {regular} signals"
+        CauseEvidence(
+            service,
+            EvidenceKind.SILENT,
+            MAX_WEIGHT_PER_KIND * gone / regular,
+            f"{gone} of {regular} signals",
         )
         for service, (regular, gone) in counts.items()
         if gone * 2 > regular

@@ -10,7 +10,7 @@ from collections import Counter, defaultdict
 from collections.abc import Mapping
 from math import log
 
-from engine.analysis.diagnosis.evidence import Ground, Reason
+from engine.analysis.diagnosis.evidence import CauseEvidence, EvidenceKind
 from engine.analysis.diagnosis.topology import Callees
 from engine.telemetry.bins import BIN_S, Binned
 from engine.telemetry.history import History
@@ -20,7 +20,9 @@ _Counts = Mapping[int, int]
 """Counts by time bin index."""
 
 
-def left_out(history: History, callees: Callees, from_s: float, to_s: float) -> list[Reason]:
+def skipped_work_evidence(
+    history: History, callees: Callees, from_s: float, to_s: float
+) -> list[CauseEvidence]:
     """Return evidence for services that log fewer lines per request in ``from_s..to_s`` than before.
 
     ``callees`` is unused and kept for backward compatibility.
@@ -32,7 +34,7 @@ def left_out(history: History, callees: Callees, from_s: float, to_s: float) -> 
     for service in sorted(looked):
         weight = _nats(asked[service], written[service], first, last) - log(len(looked))
         if weight > 0:
-            found.append(Reason(service, Ground.MISSING, weight, LINES))
+            found.append(CauseEvidence(service, EvidenceKind.MISSING, weight, LINES))
     return found
 
 

@@ -13,24 +13,24 @@ from typing import NamedTuple
 
 import numpy as np
 
-from engine.analysis.diagnosis.deviation import LEAST_BEFORE
-from engine.analysis.diagnosis.evidence import Ground, Reason, surprise
+from engine.analysis.diagnosis.deviation import MIN_BASELINE_SAMPLES
+from engine.analysis.diagnosis.evidence import CauseEvidence, EvidenceKind, deviation_log_odds
 from engine.core.stats.sample import NORMAL_MAD
 from engine.telemetry.bins import BIN_S, Bin, Binned, tally
-from engine.telemetry.traces import Edge, TraceBook
+from engine.telemetry.traces import Edge, TraceStatistics
 
 RELATIVE_FLOOR = 0.1
 FLOOR_MS = 0.5
-BEYOND = 2.0
+NOISE_SCALES = 2.0
 """Distance above the median duration, in scales, beyond which time counts as excess."""
 NOTICEABLE = 3.0
-MADE_BY_CALLER = 0.8
+CALLER_TRANSIT_WEIGHT = 0.8
 """Weight of excess transit time for the caller. The callee's weight is 1."""
-LEAST_SLOW = 3.0
+MIN_SLOW_CALLS = 3.0
 """Number of slow calls needed for full weight. Fewer count in proportion."""
 
 
-class _Usual(NamedTuple):
+class _DurationBaseline(NamedTuple):
     """Baseline duration of one operation or edge."""
 
     middle_ms: float
@@ -38,10 +38,10 @@ class _Usual(NamedTuple):
 
     def beyond_ms(self, value_ms: float) -> float:
         """Return the milliseconds by which a duration exceeds the baseline plus its noise margin."""
-        return max(0.0, value_ms - self.middle_ms - BEYOND * self.scale_ms)
+        return max(0.0, value_ms - self.middle_ms - NOISE_SCALES * self.scale_ms)
 
 
-class _Money(NamedTuple):
+class _ExcessTime(NamedTuple):
     """The excess time of one operation or edge in the analysis window."""
 
     lost_ms: float
@@ -55,12 +55,12 @@ class _Money(NamedTuple):
 class SpanEvidence(NamedTuple):
     """The evidence derived from spans."""
 
-    reasons: list[Reason]
+    reasons: list[CauseEvidence]
     losses: dict[str, float]
     """Each service's deviation in excess time."""
 
 
-class _Place(NamedTuple):
+class _AttributedTime(NamedTuple):
     """The excess time attributed to one service."""
 
     credit: float
@@ -70,11 +70,11 @@ class _Place(NamedTuple):
     other: str
 
 
-_NOWHERE = (0.0, 0.0, "")
+_NO_TRANSIT_TIME = (0.0, 0.0, "")
 
 
 def span_evidence(
-    book: TraceBook, callees: Mapping[str, frozenset[str]], from_s: float, to_s: float
+    book: TraceStatistics, callees: Mapping[str, frozenset[str]], from_s: float, to_s: float
 ) -> SpanEvidence:
     """Return the evidence from spans that ended in ``from_s..to_s``. ``callees`` is unused."""
     reasons, losses = _time(book, from_s, to_s)
@@ -84,9 +84,11 @@ def span_evidence(
 # --- Latency --------------------------------------------------------------------------------------
 
 
-def _time(book: TraceBook, from_s: float, to_s: float) -> tuple[list[Reason], dict[str, float]]:
-    work = {key: _money(binned, from_s, to_s) for key, binned in book.work.items()}
-    gaps = {key: _money(binned, from_s, to_s) for key, binned in book.gaps.items()}
+def _time(
+    book: TraceStatistics, from_s: float, to_s: float
+) -> tuple[list[CauseEvidence], dict[str, float]]:
+    work = {key: _excess_time(binned, from_s, to_s) for key, binned in book.work.items()}
+    gaps = {key: _excess_time(binned, from_s, to_s) for key, binned in book.gaps.items()}
     own: dict[str, float] = defaultdict(float)
     off: dict[str, tuple[float, str]] = {}
     for operation, money in work.items():
@@ -96,38 +98,44 @@ def _time(book: TraceBook, from_s: float, to_s: float) -> tuple[list[Reason], di
             off[operation.service] = max(
                 off.get(operation.service, (0.0, "")), (money.off, operation.name)
             )
-    way = _credited(gaps)
+    way = _attribute_transit_time(gaps)
     total = sum(own.values()) + sum(m.lost_ms * min(1.0, m.off / NOTICEABLE) for m in gaps.values())
     if total <= 0:
         return [], {}
     places = {
-        name: _Place(
-            own.get(name, 0.0) + way.get(name, _NOWHERE)[0],
-            max(off.get(name, (0.0, ""))[0], way.get(name, _NOWHERE)[1]),
-            off[name][1] if own.get(name, 0.0) >= way.get(name, _NOWHERE)[0] else "time on the way",
-            way[name][2] if way.get(name, _NOWHERE)[0] > own.get(name, 0.0) else "",
+        name: _AttributedTime(
+            own.get(name, 0.0) + way.get(name, _NO_TRANSIT_TIME)[0],
+            max(off.get(name, (0.0, ""))[0], way.get(name, _NO_TRANSIT_TIME)[1]),
+            off[name][1]
+            if own.get(name, 0.0) >= way.get(name, _NO_TRANSIT_TIME)[0]
+            else "time on the way",
+            way[name][2] if way.get(name, _NO_TRANSIT_TIME)[0] > own.get(name, 0.0) else "",
         )
         for name in sorted({*own, *way})
     }
     most = max(place.credit for place in places.values())
     credits_ = sum(place.credit for place in places.values())
-    says = sum(surprise(p.off) * p.credit for p in places.values()) / credits_
+    says = sum(deviation_log_odds(p.off) * p.credit for p in places.values()) / credits_
     reasons = [
-        Reason(name, Ground.TIME, says * place.credit / most, place.signal, place.other)
+        CauseEvidence(
+            name, EvidenceKind.TIME, says * place.credit / most, place.signal, place.other
+        )
         for name, place in places.items()
     ]
     return reasons, {name: p.off * p.credit / most for name, p in places.items()}
 
 
-def _credited(gaps: Mapping[Edge, _Money]) -> dict[str, tuple[float, float, str]]:
+def _attribute_transit_time(
+    gaps: Mapping[Edge, _ExcessTime],
+) -> dict[str, tuple[float, float, str]]:
     """Return each service's excess transit time, its largest deviation, and the peer on that edge."""
-    inward: dict[str, list[tuple[str, _Money]]] = defaultdict(list)
-    outward: dict[str, list[tuple[str, _Money]]] = defaultdict(list)
+    inward: dict[str, list[tuple[str, _ExcessTime]]] = defaultdict(list)
+    outward: dict[str, list[tuple[str, _ExcessTime]]] = defaultdict(list)
     for edge, money in gaps.items():
         inward[edge.callee].append((edge.caller, money))
         outward[edge.caller].append((edge.callee, money))
     found: dict[str, tuple[float, float, str]] = {}
-    for sides, part in ((inward, 1.0), (outward, MADE_BY_CALLER)):
+    for sides, part in ((inward, 1.0), (outward, CALLER_TRANSIT_WEIGHT)):
         for service, ways in sides.items():
             consistent = _consistency([money for _, money in ways]) * part
             amount = sum(m.lost_ms * min(1.0, m.off / NOTICEABLE) for _, m in ways) * consistent
@@ -138,7 +146,7 @@ def _credited(gaps: Mapping[Edge, _Money]) -> dict[str, tuple[float, float, str]
     return {name: each for name, each in found.items() if each[0] > 0}
 
 
-def _consistency(ways: list[_Money]) -> float:
+def _consistency(ways: list[_ExcessTime]) -> float:
     """Return the share of slow calls over these edges, relative to the slowest edge."""
     most = max(way.slow_share for way in ways)
     calls = sum(way.calls for way in ways)
@@ -147,14 +155,14 @@ def _consistency(ways: list[_Money]) -> float:
     return sum(way.slow_share * way.calls for way in ways) / calls / most
 
 
-def _money(binned: Binned, from_s: float, to_s: float) -> _Money:
+def _excess_time(binned: Binned, from_s: float, to_s: float) -> _ExcessTime:
     """Return the excess time of one operation or edge in ``from_s..to_s``."""
     before = binned.between(float("-inf"), _first_bin(from_s))
     within = binned.between(_first_bin(from_s), to_s)
     durations = [value for each in before for value in each.values]
-    if len(durations) < LEAST_BEFORE or not within:
-        return _Money(0.0, 0.0, 0.0, sum(each.count for each in within))
-    usual = _usual(np.array(durations))
+    if len(durations) < MIN_BASELINE_SAMPLES or not within:
+        return _ExcessTime(0.0, 0.0, 0.0, sum(each.count for each in within))
+    usual = _duration_baseline(np.array(durations))
     earlier = [_lost(each, usual) for each in before]
     now = [_lost(each, usual) for each in within]
     earlier_s = max(BIN_S, (before[-1].place - before[0].place + 1) * BIN_S)
@@ -170,9 +178,9 @@ def _money(binned: Binned, from_s: float, to_s: float) -> _Money:
     bins = now_s / BIN_S
     spread = float(np.std(habit)) * sqrt(bins)
     off = (lost - usually) / (spread + usual.scale_ms * sqrt(calls + 1.0))
-    off *= min(1.0, slow / LEAST_SLOW)
+    off *= min(1.0, slow / MIN_SLOW_CALLS)
     most = sorted((part for _, part in now), reverse=True)
-    return _Money(max(0.0, lost - usually), max(0.0, off), most[min(1, len(most) - 1)], calls)
+    return _ExcessTime(max(0.0, lost - usually), max(0.0, off), most[min(1, len(most) - 1)], calls)
 
 
 def _first_bin(from_s: float) -> float:
@@ -180,14 +188,14 @@ def _first_bin(from_s: float) -> float:
     return from_s // BIN_S * BIN_S
 
 
-def _usual(durations: np.ndarray) -> _Usual:
+def _duration_baseline(durations: np.ndarray) -> _DurationBaseline:
     middle = float(np.median(durations))
     spread = NORMAL_MAD * float(np.median(np.abs(durations - middle)))
     tail = (float(np.quantile(durations, 0.95)) - middle) / 1.65
-    return _Usual(middle, max(spread, tail, RELATIVE_FLOOR * middle, FLOOR_MS))
+    return _DurationBaseline(middle, max(spread, tail, RELATIVE_FLOOR * middle, FLOOR_MS))
 
 
-def _lost(each: Bin, usual: _Usual) -> tuple[float, float]:
+def _lost(each: Bin, usual: _DurationBaseline) -> tuple[float, float]:
     """Return one bin's excess milliseconds and its share of slow calls."""
     if not each.values:
         return 0.0, 0.0
@@ -198,9 +206,9 @@ def _lost(each: Bin, usual: _Usual) -> tuple[float, float]:
 # --- Failures -------------------------------------------------------------------------------------
 
 
-def _failures(book: TraceBook, from_s: float, to_s: float) -> list[Reason]:
+def _failures(book: TraceStatistics, from_s: float, to_s: float) -> list[CauseEvidence]:
     """Return evidence for services whose operations fail more often than before."""
-    best: dict[str, Reason] = {}
+    best: dict[str, CauseEvidence] = {}
     extra: dict[str, float] = defaultdict(float)
     for operation, binned in book.work.items():
         count, errors = tally(binned.between(_first_bin(from_s), to_s))
@@ -213,7 +221,9 @@ def _failures(book: TraceBook, from_s: float, to_s: float) -> list[Reason]:
         if off <= 0:
             continue
         extra[operation.service] += errors - expected
-        reason = Reason(operation.service, Ground.FAILURES, surprise(off), operation.name)
+        reason = CauseEvidence(
+            operation.service, EvidenceKind.FAILURES, deviation_log_odds(off), operation.name
+        )
         if reason.service not in best or reason.weight > best[reason.service].weight:
             best[reason.service] = reason
     total = sum(extra.values())

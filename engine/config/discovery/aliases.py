@@ -5,13 +5,13 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from engine.remediation.orchestrators.discovered import Found
+from engine.remediation.orchestrators.discovered import DiscoveredService
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["with_own_names"]
+__all__ = ["with_unique_aliases"]
 
 
-def with_own_names(services: Iterable[Found]) -> Iterator[Found]:
+def with_unique_aliases(services: Iterable[DiscoveredService]) -> Iterator[DiscoveredService]:
     """Yield ``services``, keeping only aliases that are unique and match no service's name."""
     known = tuple(services)
     names = ServiceNames(it.name for it in known)

@@ -5,29 +5,36 @@ from itertools import product
 
 import msgspec
 
-from engine.remediation.orchestrators.discovered import Evidence, Found, FoundCall, Told
+from engine.remediation.orchestrators.discovered import (
+    CallEvidence,
+    DiscoveredCall,
+    DiscoveredService,
+    StartupSettings,
+)
 
-__all__ = ["calls", "listens_at"]
+__all__ = ["infer_calls", "service_listening_at"]
 
-SHORTEST_HOST = 2
+MIN_HOST_LENGTH = 2
 """Minimum length of a host name to search for. A service called ``a`` would match any text."""
-MANY = 3
+MIN_SERVICES_SHARING = 3
 """Number of services that must share a variable before it counts as inherited.
 
 Two services with the same variable may really call the same service.
 """
 
 
-def calls(services: Iterable[Found], seen: Mapping[str, frozenset[str]]) -> tuple[FoundCall, ...]:
+def infer_calls(
+    services: Iterable[DiscoveredService], seen: Mapping[str, frozenset[str]]
+) -> tuple[DiscoveredCall, ...]:
     """Return the calls between ``services``, each with its strongest evidence.
 
     ``seen`` maps each caller to the services it had connections to. A guess from start order is
     dropped if there is a call in the opposite direction, because a proxy may start before its
     backend.
     """
-    known = _each_on_its_own(services)
+    known = _without_shared_variables(services)
     namespaces = {_namespace_of(it) for it in known} - {""}
-    found: dict[tuple[str, str], Evidence] = {}
+    found: dict[tuple[str, str], CallEvidence] = {}
     for caller in known:
         for callee in known:
             if caller is callee:
@@ -36,19 +43,23 @@ def calls(services: Iterable[Found], seen: Mapping[str, frozenset[str]]) -> tupl
             if evidence is not None:
                 found[caller.name, callee.name] = evidence
     return tuple(
-        FoundCall(caller, callee, evidence)
+        DiscoveredCall(caller, callee, evidence)
         for (caller, callee), evidence in found.items()
-        if evidence is not Evidence.GUESS or (callee, caller) not in found
+        if evidence is not CallEvidence.GUESS or (callee, caller) not in found
     )
 
 
-def listens_at(host: str, port: int, services: Iterable[Found]) -> str:
+def service_listening_at(host: str, port: int, services: Iterable[DiscoveredService]) -> str:
     """Return the name of the first service reachable at this address, or an empty string."""
-    asker = Found(name="", place="", resource={}, told=Told([f"{host}:{port}"]))
+    asker = DiscoveredService(
+        name="", place="", resource={}, told=StartupSettings([f"{host}:{port}"])
+    )
     return next((it.name for it in services if _is_named(asker, it, ())), "")
 
 
-def _each_on_its_own(services: Iterable[Found]) -> tuple[Found, ...]:
+def _without_shared_variables(
+    services: Iterable[DiscoveredService],
+) -> tuple[DiscoveredService, ...]:
     """Return ``services`` without the environment variables common to all under one supervisor.
 
     Services with an unreadable environment are left out of the comparison (nginx and PostgreSQL
@@ -59,7 +70,11 @@ def _each_on_its_own(services: Iterable[Found]) -> tuple[Found, ...]:
     for it in found:
         if it.told.variables:
             told.setdefault(_supervisor(it), []).append(it.told.variables)
-    shared = {of: frozenset.intersection(*each) for of, each in told.items() if len(each) >= MANY}
+    shared = {
+        of: frozenset.intersection(*each)
+        for of, each in told.items()
+        if len(each) >= MIN_SERVICES_SHARING
+    }
     return tuple(
         msgspec.structs.replace(it, told=it.told.without(shared[_supervisor(it)]))
         if _supervisor(it) in shared
@@ -68,44 +83,49 @@ def _each_on_its_own(services: Iterable[Found]) -> tuple[Found, ...]:
     )
 
 
-def _supervisor(service: Found) -> tuple[str, object]:
+def _supervisor(service: DiscoveredService) -> tuple[str, object]:
     """Return a key for the supervisor of ``service``. There may be several supervisord instances."""
     return service.place, service.resource.get("socket")
 
 
 def _evidence(
-    caller: Found, callee: Found, seen: frozenset[str], namespaces: Collection[str]
-) -> Evidence | None:
+    caller: DiscoveredService,
+    callee: DiscoveredService,
+    seen: frozenset[str],
+    namespaces: Collection[str],
+) -> CallEvidence | None:
     if callee.name in seen:
-        return Evidence.SOCKETS
+        return CallEvidence.SOCKETS
     if _is_named(caller, callee, namespaces):
-        return Evidence.ENVIRONMENT
+        return CallEvidence.ENVIRONMENT
     same_place = caller.place == callee.place
-    return Evidence.GUESS if same_place and callee.name in caller.after else None
+    return CallEvidence.GUESS if same_place and callee.name in caller.after else None
 
 
-def _says_where(host: str, service: Found) -> bool:
+def _is_namespace_qualified(host: str, service: DiscoveredService) -> bool:
     """Check whether ``host`` includes the namespace of ``service``, as in ``orders.shop``."""
     namespace = _namespace_of(service)
     return bool(namespace) and host.endswith(f".{namespace}")
 
 
-def _namespace_of(service: Found) -> str:
+def _namespace_of(service: DiscoveredService) -> str:
     """Return the service's Kubernetes namespace, or an empty string outside Kubernetes."""
     cluster, _, namespace = service.place.partition(" ")
     return namespace if cluster == "kubernetes" else ""
 
 
-def _is_named(caller: Found, callee: Found, namespaces: Collection[str]) -> bool:
+def _is_named(
+    caller: DiscoveredService, callee: DiscoveredService, namespaces: Collection[str]
+) -> bool:
     """Check whether the caller's configuration names a host, address or local port of the callee.
 
     Variables that the callee also has are ignored, because a shared environment does not indicate a call.
     """
     by_name = any(
-        _tells_of(caller, host, namespaces) - callee.told.marks(host, 0)
+        _host_mentions(caller, host, namespaces) - callee.told.marks(host, 0)
         for host in callee.hosts
-        if len(host) >= SHORTEST_HOST
-        and (caller.place == callee.place or _says_where(host, callee))
+        if len(host) >= MIN_HOST_LENGTH
+        and (caller.place == callee.place or _is_namespace_qualified(host, callee))
     )
     here = product(("localhost", "127.0.0.1"), callee.ports)
     return by_name or any(
@@ -113,7 +133,9 @@ def _is_named(caller: Found, callee: Found, namespaces: Collection[str]) -> bool
     )
 
 
-def _tells_of(caller: Found, host: str, namespaces: Collection[str]) -> frozenset[int]:
+def _host_mentions(
+    caller: DiscoveredService, host: str, namespaces: Collection[str]
+) -> frozenset[int]:
     """Return the caller's mentions of ``host``, except those qualified with another namespace."""
     others = (f"{host}.{it}" for it in namespaces if it != _namespace_of(caller))
     return caller.told.marks(host, 0).difference(*(caller.told.marks(it, 0) for it in others))

@@ -5,14 +5,14 @@ from collections.abc import Mapping
 import msgspec
 
 from engine.core.codec import Malformed
-from engine.core.types import Action, Generation, RestartService, RollBack, ServiceName
-from engine.remediation.orchestrators.discovered import Found
-from engine.remediation.resources.bindings import Binding, action_by
+from engine.core.types import Action, InstanceId, RestartService, RollBack, ServiceName
+from engine.remediation.orchestrators.discovered import DiscoveredService
+from engine.remediation.resources.bindings import Binding, describe_action
 from engine.remediation.resources.validation import read_resources
 
-__all__ = ["abilities", "binding_of", "with_objection"]
+__all__ = ["binding_of", "supported_actions", "with_resource_error"]
 
-_SERVICE, _RUN = ServiceName("service"), Generation(1, 1, "1")
+_SERVICE, _RUN = ServiceName("service"), InstanceId(1, 1, "1")
 _ACTIONS: dict[str, Action] = {
     "restart": RestartService(_SERVICE, _RUN),
     "roll back": RollBack(_SERVICE, _RUN, "0"),
@@ -22,27 +22,27 @@ _ACTIONS: dict[str, Action] = {
 def binding_of(resource: Mapping[str, str | int]) -> Binding | None:
     """Parse ``resource`` as a ``[resources]`` entry, or return None if it is not valid."""
     try:
-        return _bound("service", resource)
+        return _parse_binding("service", resource)
     except (Malformed, msgspec.ValidationError):
         return None
 
 
-def with_objection(service: Found) -> Found:
+def with_resource_error(service: DiscoveredService) -> DiscoveredService:
     """Return ``service``, with the error added to ``missing`` if its resource is not valid."""
     try:
         if service.resource:
-            _bound(service.name, service.resource)
+            _parse_binding(service.name, service.resource)
     except (Malformed, msgspec.ValidationError) as error:
         return msgspec.structs.replace(service, missing=(*service.missing, f"repairs ({error})"))
     return service
 
 
-def _bound(name: str, resource: Mapping[str, str | int]) -> Binding:
+def _parse_binding(name: str, resource: Mapping[str, str | int]) -> Binding:
     binding: Binding = msgspec.convert(read_resources({name: dict(resource)})[name], Binding)
     return binding
 
 
-def abilities(resource: Mapping[str, str | int]) -> tuple[str, ...]:
+def supported_actions(resource: Mapping[str, str | int]) -> tuple[str, ...]:
     """Return which of ``restart`` and ``roll back`` the ``[resources]`` entry supports."""
     binding = binding_of(resource) if resource else None
     if binding is None:
@@ -50,5 +50,5 @@ def abilities(resource: Mapping[str, str | int]) -> tuple[str, ...]:
     return tuple(
         name
         for name, action in _ACTIONS.items()
-        if not action_by(binding, action).startswith("nothing")
+        if not describe_action(binding, action).startswith("nothing")
     )

@@ -9,27 +9,34 @@ import msgspec
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.remediation.orchestrators.kubernetes.rights import role, role_for
 
-__all__ = ["DOCKERFILE", "PROJECT", "Cluster", "claim_text", "compose_text", "manifest_text"]
+__all__ = [
+    "DOCKERFILE",
+    "PROJECT",
+    "KubernetesInstall",
+    "claim_text",
+    "compose_text",
+    "manifest_text",
+]
 
 PROJECT = "incident-commander"
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 DOCKERFILE = "Dockerfile"
-_MADE_PRIVATE = 'mkdir -p "$0" && chmod -R go-rw "$0"'
+_MAKE_PRIVATE_SCRIPT = 'mkdir -p "$0" && chmod -R go-rw "$0"'
 _STREAM = "127.0.0.1:8700"
 """The engine's listen address, reachable only within its pod."""
-_ENGINE_ANSWERS = (
+_ENGINE_PROBE = (
     "import http.client as h; c = h.HTTPConnection('127.0.0.1', 8700, timeout=5); "
     "c.request('GET', '/healthz'); exit(c.getresponse().status != 200)"
 )
 """Probe that checks that UI clients still get updates. A hung engine returns 503 or nothing."""
-_ACTUATOR_ANSWERS = (
+_ACTUATOR_PROBE = (
     "import os, socket as s; os.chdir({run!r}); c = s.socket(s.AF_UNIX); c.settimeout(5); "
     "c.connect('freeze.sock'); c.shutdown(s.SHUT_WR); exit(not c.recv(1))"
 )
 """Probe that sends an empty request to the freeze socket. A live actuator replies with an error."""
 
 
-class Cluster(msgspec.Struct, frozen=True):
+class KubernetesInstall(msgspec.Struct, frozen=True):
     """Where the engine is installed in Kubernetes, and which workloads it may restart."""
 
     context: str
@@ -97,7 +104,7 @@ services:
 """
 
 
-def manifest_text(cluster: Cluster, settings: str, name: str) -> str:
+def manifest_text(cluster: KubernetesInstall, settings: str, name: str) -> str:
     """Return a Kubernetes manifest for an engine that reads ``settings``, stored as ``name``.toml.
 
     Inside the cluster there are no contexts: ``kubectl`` uses the pod's service account, whose
@@ -141,7 +148,7 @@ spec:
       initContainers:
         - name: folder                 # Kubernetes opens what lies in a volume to the group, and keys that others can read are refused
           image: {image}
-          command: [sh, -c, {json.dumps(_MADE_PRIVATE)}, {json.dumps(run)}]
+          command: [sh, -c, {json.dumps(_MAKE_PRIVATE_SCRIPT)}, {json.dumps(run)}]
           securityContext: &confined
             {{ allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {{ drop: [ALL] }} }}
           resources: &little {{ requests: {{ cpu: 50m, memory: 128Mi }}, limits: {{ memory: 512Mi }} }}
@@ -153,7 +160,7 @@ spec:
           args: [engine, --config, {json.dumps(f"/config/{name}.toml")}, --listen, "{_STREAM}", --elsewhere, actuator]
           securityContext: *confined
           resources: {{ requests: {{ cpu: 250m, memory: 512Mi }}, limits: {{ memory: 1536Mi }} }}
-{_probes(_ENGINE_ANSWERS)}
+{_probes(_ENGINE_PROBE)}
           volumeMounts:
             - {{ name: config, mountPath: /config }}
             - {{ name: state, mountPath: /state }}
@@ -163,7 +170,7 @@ spec:
           args: [actuator, --run-dir, {json.dumps(run)}]
           securityContext: *confined
           resources: *little
-{_probes(_ACTUATOR_ANSWERS.format(run=run))}
+{_probes(_ACTUATOR_PROBE.format(run=run))}
           volumeMounts:
             - {{ name: state, mountPath: /state }}
             - {{ name: tmp, mountPath: /tmp }}
@@ -189,7 +196,7 @@ def _probes(program: str) -> str:
           livenessProbe: {{ exec: {{ command: {asked} }}, timeoutSeconds: 10, periodSeconds: 20, failureThreshold: 6 }}"""
 
 
-def _roles(cluster: Cluster) -> str:
+def _roles(cluster: KubernetesInstall) -> str:
     """Return one role per namespace, each bound to the engine's service account."""
     if not cluster.workloads:
         return role(cluster.namespace, cluster.deployments)

@@ -8,9 +8,9 @@ from urllib.parse import urljoin, urlsplit
 
 import aiohttp
 
-from engine.config.discovery.probe_target import Front
+from engine.config.discovery.probe_target import FrontPage
 from engine.config.discovery.site_requests import (
-    Visit,
+    SiteVisit,
     candidate_names,
     certificate_names,
     fetch,
@@ -19,15 +19,15 @@ from engine.config.discovery.site_requests import (
     trust_for,
     visit,
 )
-from engine.remediation.orchestrators.discovered import Found
+from engine.remediation.orchestrators.discovered import DiscoveredService
 from engine.remediation.orchestrators.health_checks import (
-    Answer,
-    is_passed_on,
+    PageResponse,
+    is_proxied_response,
     is_proxy,
     is_same_page,
 )
 from engine.telemetry.adapters.health_tls import SYSTEM
-from engine.telemetry.redirects import Target, port_of, shown_url
+from engine.telemetry.redirects import RequestTarget, port_of, shown_url
 
 MAX_PORTS = 8
 HTTPS_PORT = 443
@@ -37,9 +37,11 @@ SET_URL = (
 )
 
 
-async def front_page(session: aiohttp.ClientSession, service: Found) -> Front | None:
+async def front_page(
+    session: aiohttp.ClientSession, service: DiscoveredService
+) -> FrontPage | None:
     """Return the best page that ``service`` has at ``/`` on any of its ports, or None."""
-    best: Visit | None = None
+    best: SiteVisit | None = None
     async for found in _visits(session, service):
         if best is None or _rank(found, service) < _rank(best, service):
             best = found
@@ -49,8 +51,8 @@ async def front_page(session: aiohttp.ClientSession, service: Found) -> Front | 
 
 
 async def page_through(
-    session: aiohttp.ClientSession, proxy: Found, backends: Sequence[Found]
-) -> Front | None:
+    session: aiohttp.ClientSession, proxy: DiscoveredService, backends: Sequence[DiscoveredService]
+) -> FrontPage | None:
     """Return a page of ``proxy`` that one of its ``backends`` serves, under any name and on any port."""
     async for found in _visits(session, proxy):
         if found.is_good:
@@ -60,14 +62,16 @@ async def page_through(
     return None
 
 
-def _rank(found: Visit, service: Found) -> tuple[bool, bool, bool]:
+def _rank(found: SiteVisit, service: DiscoveredService) -> tuple[bool, bool, bool]:
     # Caddy answers an unknown host name with an empty page.
     is_own = (found.answer.is_file or not found.answer.body) and is_proxy(service.program)
     is_server_error = found.answer.status >= HTTPStatus.INTERNAL_SERVER_ERROR
     return not found.is_good, not (found.is_good or is_server_error), is_own
 
 
-async def _visits(session: aiohttp.ClientSession, service: Found) -> AsyncIterator[Visit]:
+async def _visits(
+    session: aiohttp.ClientSession, service: DiscoveredService
+) -> AsyncIterator[SiteVisit]:
     """Yield the visits that end on a page or on a redirect, those with a host name first."""
     candidates = await asyncio.to_thread(candidate_names, service.certificates)
     for port in sorted(service.ports, key=lambda it: it != HTTPS_PORT)[:MAX_PORTS]:
@@ -77,10 +81,13 @@ async def _visits(session: aiohttp.ClientSession, service: Found) -> AsyncIterat
 
 
 async def _visits_at(
-    session: aiohttp.ClientSession, service: Found, port: int, candidates: tuple[str, ...]
-) -> AsyncIterator[Visit]:
+    session: aiohttp.ClientSession,
+    service: DiscoveredService,
+    port: int,
+    candidates: tuple[str, ...],
+) -> AsyncIterator[SiteVisit]:
     url, names = f"http://{service.address_of(port)}/", service.sites
-    plain = await visit(session, Target(url), names)
+    plain = await visit(session, RequestTarget(url), names)
     covered: tuple[str, ...] = ()
     # A TLS port closes a plain connection, or answers it with status 400.
     if plain is None or plain.answer.status == HTTPStatus.BAD_REQUEST or plain.is_tls:
@@ -91,7 +98,7 @@ async def _visits_at(
             names = names or certified
             if secure == url:
                 url = url.replace("http:", "https:", 1)
-                plain = await visit(session, Target(url), names)
+                plain = await visit(session, RequestTarget(url), names)
         elif plain is None and not is_proxy(service.program):
             return
     names = tuple(dict.fromkeys((*names, *covered)))
@@ -111,11 +118,11 @@ async def _visits_at(
 
 async def _named_visits(
     session: aiohttp.ClientSession, url: str, names: tuple[str, ...], *, is_silent: bool
-) -> AsyncIterator[Visit]:
+) -> AsyncIterator[SiteVisit]:
     """Visit ``url`` under each name: in turn, or all at once where each request may time out."""
     for batch in [names] if is_silent else [(it,) for it in names]:
         for found in await asyncio.gather(
-            *(visit(session, Target(url, it), names) for it in batch)
+            *(visit(session, RequestTarget(url, it), names) for it in batch)
         ):
             if found is not None:
                 yield found
@@ -138,29 +145,31 @@ async def _covered_names(url: str, names: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(compress(names, await asyncio.gather(*checks)))
 
 
-def _is_front(found: Visit) -> bool:
+def _is_front(found: SiteVisit) -> bool:
     return found.is_redirected or found.answer.status < HTTPStatus.BAD_REQUEST
 
 
-def _needs_name(named: Visit, plain: Visit | None) -> bool:
+def _needs_name(named: SiteVisit, plain: SiteVisit | None) -> bool:
     """Check whether the host name matters: for the certificate, or for the page."""
     return named.is_tls or plain is None or not is_same_page(named.answer, plain.answer)
 
 
-async def _as_front(session: aiohttp.ClientSession, found: Visit, service: Found) -> Front:
+async def _as_front(
+    session: aiohttp.ClientSession, found: SiteVisit, service: DiscoveredService
+) -> FrontPage:
     # The probe follows the redirect from / by itself. The path behind it may hold a session, or change.
-    target = Target(urljoin(found.target.url, "/"), found.target.host)
+    target = RequestTarget(urljoin(found.target.url, "/"), found.target.host)
     if not found.is_good and found.target != target:
         found = await visit(session, target, service.sites) or found
     if target.host and await is_local(target.public_url):
-        by_name = await fetch(session, Target(target.public_url), trust=None)
+        by_name = await fetch(session, RequestTarget(target.public_url), trust=None)
         by_address = await fetch(session, target, trust=None)
         if by_name is not None and by_address is not None and by_name.status == by_address.status:
-            target = Target(target.public_url)
+            target = RequestTarget(target.public_url)
     trust, wrong_dates = SYSTEM, ""
     if found.is_tls:
         trust, wrong_dates = await trust_for(session, target, service.certificates)
-    return Front(
+    return FrontPage(
         target.url,
         target.host,
         found.answer.is_for_people or not found.is_good,
@@ -171,7 +180,7 @@ async def _as_front(session: aiohttp.ClientSession, found: Visit, service: Found
     )
 
 
-def _warning(found: Visit, wrong_dates: str) -> str:
+def _warning(found: SiteVisit, wrong_dates: str) -> str:
     if found.answer.leads_to:
         return (
             f"the probe would not reach the application: it ends on a redirect to {shown_url(found.answer.leads_to)}, "
@@ -186,12 +195,15 @@ def _warning(found: Visit, wrong_dates: str) -> str:
 
 
 async def proxy_warning(
-    session: aiohttp.ClientSession, page: Front, proxy: Found, backends: Iterable[Found]
+    session: aiohttp.ClientSession,
+    page: FrontPage,
+    proxy: DiscoveredService,
+    backends: Iterable[DiscoveredService],
 ) -> str:
     """Return a warning if ``proxy`` appears to answer ``page`` without its ``backends``, else an empty string."""
     if page.answer is None or page.answer.leads_to or not is_proxy(proxy.program):
         return ""
-    theirs = await _backend_pages(session, backends, Target(page.url, page.host).name)
+    theirs = await _backend_pages(session, backends, RequestTarget(page.url, page.host).name)
     if any(_is_passed_on(page.answer, it, proxy) for it in theirs):
         return ""
     # A backend that redirects or rejects a direct request may answer the proxy differently.
@@ -212,16 +224,18 @@ async def proxy_warning(
 
 
 async def _backend_pages(
-    session: aiohttp.ClientSession, backends: Iterable[Found], name: str
-) -> list[Answer]:
+    session: aiohttp.ClientSession, backends: Iterable[DiscoveredService], name: str
+) -> list[PageResponse]:
     addresses = [it.address_of(port) for it in backends for port in it.ports][:MAX_PORTS]
-    pages = [await visit(session, Target(f"http://{it}/", name)) for it in addresses]
+    pages = [await visit(session, RequestTarget(f"http://{it}/", name)) for it in addresses]
     return [it.answer for it in pages if it is not None]
 
 
-async def is_stable(session: aiohttp.ClientSession, page: Front, proxy: Found) -> bool:
+async def is_stable(
+    session: aiohttp.ClientSession, page: FrontPage, proxy: DiscoveredService
+) -> bool:
     """Check whether two requests for ``page`` return the same. Otherwise a comparison with it proves nothing."""
-    again = await visit(session, Target(page.url, page.host))
+    again = await visit(session, RequestTarget(page.url, page.host))
     return (
         again is not None
         and page.answer is not None
@@ -229,5 +243,5 @@ async def is_stable(session: aiohttp.ClientSession, page: Front, proxy: Found) -
     )
 
 
-def _is_passed_on(mine: Answer, behind: Answer, proxy: Found) -> bool:
-    return is_same_page(mine, behind) or is_passed_on(proxy.program, mine, behind)
+def _is_passed_on(mine: PageResponse, behind: PageResponse, proxy: DiscoveredService) -> bool:
+    return is_same_page(mine, behind) or is_proxied_response(proxy.program, mine, behind)

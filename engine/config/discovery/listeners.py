@@ -7,18 +7,18 @@ import msgspec
 
 from engine.config.discovery.processes import listening_addresses
 from engine.config.discovery.sockets import connect_addresses
-from engine.remediation.orchestrators.discovered import Found
+from engine.remediation.orchestrators.discovered import DiscoveredService
 
 CONNECT_TIMEOUT_S = 1.0
 MAX_PORTS = 32
 
 
-async def with_listeners(services: Iterable[Found]) -> tuple[Found, ...]:
+async def with_listeners(services: Iterable[DiscoveredService]) -> tuple[DiscoveredService, ...]:
     """Return ``services`` with the address for each port on which they listen."""
     return tuple(await asyncio.gather(*map(_with_listeners, services)))
 
 
-async def _with_listeners(service: Found) -> Found:
+async def _with_listeners(service: DiscoveredService) -> DiscoveredService:
     bound = await asyncio.to_thread(listening_addresses, service)
     listeners = {}
     for port in service.ports[:MAX_PORTS]:

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-__all__ = ["Written", "chosen", "is_json", "tells"]
+__all__ = ["WrittenFile", "choose_log", "is_json", "looks_like_log"]
 
 BY_SUPERVISOR, STDERR = 0, 2
 _CONTROL = re.compile(rb"[\x00-\x08\x0e-\x1a\x1c-\x1f]")
@@ -18,7 +18,7 @@ _LEVEL = re.compile(
 _ERROR = re.compile(r"err(or)?s?([._-]|$)", re.IGNORECASE)
 
 
-class Written(msgspec.Struct, frozen=True):
+class WrittenFile(msgspec.Struct, frozen=True):
     """A file that a service has open for appending or write-only."""
 
     path: str
@@ -28,7 +28,7 @@ class Written(msgspec.Struct, frozen=True):
     """The file descriptor number, or 0 if the service's supervisor writes the file."""
 
 
-def tells(end: bytes) -> bool:
+def looks_like_log(end: bytes) -> bool:
     """Check whether the end of a file looks like a log, with mostly text or JSON lines.
 
     This excludes database tables, write-ahead logs and Redis append-only files, which are opened in
@@ -46,7 +46,7 @@ def is_json(end: bytes) -> bool:
     return next((line.lstrip().startswith(b"{") for line in reversed(whole) if line.strip()), False)
 
 
-def chosen(files: Iterable[Written]) -> Written | None:
+def choose_log(files: Iterable[WrittenFile]) -> WrittenFile | None:
     """Return the most useful log among ``files``, or None if none is a log.
 
     Standard output and standard error come first. An error log comes before an access log, even
@@ -55,14 +55,14 @@ def chosen(files: Iterable[Written]) -> Written | None:
     return min(filter(_is_log, files), key=_rank, default=None)
 
 
-def _is_log(file: Written) -> bool:
+def _is_log(file: WrittenFile) -> bool:
     """Check whether a file is a log. A supervisor's file always is; stdout may have one-word lines."""
     if not file.end or file.descriptor == BY_SUPERVISOR:
         return True
-    return not _CONTROL.search(file.end) if file.descriptor <= STDERR else tells(file.end)
+    return not _CONTROL.search(file.end) if file.descriptor <= STDERR else looks_like_log(file.end)
 
 
-def _rank(file: Written) -> int:
+def _rank(file: WrittenFile) -> int:
     if file.end and file.descriptor <= STDERR:
         return 0
     if file.descriptor == STDERR or (

@@ -10,18 +10,18 @@ from collections.abc import Iterable
 import msgspec
 
 from engine.config.discovery.processes import shares_our_network
-from engine.remediation.orchestrators.discovered import Found, kind_of
-from engine.telemetry.adapters.health_probe import TCP, accepts
+from engine.remediation.orchestrators.discovered import DiscoveredService, kind_of
+from engine.telemetry.adapters.health_probe import TCP, accepts_connections
 
 __all__ = ["with_open_ports"]
 
 
-async def with_open_ports(services: Iterable[Found]) -> tuple[Found, ...]:
+async def with_open_ports(services: Iterable[DiscoveredService]) -> tuple[DiscoveredService, ...]:
     """Return ``services`` with a TCP health check for each database that accepts a local connection."""
     return tuple(await asyncio.gather(*map(_with_port, services)))
 
 
-async def _with_port(service: Found) -> Found:
+async def _with_port(service: DiscoveredService) -> DiscoveredService:
     is_asked = service.health or service.job or service.state
     # On the host, a container's port number may belong to another process.
     if is_asked or not kind_of(service.program)[1] or not shares_our_network(service.pid):
@@ -29,7 +29,7 @@ async def _with_port(service: Found) -> Found:
     for port in service.ports:
         address = service.address_of(port)
         try:
-            if await accepts(address):
+            if await accepts_connections(address):
                 return msgspec.structs.replace(service, health=f"{TCP}{address}")
         except (OSError, TimeoutError):
             continue

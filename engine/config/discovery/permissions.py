@@ -3,17 +3,17 @@
 from collections.abc import Iterable
 
 from engine.config.discovery.capabilities import binding_of
-from engine.remediation.orchestrators.discovered import Found
-from engine.remediation.resources.permissions import rights_for
+from engine.remediation.orchestrators.discovered import DiscoveredService
+from engine.remediation.resources.permissions import required_permissions
 
-__all__ = ["rights_text"]
+__all__ = ["permissions_text"]
 
 
-def rights_text(services: Iterable[Found], user: str) -> str:
+def permissions_text(services: Iterable[DiscoveredService], user: str) -> str:
     """Return the permissions that the engine's account ``user`` needs, one section per orchestrator."""
     bindings = {it.name: binding for it in services if (binding := binding_of(it.resource))}
     parts = [
         "\n".join([f"# {it.what}", *([f"# {it.place}"] if it.place else []), it.text.rstrip()])
-        for it in rights_for(bindings, user)
+        for it in required_permissions(bindings, user)
     ]
     return "\n\n".join(parts) or f"{user} may do all that is needed"

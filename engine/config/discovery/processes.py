@@ -12,14 +12,14 @@ from pathlib import Path
 import msgspec
 
 from engine.config.discovery.capabilities import binding_of
-from engine.config.discovery.log_selection import Written, chosen, is_json
+from engine.config.discovery.log_selection import WrittenFile, choose_log, is_json
 from engine.config.discovery.proxy_settings import ProxyProcess, ProxySettings, read_proxy_settings
-from engine.config.discovery.settings_files import certificates_in, lines_of, sites_in
+from engine.config.discovery.settings_files import certificates_in, config_lines, sites_in
 from engine.config.discovery.sockets import Socket, outgoing, read
-from engine.remediation.orchestrators.base_binding import Bound
-from engine.remediation.orchestrators.discovered import Found, Told
+from engine.remediation.orchestrators.base_binding import OrchestratorBinding
+from engine.remediation.orchestrators.discovered import DiscoveredService, StartupSettings
 from engine.remediation.orchestrators.health_checks import is_proxy
-from engine.remediation.orchestrators.telemetry_names import names_in
+from engine.remediation.orchestrators.telemetry_names import find_telemetry_names
 
 __all__ = [
     "Connections",
@@ -41,34 +41,40 @@ _LISTENS = re.compile(r"--web\.listen-address(?:=|\0)([^\0]*:\d+)")
 CONTAINERS = {"docker", "compose"}
 
 
-def with_processes(service: Found, proc: Path = PROC) -> Found:
+def with_processes(service: DiscoveredService, proc: Path = PROC) -> DiscoveredService:
     """Return ``service`` with the details from its processes, if it runs on this machine."""
     if not service.pid:
         return service
-    family = _family(service.pid, proc)
+    family = _process_tree(service.pid, proc)
     listening = _listening(service.pid, family, proc)
     found = msgspec.structs.replace(service, ports=service.ports or tuple(sorted(listening)))
     if service.resource.get("type") in CONTAINERS:
         # A container has its own file system, and its runtime has already reported its environment.
         sites = _proxy_settings(service, family, proc, proc / str(service.pid) / "root").sites
         return msgspec.structs.replace(found, sites=found.sites or sites)
-    texts = [it for pid in family for it in _texts(pid, proc)]
-    inherited = Told(_texts(_parent(service.pid, proc), proc), of_process=True).variables
+    texts = [it for pid in family for it in _environment_and_arguments(pid, proc)]
+    inherited = StartupSettings(
+        _environment_and_arguments(_parent(service.pid, proc), proc), of_process=True
+    ).variables
     programs = _programs(listening, family, proc)
     arguments = _text(proc / str(service.pid) / "cmdline").split("\0")
-    settings = tuple(lines_of(arguments, programs, Path(_link(proc / str(service.pid) / "cwd"))))
+    settings = tuple(
+        config_lines(arguments, programs, Path(_link(proc / str(service.pid) / "cwd")))
+    )
     proxy = _proxy_settings(service, family, proc, Path("/"))
     return msgspec.structs.replace(
         _with_log(found, family, proc),
         program=" ".join([service.program, *programs]),
-        told=Told(texts, (*settings, *proxy.lines), of_process=True).without(inherited),
+        told=StartupSettings(texts, (*settings, *proxy.lines), of_process=True).without(inherited),
         sites=proxy.sites or sites_in(settings),
         certificates=proxy.certificates or certificates_in(settings),
-        aliases=service.aliases or names_in(texts),
+        aliases=service.aliases or find_telemetry_names(texts),
     )
 
 
-def _proxy_settings(service: Found, family: Iterable[int], proc: Path, root: Path) -> ProxySettings:
+def _proxy_settings(
+    service: DiscoveredService, family: Iterable[int], proc: Path, root: Path
+) -> ProxySettings:
     """Return the configuration of the first proxy among the processes, which a script may have started."""
     started = [(it, Path(_link(proc / str(it) / "exe")).name) for it in family]
     for pid, program in (*started, (service.pid, service.program)):
@@ -84,22 +90,22 @@ def _proxy_settings(service: Found, family: Iterable[int], proc: Path, root: Pat
     return ProxySettings()
 
 
-def _with_log(service: Found, family: Iterable[int], proc: Path) -> Found:
+def _with_log(service: DiscoveredService, family: Iterable[int], proc: Path) -> DiscoveredService:
     """Return ``service`` with the most useful log file that it or its supervisor writes."""
-    files = [Written(it, _end(Path(it))) for it in (service.log, service.errors) if it]
-    files += _written(family, proc)
-    log = chosen(it for it in files if os.access(it.path, os.R_OK))
+    files = [WrittenFile(it, _read_tail(Path(it))) for it in (service.log, service.errors) if it]
+    files += _written_files(family, proc)
+    log = choose_log(it for it in files if os.access(it.path, os.R_OK))
     if log is not None:
         form = "json" if is_json(log.end) else "plain"
         return msgspec.structs.replace(service, log=log.path, log_format=form, missing=())
     binding = binding_of(service.resource)
-    if not files and isinstance(binding, Bound) and binding.keeps_log:
+    if not files and isinstance(binding, OrchestratorBinding) and binding.keeps_log:
         return service
     why = f"may not read {files[0].path}" if files else "it writes no file"
     return msgspec.structs.replace(service, log="", missing=service.missing or (f"log ({why})",))
 
 
-def _family(first: int, proc: Path = PROC) -> tuple[int, ...]:
+def _process_tree(first: int, proc: Path = PROC) -> tuple[int, ...]:
     """Return the PIDs of a process and all its descendants."""
     found: list[int] = []
     rest = [first]
@@ -118,14 +124,14 @@ def _parent(pid: int, proc: Path) -> int:
 
 def _listening(pid: int, family: Iterable[int], proc: Path = PROC) -> dict[int, int]:
     """Return the ports on which a service listens in its network namespace, with their socket inodes."""
-    held = _held(family, proc)
+    held = _socket_inodes(family, proc)
     return {it.port: it.inode for it in _sockets(pid, proc) if it.listens and it.inode in held}
 
 
 def _programs(listening: Mapping[int, int], family: Iterable[int], proc: Path) -> tuple[str, ...]:
     """Return the names of the listening executables, which identify a database under any service name."""
     sockets = set(listening.values())
-    found = (_link(proc / str(it) / "exe") for it in family if sockets & _held([it], proc))
+    found = (_link(proc / str(it) / "exe") for it in family if sockets & _socket_inodes([it], proc))
     return tuple(dict.fromkeys(Path(it).name for it in found if it))
 
 
@@ -144,13 +150,13 @@ def _link(path: Path) -> str:
         return ""
 
 
-def _texts(pid: int, proc: Path) -> Iterator[str]:
+def _environment_and_arguments(pid: int, proc: Path) -> Iterator[str]:
     """Yield the environment variables and command-line arguments of a process."""
     for name in ("environ", "cmdline"):
         yield from _text(proc / str(pid) / name).split("\0")
 
 
-def _written(family: Iterable[int], proc: Path) -> Iterator[Written]:
+def _written_files(family: Iterable[int], proc: Path) -> Iterator[WrittenFile]:
     """Yield the files that the processes have open for appending or write-only, as logs are."""
     seen: set[str] = set()
     for pid in family:
@@ -164,7 +170,7 @@ def _written(family: Iterable[int], proc: Path) -> Iterator[Written]:
             # In another mount namespace the same path may be a different file.
             with suppress(OSError):
                 if Path(path).is_file() and file.samefile(path):
-                    yield Written(path, _end(Path(path)), max(number, 1))
+                    yield WrittenFile(path, _read_tail(Path(path)), max(number, 1))
 
 
 def _descriptors(process: Path) -> list[int]:
@@ -183,7 +189,7 @@ def _is_appended(process: Path, number: int) -> bool:
     return how == os.O_WRONLY or (how == os.O_RDWR and bool(flags & os.O_APPEND))
 
 
-def _end(log: Path) -> bytes:
+def _read_tail(log: Path) -> bytes:
     """Return the last ``END_BYTES`` of a file, or empty bytes if it cannot be read."""
     try:
         with log.open("rb") as file:
@@ -193,7 +199,7 @@ def _end(log: Path) -> bytes:
         return b""
 
 
-def _held(family: Iterable[int], proc: Path = PROC) -> set[int]:
+def _socket_inodes(family: Iterable[int], proc: Path = PROC) -> set[int]:
     """Return the inodes of the sockets that the processes have open."""
     found: set[int] = set()
     for pid in family:
@@ -220,13 +226,13 @@ def shares_our_network(pid: int) -> bool:
     return bool(pid) and _network(pid) == _network(os.getpid())
 
 
-def listening_addresses(service: Found) -> dict[int, list[str]]:
+def listening_addresses(service: DiscoveredService) -> dict[int, list[str]]:
     """Return, by port, the addresses of this machine on which ``service`` listens.
 
     The published port of a container is held by a process of its runtime, so any listener on it counts.
     """
     listeners = [it for it in _sockets(os.getpid()) if it.listens and it.port in service.ports]
-    held = _held(_family(service.pid)) if service.pid else set[int]()
+    held = _socket_inodes(_process_tree(service.pid)) if service.pid else set[int]()
     found: dict[int, list[str]] = {}
     for it in [it for it in listeners if it.inode in held] or listeners:
         found.setdefault(it.port, []).append(it.address)
@@ -236,13 +242,13 @@ def listening_addresses(service: Found) -> dict[int, list[str]]:
 class Connections:
     """Accumulates the connections between services over repeated samples."""
 
-    def __init__(self, services: Iterable[Found]) -> None:
+    def __init__(self, services: Iterable[DiscoveredService]) -> None:
         """Track those of ``services`` that have a process on this machine."""
         self._here = [it for it in services if it.pid]
         self._by_port = {
             (_network(it.pid), port): it.name
             for it in self._here
-            for port in _listening(it.pid, _family(it.pid))
+            for port in _listening(it.pid, _process_tree(it.pid))
         }
         self._published = {port: it.name for it in self._here for port in it.ports}
         self._by_address = {
@@ -257,7 +263,7 @@ class Connections:
             network = _network(service.pid)
             if network not in tables:
                 tables[network] = outgoing(_sockets(service.pid))
-            held = _held(_family(service.pid))
+            held = _socket_inodes(_process_tree(service.pid))
             for socket in tables[network]:
                 callee = self._callee(network, socket) if socket.inode in held else None
                 if callee is not None and callee != service.name:

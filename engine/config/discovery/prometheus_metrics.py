@@ -5,17 +5,17 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
-from engine.telemetry.calls.metric_dialects import DIALECTS, Part, read
+from engine.telemetry.calls.metric_dialects import DIALECTS, CallMetricPart, read
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["Metrics", "metrics_of", "that_count_calls"]
+__all__ = ["Metrics", "choose_service_label", "request_metrics"]
 
 LABELS = (
     "service", "service_name", "app", "application", "job", "deployment", "container", "workload",
     "exported_service", "exported_job", "destination_service_name",
 )  # fmt: skip
 """Labels that may contain a service name, most reliable first."""
-MOST = 4
+MAX_METRICS = 4
 
 
 class Metrics(msgspec.Struct, frozen=True):
@@ -29,23 +29,27 @@ class Metrics(msgspec.Struct, frozen=True):
     """The services that the server has data for, by their names in the settings."""
 
 
-def that_count_calls(names: Iterable[str]) -> tuple[str, ...]:
+def request_metrics(names: Iterable[str]) -> tuple[str, ...]:
     """Select one request counter, and the matching latency metrics, from a server's metric names."""
     known = [(series, name) for name in names if (series := read(name)) is not None]
     calls = [
         (list(DIALECTS).index(series.name), name)
         for series, name in known
-        if series.part is Part.CALLS
+        if series.part is CallMetricPart.CALLS
     ]
     if not calls:
         return ()
     place, first = min(calls)
     chosen = list(DIALECTS)[place]
-    times = [name for series, name in known if series.part is Part.TIME and series.name == chosen]
-    return (first, *times)[:MOST]
+    times = [
+        name
+        for series, name in known
+        if series.part is CallMetricPart.TIME and series.name == chosen
+    ]
+    return (first, *times)[:MAX_METRICS]
 
 
-def metrics_of(
+def choose_service_label(
     url: str,
     names: tuple[str, ...],
     series: Iterable[Mapping[str, str]],

@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from engine.config.discovery.settings_files import (
-    MOST_FILES,
-    MOST_SITES,
+    MAX_FILES,
+    MAX_SITES,
     files_matching,
     is_host_name,
     lines_in,
@@ -109,7 +109,7 @@ def read_proxy_settings(process: ProxyProcess) -> ProxySettings:
     include = _PROVIDER if "traefik" in process.program.lower() else _INCLUDE
     lines: list[str] = []
     seen: set[Path] = set()
-    while rest and len(seen) < MOST_FILES:
+    while rest and len(seen) < MAX_FILES:
         if (file := rest.pop(0)) in seen:
             continue
         seen.add(file)
@@ -117,12 +117,12 @@ def read_proxy_settings(process: ProxyProcess) -> ProxySettings:
         lines += own
         bases = [*map(Path, _BASE.findall("\n".join(own))), *bases][:MAX_DIRECTORIES]
         beside = Path("/", file.parent.relative_to(process.root))
-        for pattern in islice((it for line in own for it in include.findall(line)), MOST_FILES):
+        for pattern in islice((it for line in own for it in include.findall(line)), MAX_FILES):
             rest += _configurations(process, [beside, *bases], pattern)
     text = "\n".join(lines)
     certificates = dict.fromkeys(islice(_certificates(process, bases, text), MAX_CERTIFICATES))
     sites = dict.fromkeys((*sites_in(lines), *_names(text)))
-    return ProxySettings(tuple(lines), tuple(sites)[:MOST_SITES], tuple(map(str, certificates)))
+    return ProxySettings(tuple(lines), tuple(sites)[:MAX_SITES], tuple(map(str, certificates)))
 
 
 def _expanded(line: str, environment: Mapping[str, str]) -> str:
@@ -165,7 +165,7 @@ def _files(
                 files = [it for it in inside if wanted.fullmatch(it.name)] or [path]
                 found += [it for it in files if it.is_file()]
         if found:
-            return found[:MOST_FILES]
+            return found[:MAX_FILES]
     return []
 
 

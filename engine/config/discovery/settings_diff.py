@@ -3,17 +3,21 @@
 from collections.abc import Iterable, Mapping
 
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.remediation.orchestrators.base_binding import SAME_SERVICE, fields_of
-from engine.remediation.orchestrators.discovered import Evidence, Found, FoundCall
+from engine.remediation.orchestrators.base_binding import NON_IDENTITY_FIELDS, fields_of
+from engine.remediation.orchestrators.discovered import (
+    CallEvidence,
+    DiscoveredCall,
+    DiscoveredService,
+)
 from engine.remediation.resources.bindings import Binding
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["new_calls", "news"]
+__all__ = ["new_and_missing_services", "new_calls"]
 
 
-def news(
-    found: Iterable[Found], resources: Mapping[str, Binding], manifest: Manifest
-) -> tuple[tuple[Found, ...], tuple[str, ...]]:
+def new_and_missing_services(
+    found: Iterable[DiscoveredService], resources: Mapping[str, Binding], manifest: Manifest
+) -> tuple[tuple[DiscoveredService, ...], tuple[str, ...]]:
     """Return the newly discovered services, and the names of configured ones that were not found.
 
     A service that the user has renamed is recognized by its resource binding.
@@ -31,7 +35,7 @@ def news(
     return tuple(new), tuple(it.name for it in manifest.service if it.name not in known)
 
 
-def new_calls(found: Iterable[FoundCall], manifest: Manifest) -> tuple[FoundCall, ...]:
+def new_calls(found: Iterable[DiscoveredCall], manifest: Manifest) -> tuple[DiscoveredCall, ...]:
     """Return the observed calls between configured services that the manifest lacks.
 
     Calls inferred from a service's configuration count only if the manifest has no calls at all,
@@ -42,12 +46,13 @@ def new_calls(found: Iterable[FoundCall], manifest: Manifest) -> tuple[FoundCall
     seen = {
         (names.match(it.caller), names.match(it.callee)): it
         for it in found
-        if it.known_by is Evidence.SOCKETS or (not known and it.known_by is Evidence.ENVIRONMENT)
+        if it.known_by is CallEvidence.SOCKETS
+        or (not known and it.known_by is CallEvidence.ENVIRONMENT)
     }
     return tuple(it for pair, it in seen.items() if None not in pair and pair not in known)
 
 
 def _key(table: Mapping[str, object]) -> tuple[tuple[str, str], ...]:
     """Return a comparison key for a resource, treating omitted and empty fields alike."""
-    named = {key: value for key, value in table.items() if value and key not in SAME_SERVICE}
+    named = {key: value for key, value in table.items() if value and key not in NON_IDENTITY_FIELDS}
     return tuple(sorted((key, str(value)) for key, value in named.items()))

@@ -8,11 +8,11 @@ import re
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-__all__ = ["certificates_in", "is_host_name", "lines_of", "sites_in"]
+__all__ = ["certificates_in", "config_lines", "is_host_name", "sites_in"]
 
-MOST_FILES = 200
+MAX_FILES = 200
 MAX_BYTES = 256 << 10
-MOST_SITES = 8
+MAX_SITES = 8
 _FILE = re.compile(
     r"(?:^|[\s=(])([^\s=()]+\.(?:conf|cfg|cnf|ini|toml|ya?ml|json|properties))(?=$|[\s)])"
 )
@@ -26,7 +26,7 @@ _CERTIFICATE = re.compile(
 _HOST = re.compile(r"[a-z0-9][a-z0-9-]*(?:\.[a-z0-9-]+)*", re.IGNORECASE)
 
 
-def lines_of(arguments: Iterable[str], programs: Iterable[str], folder: Path) -> Iterator[str]:
+def config_lines(arguments: Iterable[str], programs: Iterable[str], folder: Path) -> Iterator[str]:
     """Yield the lines of the config files named in ``arguments``, or else of the defaults in /etc.
 
     Relative paths are resolved against ``folder``, and includes are followed.
@@ -35,7 +35,7 @@ def lines_of(arguments: Iterable[str], programs: Iterable[str], folder: Path) ->
     usual = [Path("/etc", it, f"{it}.conf") for it in programs]
     rest = [it for it in named if it.is_file()] or usual
     seen: set[Path] = set()
-    while rest and len(seen) < MOST_FILES:
+    while rest and len(seen) < MAX_FILES:
         file = rest.pop(0)
         if file in seen:
             continue
@@ -50,7 +50,7 @@ def files_matching(folder: Path, pattern: str) -> list[Path]:
     """Return the files that match an ``include`` pattern."""
     root, rest = (Path("/"), pattern.lstrip("/")) if pattern.startswith("/") else (folder, pattern)
     try:
-        return sorted(root.glob(rest))[:MOST_FILES]
+        return sorted(root.glob(rest))[:MAX_FILES]
     except (ValueError, OSError, NotImplementedError):
         return []
 
@@ -70,7 +70,7 @@ def lines_in(file: Path) -> Iterator[str]:
 def sites_in(lines: Iterable[str]) -> tuple[str, ...]:
     """Return the literal virtual host names in a web server's configuration."""
     found = (it for line in lines for named in _SITE.findall(line) for it in named.split())
-    return tuple(dict.fromkeys(filter(is_host_name, found)))[:MOST_SITES]
+    return tuple(dict.fromkeys(filter(is_host_name, found)))[:MAX_SITES]
 
 
 def is_host_name(text: str) -> bool:
@@ -81,5 +81,5 @@ def is_host_name(text: str) -> bool:
 def certificates_in(lines: Iterable[str]) -> tuple[str, ...]:
     """Return the paths of the certificates that a web server's settings name."""
     return tuple(dict.fromkeys(it for line in lines for it in _CERTIFICATE.findall(line)))[
-        :MOST_SITES
+        :MAX_SITES
     ]

@@ -5,21 +5,26 @@ from collections.abc import Container, Iterable, Iterator, MutableMapping, Seque
 import tomlkit
 from tomlkit.items import Table
 
-from engine.config.discovery.capabilities import abilities
+from engine.config.discovery.capabilities import supported_actions
 from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.services import internal_name, toml
 from engine.core.codec import Malformed
 from engine.core.io.toml_editing import EditableToml, Row, add_key, string_like
 from engine.core.types import Policy
-from engine.remediation.orchestrators.discovered import Found, FoundCall, Promised, kind_of
+from engine.remediation.orchestrators.discovered import (
+    DiscoveredCall,
+    DiscoveredEntryPoint,
+    DiscoveredService,
+    kind_of,
+)
 
 __all__ = [
     "free_ports",
-    "is_said_again",
-    "place_text",
-    "promise_text",
+    "is_last_requested_mode",
+    "new_settings_text",
+    "node_settings_text",
+    "probe_table_text",
     "services_text",
-    "whole_text",
     "with_mode",
 ]
 
@@ -27,7 +32,7 @@ _HEAD = """\
 # Your fleet, as `main.py connect` found it. Edit it as you like: `main.py connect` shows what is new since.
 # Everything that can stand here: docs/operations.md
 """
-_PLACE_HEAD = """\
+_NODE_HEAD = """\
 # What `main.py join` found on this machine. Edit it as you like, then run `main.py join` again.
 # Everything that can stand here: docs/operations.md
 """
@@ -50,14 +55,14 @@ def free_ports(taken: Iterable[int], count: int) -> int:
     )
 
 
-def whole_text(
+def new_settings_text(
     name: str,
     mode: str,
     port: int,
-    services: Sequence[Found],
-    calls: Sequence[FoundCall],
+    services: Sequence[DiscoveredService],
+    calls: Sequence[DiscoveredCall],
     metrics: Metrics,
-    promise: Promised | None = None,
+    promise: DiscoveredEntryPoint | None = None,
 ) -> str:
     """Return the text of a new settings file."""
     parts = [
@@ -66,23 +71,26 @@ def whole_text(
         f"[doors]                 # send traces, metrics, logs and alerts here, if you have them\nport = {port}",
     ]
     if promise is not None:
-        parts.append(promise_text(promise, [it.name for it in services]).rstrip())
+        parts.append(probe_table_text(promise, [it.name for it in services]).rstrip())
     if metrics.label:
         parts.append(_prometheus(metrics))
     return "\n\n".join([*parts, services_text(services, calls)])
 
 
-def place_text(
-    name: str, services: Sequence[Found], calls: Sequence[FoundCall], metrics: Metrics
+def node_settings_text(
+    name: str,
+    services: Sequence[DiscoveredService],
+    calls: Sequence[DiscoveredCall],
+    metrics: Metrics,
 ) -> str:
     """Return a new settings file for a node that joins a swarm: its services and their monitoring."""
-    parts = [f"{_PLACE_HEAD}name = {toml(name)}"]
+    parts = [f"{_NODE_HEAD}name = {toml(name)}"]
     if metrics.label:
         parts.append(_prometheus(metrics))
     return "\n\n".join([*parts, services_text(services, calls)])
 
 
-def promise_text(promise: Promised, known: Container[str]) -> str:
+def probe_table_text(promise: DiscoveredEntryPoint, known: Container[str]) -> str:
     """Return the probe's settings table. It names the probed service only if that is in ``known``."""
     who = f"\nservice = {toml(promise.service)}" if promise.service in known else ""
     who += f"\nhost = {toml(promise.host)}" if promise.host else ""
@@ -131,7 +139,7 @@ def with_mode(text: str, mode: str) -> str | None:
     return document.text()
 
 
-def is_said_again(text: str, mode: str) -> bool:
+def is_last_requested_mode(text: str, mode: str) -> bool:
     """Check whether ``mode`` was the last one requested, according to the policy table's comment."""
     try:
         return _names_mode(_automation_in(EditableToml(text)), mode)
@@ -161,18 +169,18 @@ def _prometheus(metrics: Metrics) -> str:
     return f"[[prometheus]]\nurl = {toml(metrics.url)}\nquery = [\n{listed}]"
 
 
-def services_text(services: Sequence[Found], calls: Sequence[FoundCall]) -> str:
+def services_text(services: Sequence[DiscoveredService], calls: Sequence[DiscoveredCall]) -> str:
     """Return the ``[[service]]`` tables, in a form that can be appended to an existing file."""
     return "\n".join("\n".join([*_service(it, calls), ""]) for it in services)
 
 
-def call_text(call: FoundCall) -> str:
+def call_text(call: DiscoveredCall) -> str:
     """Return a ``[[call]]`` table, for a file that already lists both services."""
     names = f"caller = {toml(call.caller)}\ncallee = {toml(call.callee)}"
     return f"[[call]]\n{names}\nknown_by = {toml(call.known_by.value)}\n"
 
 
-def _service(service: Found, calls: Iterable[FoundCall]) -> Iterator[str]:
+def _service(service: DiscoveredService, calls: Iterable[DiscoveredCall]) -> Iterator[str]:
     kind, keeps_data = kind_of(service.program)
     yield f"[[service]]             # {service.place}"
     yield f"name = {toml(service.name)}"
@@ -192,7 +200,7 @@ def _service(service: Found, calls: Iterable[FoundCall]) -> Iterator[str]:
         is_plain = service.log_format == "plain"
         log = service.log if is_plain else {"path": service.log, "format": service.log_format}
         yield f"log = {toml(log)}"
-    if abilities(service.resource) or (service.job and service.resource):
+    if supported_actions(service.resource) or (service.job and service.resource):
         yield f"resource = {toml(service.resource)}"
     callees = {it.callee: it.known_by.value for it in calls if it.caller == service.name}
     if callees:

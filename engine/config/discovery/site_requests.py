@@ -16,17 +16,17 @@ import aiohttp
 from cryptography import x509
 
 from engine.config.discovery.settings_files import (
-    MOST_SITES,
+    MAX_SITES,
     files_matching,
     is_host_name,
     lines_in,
 )
 from engine.core.net.host_names import is_address
-from engine.remediation.orchestrators.health_checks import Answer, is_same_page
+from engine.remediation.orchestrators.health_checks import PageResponse, is_same_page
 from engine.telemetry import probe_failures
 from engine.telemetry.adapters.health_http import classify, get, location_of, read_start
 from engine.telemetry.adapters.health_tls import DATES_ONLY, SYSTEM, Trust
-from engine.telemetry.redirects import MAX_REDIRECTS, Target, redirect_target
+from engine.telemetry.redirects import MAX_REDIRECTS, RequestTarget, redirect_target
 
 MAX_BYTES = 64 << 10
 HANDSHAKE_TIMEOUT_S = 3.0
@@ -45,8 +45,8 @@ _WRONG_DATES = (probe_failures.CERTIFICATE_EXPIRED, probe_failures.CERTIFICATE_N
 
 
 async def fetch(
-    session: aiohttp.ClientSession, target: Target, trust: Trust | None = SYSTEM
-) -> Answer | None:
+    session: aiohttp.ClientSession, target: RequestTarget, trust: Trust | None = SYSTEM
+) -> PageResponse | None:
     """Return the response to one request, or None if there is none."""
     try:
         return await fetch_or_raise(session, target, trust)
@@ -55,21 +55,23 @@ async def fetch(
 
 
 async def fetch_or_raise(
-    session: aiohttp.ClientSession, target: Target, trust: Trust | None = SYSTEM
-) -> Answer:
+    session: aiohttp.ClientSession, target: RequestTarget, trust: Trust | None = SYSTEM
+) -> PageResponse:
     """Return the response to one request. The errors are those of aiohttp."""
     async with get(session, target, trust) as response:
         headers = response.headers
         is_file = "Last-Modified" in headers and bool(_FILE_ETAG.fullmatch(headers.get("ETag", "")))
         body = await read_start(response, MAX_BYTES)
         origin = location_of(response), headers.get("Server", "")
-        return Answer(response.status, *origin, body, response.content_type, is_file)
+        return PageResponse(response.status, *origin, body, response.content_type, is_file)
 
 
-async def is_catch_all(session: aiohttp.ClientSession, target: Target, page: Answer) -> bool:
+async def is_catch_all(
+    session: aiohttp.ClientSession, target: RequestTarget, page: PageResponse
+) -> bool:
     """Check whether a path that cannot exist returns ``page`` too, as in a single-page application."""
     unknown = urljoin(target.url, f"/no-such-page-{secrets.token_hex(4)}")
-    other = await fetch(session, Target(unknown, target.host))
+    other = await fetch(session, RequestTarget(unknown, target.host))
     if other is None or (other.status, other.kind) != (page.status, page.kind):
         return False
     # Such a page may quote the path, or carry a nonce or a request ID.
@@ -80,12 +82,12 @@ async def is_catch_all(session: aiohttp.ClientSession, target: Target, page: Ans
     return is_same_page(page, other) or is_same_page(mine, theirs)
 
 
-class Visit(NamedTuple):
+class SiteVisit(NamedTuple):
     """The result of a request after following the redirects within the site."""
 
-    target: Target
+    target: RequestTarget
     """The last request that got a response."""
-    answer: Answer
+    answer: PageResponse
     """The last response. It is a redirect only if the redirect could not be followed."""
     is_redirected: bool = False
 
@@ -101,8 +103,8 @@ class Visit(NamedTuple):
 
 
 async def visit(
-    session: aiohttp.ClientSession, target: Target, names: tuple[str, ...] = ()
-) -> Visit | None:
+    session: aiohttp.ClientSession, target: RequestTarget, names: tuple[str, ...] = ()
+) -> SiteVisit | None:
     """Request ``target`` on this machine and follow its redirects. ``names`` are those of the server.
 
     Certificates are not verified here: ``trust_for`` finds out afterwards how they can be.
@@ -112,7 +114,7 @@ async def visit(
         answer = await fetch(session, target, trust=None)
         if answer is None:
             break
-        result = Visit(target, answer, is_redirected=count > 0)
+        result = SiteVisit(target, answer, is_redirected=count > 0)
         following = await _following(target, answer.leads_to, names) if answer.leads_to else None
         if following is None:
             break
@@ -120,7 +122,9 @@ async def visit(
     return result
 
 
-async def _following(target: Target, location: str, names: tuple[str, ...]) -> Target | None:
+async def _following(
+    target: RequestTarget, location: str, names: tuple[str, ...]
+) -> RequestTarget | None:
     """Return the request for a redirect, if it stays within the site and on this machine."""
     following = redirect_target(target, location)
     if following is None:
@@ -132,7 +136,7 @@ async def _following(target: Target, location: str, names: tuple[str, ...]) -> T
         # The same path under another name is the site's canonical address. Another path is another site.
         if not is_same_path or there.scheme not in ("http", "https") or "@" in there.netloc:
             return None
-        following = redirect_target(target, location, names) or Target(location)
+        following = redirect_target(target, location, names) or RequestTarget(location)
     return following if await is_local(following.url) else None
 
 
@@ -162,7 +166,7 @@ def _is_own(
 async def certificate_names(address: str, port: int, name: str = "") -> tuple[str, ...] | None:
     """Return the host names in the certificate at a port, or None if the port does not use TLS."""
     names = await _served_names(address, port, name)
-    return None if names is None else tuple(filter(is_host_name, names))[:MOST_SITES]
+    return None if names is None else tuple(filter(is_host_name, names))[:MAX_SITES]
 
 
 async def has_certificate_for(address: str, port: int, name: str) -> bool:
@@ -217,7 +221,7 @@ def _names_of_this_machine() -> Iterator[str]:
 
 
 async def trust_for(
-    session: aiohttp.ClientSession, target: Target, certificates: Iterable[str]
+    session: aiohttp.ClientSession, target: RequestTarget, certificates: Iterable[str]
 ) -> tuple[Trust, str]:
     """Return the strictest verification that ``target`` passes, and the reason if its dates are wrong.
 

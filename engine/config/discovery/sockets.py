@@ -29,7 +29,7 @@ def read(table: str) -> Iterator[Socket]:
         fields = line.split()
         if len(fields) < 10 or fields[3] not in {ESTABLISHED, LISTENS}:
             continue
-        (address, port), (peer, peer_port) = _end(fields[1]), _end(fields[2])
+        (address, port), (peer, peer_port) = _parse_endpoint(fields[1]), _parse_endpoint(fields[2])
         listens = fields[3] == LISTENS
         yield Socket(int(fields[9]), address, port, listens, "" if listens else peer, peer_port)
 
@@ -55,7 +55,7 @@ def connect_addresses(bound: Collection[str]) -> tuple[str, ...]:
     return (min(usable, key=lambda it: (not ipaddress.ip_address(it).is_loopback, ":" in it, it)),)
 
 
-def _end(text: str) -> tuple[str, int]:
+def _parse_endpoint(text: str) -> tuple[str, int]:
     """Parse an address and port such as ``0100007F:1F90`` (four-byte words in host byte order)."""
     address, _, port = text.partition(":")
     words = [bytes.fromhex(address[at : at + 8])[::-1] for at in range(0, len(address), 8)]

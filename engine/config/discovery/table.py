@@ -2,12 +2,18 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from engine.config.discovery.capabilities import abilities, binding_of
+from engine.config.discovery.capabilities import binding_of, supported_actions
 from engine.config.discovery.prometheus_metrics import Metrics
-from engine.remediation.orchestrators.base_binding import Bound
-from engine.remediation.orchestrators.discovered import Found, FoundCall, Looked, Promised, kind_of
+from engine.remediation.orchestrators.base_binding import OrchestratorBinding
+from engine.remediation.orchestrators.discovered import (
+    DiscoveredCall,
+    DiscoveredEntryPoint,
+    DiscoveredService,
+    DiscoveryResult,
+    kind_of,
+)
 
-__all__ = ["calls_lines", "looked_lines", "promise_lines", "table_lines"]
+__all__ = ["calls_lines", "probe_lines", "table_lines", "tool_status_lines"]
 
 HEAD = ("service", "runs in", "now", "is seen by", "can be", "missing")
 _DONE = {"restart": "restarted", "roll back": "rolled back"}
@@ -23,14 +29,14 @@ _NO_CALLS = (
 )
 
 
-def looked_lines(looked: Looked) -> Iterator[str]:
+def tool_status_lines(looked: DiscoveryResult) -> Iterator[str]:
     """Yield one tool's status line, followed by the command that fixes a problem, if any."""
     yield f"{'✓' if looked.answered else '○'} {looked.tool:<12}{looked.said}"
     if looked.mend:
         yield f"  {'':<12}{looked.mend}"
 
 
-def table_lines(services: Sequence[Found], metrics: Metrics) -> Iterator[str]:
+def table_lines(services: Sequence[DiscoveredService], metrics: Metrics) -> Iterator[str]:
     """Yield a table with a header and one line per service."""
     rows = [HEAD, *(_row(it, metrics) for it in services)]
     widths = [max(len(row[at]) for row in rows) for at in range(len(HEAD))]
@@ -39,8 +45,8 @@ def table_lines(services: Sequence[Found], metrics: Metrics) -> Iterator[str]:
         yield GAP.join(cells).rstrip()
 
 
-def _row(service: Found, metrics: Metrics) -> tuple[str, ...]:
-    can = abilities(service.resource)
+def _row(service: DiscoveredService, metrics: Metrics) -> tuple[str, ...]:
+    can = supported_actions(service.resource)
     is_counted = service.name in metrics.services
     seen = {
         "status": bool(can) or (service.job and bool(service.resource)),
@@ -66,14 +72,16 @@ def _row(service: Found, metrics: Metrics) -> tuple[str, ...]:
     )
 
 
-def _has_orchestrator_log(service: Found) -> bool:
+def _has_orchestrator_log(service: DiscoveredService) -> bool:
     """Check whether the engine reads the log of ``service`` from its orchestrator."""
     binding = binding_of(service.resource) if service.resource else None
     is_missing = any(it.startswith("log ") for it in service.missing)
-    return isinstance(binding, Bound) and binding.keeps_log and not is_missing
+    return isinstance(binding, OrchestratorBinding) and binding.keeps_log and not is_missing
 
 
-def calls_lines(calls: Iterable[FoundCall], services: Sequence[Found] = ()) -> Iterator[str]:
+def calls_lines(
+    calls: Iterable[DiscoveredCall], services: Sequence[DiscoveredService] = ()
+) -> Iterator[str]:
     """Yield each service's callees with the evidence, or a hint if several services have no calls."""
     by_caller: dict[str, list[str]] = {}
     for call in calls:
@@ -84,7 +92,7 @@ def calls_lines(calls: Iterable[FoundCall], services: Sequence[Found] = ()) -> I
         yield _NO_CALLS
 
 
-def promise_lines(promise: Promised | None) -> Iterator[str]:
+def probe_lines(promise: DiscoveredEntryPoint | None) -> Iterator[str]:
     """Yield a description of the probe target, or instructions if none was found."""
     yield from _address_lines(promise)
     if promise is None:
@@ -100,7 +108,7 @@ def promise_lines(promise: Promised | None) -> Iterator[str]:
         yield f"warning: {promise.warning}"
 
 
-def _address_lines(promise: Promised | None) -> Iterator[str]:
+def _address_lines(promise: DiscoveredEntryPoint | None) -> Iterator[str]:
     if promise is None:
         yield "no address that people use was found: write it into [promise], or hangs may go unseen"
         return

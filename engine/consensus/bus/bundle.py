@@ -12,16 +12,16 @@ import msgspec
 
 from engine.core.codec import Malformed, encode
 
-MOST_BYTES = 64 << 10
+MAX_BUNDLE_BYTES = 64 << 10
 """Maximum total size of the payloads in one bundle. A larger payload is sent alone."""
-MOST_PAYLOADS = 256
+MAX_PAYLOADS = 256
 
 _decoder = msgspec.msgpack.Decoder(
-    Annotated[tuple[bytes, ...], msgspec.Meta(max_length=MOST_PAYLOADS)]
+    Annotated[tuple[bytes, ...], msgspec.Meta(max_length=MAX_PAYLOADS)]
 )
 
 
-class Bundles:
+class PayloadBundler:
     """Payloads, by subject, that are queued until the end of the event loop iteration."""
 
     def __init__(self, most_bytes: int) -> None:
@@ -49,7 +49,7 @@ class Bundles:
             first = size = 0
             for place, payload in enumerate(payloads):
                 size += len(payload)
-                if place > first and (size > MOST_BYTES or place - first == MOST_PAYLOADS):
+                if place > first and (size > MAX_BUNDLE_BYTES or place - first == MAX_PAYLOADS):
                     yield subject, place - first, encode(payloads[first:place])
                     first, size = place, len(payload)
             yield subject, len(payloads) - first, encode(payloads[first:])
@@ -58,11 +58,11 @@ class Bundles:
         return bool(self._waiting)
 
 
-def unbundled(data: bytes) -> tuple[bytes, ...]:
+def split_bundle(data: bytes) -> tuple[bytes, ...]:
     """Return the payloads of one bundle, in order.
 
     Raises:
-        Malformed: The data is not a bundle, or has more than ``MOST_PAYLOADS`` payloads.
+        Malformed: The data is not a bundle, or has more than ``MAX_PAYLOADS`` payloads.
     """
     try:
         payloads: tuple[bytes, ...] = _decoder.decode(data)

@@ -6,7 +6,7 @@ from collections import deque
 from engine.consensus.bus.subjects import matches
 from engine.core.interfaces import Handler
 
-MOST_WAITING = 4096
+MAX_QUEUED = 4096
 """Maximum number of messages per event loop iteration. Further messages are dropped."""
 
 
@@ -20,7 +20,7 @@ class MemoryBus:
 
     async def publish(self, subject: str, payload: bytes) -> None:
         """Send ``payload`` to the current subscribers of ``subject``. Without any, it is lost."""
-        if len(self._waiting) >= MOST_WAITING:
+        if len(self._waiting) >= MAX_QUEUED:
             self._dropped += 1
             return
         if not self._waiting:

@@ -11,13 +11,13 @@ import structlog
 from nats import errors
 from nats.aio.msg import Msg
 
-from engine.consensus.bus.bundle import Bundles, unbundled
+from engine.consensus.bus.bundle import PayloadBundler, split_bundle
 from engine.consensus.bus.nats_client import NatsClient
 from engine.consensus.bus.nkey import BusKey, publish_bus_key
 from engine.core.codec import Malformed
 from engine.core.interfaces import Handler
-from engine.core.net.certificates import trusting
-from engine.core.paths import RunPaths
+from engine.core.net.certificates import pinned_ssl_context
+from engine.core.paths import DataPaths
 
 if TYPE_CHECKING:
     import ssl
@@ -30,11 +30,11 @@ PENDING_MESSAGES = 1024
 """Maximum messages queued per handler. With one subscription per peer, no peer starves another."""
 SUBSCRIPTION_BYTES = 8 << 20
 """Maximum bytes queued per handler."""
-FAR_PING_S = 3
+REMOTE_PING_INTERVAL_S = 3
 """A dead machine does not close its connections. After two missed pings the client fails over."""
-TELL_AGAIN_S = 10.0
+ERROR_LOG_INTERVAL_S = 10.0
 """Minimum interval between two log messages about the same error."""
-MOST_TOLD = 16
+MAX_TRACKED_ERRORS = 16
 """Maximum number of distinct errors whose last log time is kept."""
 _TLS_CONTEXT = re.compile(r" ssl:<[^>]*>")
 """aiohttp puts the ``repr`` of the TLS context into its connection errors."""
@@ -79,7 +79,7 @@ class NatsBus:
         self._client = client
         self._user = user
         self._dropped = 0
-        self._bundles = Bundles(PENDING_BYTES)
+        self._bundles = PayloadBundler(PENDING_BYTES)
         self._sending: asyncio.Task[None] | None = None
         self._told_s: dict[str, float] = {}
         self._leaves = False
@@ -122,8 +122,8 @@ class NatsBus:
         self._client.use_public_key(key.public)
         proof: dict[str, Any] = {"signature_cb": key.answer}
         if certificate:
-            self._trust = proof["tls"] = trusting(certificate)
-            proof["ping_interval"] = FAR_PING_S
+            self._trust = proof["tls"] = pinned_ssl_context(certificate)
+            proof["ping_interval"] = REMOTE_PING_INTERVAL_S
         await self._open(servers, proof)
 
     def _look_for_servers(self) -> None:
@@ -205,7 +205,7 @@ class NatsBus:
 
         async def hand_on(message: Msg) -> None:
             try:
-                payloads = unbundled(message.data)
+                payloads = split_bundle(message.data)
             except Malformed as error:
                 self._dropped += 1
                 log.debug("message_refused", subject=message.subject, why=str(error))
@@ -254,9 +254,9 @@ class NatsBus:
             _TLS_CONTEXT.sub("", str(error)) or type(error).__name__,
             asyncio.get_running_loop().time(),
         )
-        if now_s < self._told_s.get(why, -TELL_AGAIN_S) + TELL_AGAIN_S:
+        if now_s < self._told_s.get(why, -ERROR_LOG_INTERVAL_S) + ERROR_LOG_INTERVAL_S:
             return
-        if len(self._told_s) >= MOST_TOLD:
+        if len(self._told_s) >= MAX_TRACKED_ERRORS:
             self._told_s.clear()
         self._told_s[why] = now_s
         log.warning("bus_error", user=self._user, why=why)
@@ -269,7 +269,7 @@ class NatsBus:
         log.info("bus_reconnected", user=self._user)
 
 
-async def reach_bus(paths: RunPaths, user: str, servers: Sequence[str] = ()) -> NatsBus:
+async def connect_to_bus(paths: DataPaths, user: str, servers: Sequence[str] = ()) -> NatsBus:
     """Connect ``user`` to the bus at ``servers``, or by default to the engine's own bus.
 
     Raises:
@@ -281,7 +281,7 @@ async def reach_bus(paths: RunPaths, user: str, servers: Sequence[str] = ()) -> 
     return await NatsBus.enter(servers, user, BusKey(paths.bus_key))
 
 
-def show_bus_key(paths: RunPaths, user: str) -> None:
+def create_and_publish_bus_key(paths: DataPaths, user: str) -> None:
     """Create ``user``'s key for an external bus, and publish its public key to the servers.
 
     Raises:
@@ -291,4 +291,10 @@ def show_bus_key(paths: RunPaths, user: str) -> None:
     publish_bus_key(paths.bus_member(user), BusKey(paths.bus_key))
 
 
-__all__ = ["BusCredential", "NatsBus", "reach_bus", "read_credential", "show_bus_key"]
+__all__ = [
+    "BusCredential",
+    "NatsBus",
+    "connect_to_bus",
+    "create_and_publish_bus_key",
+    "read_credential",
+]

@@ -16,11 +16,11 @@ from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
 from engine.core.signing import Ed25519Signer
 
-_USER = 20 << 3
+_USER_PREFIX = 20 << 3
 """Prefix byte of a user nkey. It makes the encoded key start with U."""
-_TEXT = re.compile(r"U[A-Z2-7]{55}")
+_NKEY_PATTERN = re.compile(r"U[A-Z2-7]{55}")
 
-__all__ = ["BusKey", "checked_bus_key", "publish_bus_key", "read_bus_key"]
+__all__ = ["BusKey", "publish_bus_key", "read_bus_key", "validate_bus_key"]
 
 
 class BusKey:
@@ -34,7 +34,7 @@ class BusKey:
         """
         public = Ed25519Signer.load_or_create(path).public_key
         self._key = Ed25519PrivateKey.from_private_bytes(path.read_bytes())
-        self.public = _text_of(public)
+        self.public = _encode_nkey(public)
         """The public key in NATS encoding."""
 
     def answer(self, nonce: str) -> bytes:
@@ -42,9 +42,9 @@ class BusKey:
         return base64.b64encode(self._key.sign(nonce.encode()))
 
 
-def _text_of(public_key: bytes) -> str:
+def _encode_nkey(public_key: bytes) -> str:
     """Encode a user's public key for NATS: prefix, key and CRC-16/XMODEM in base 32."""
-    body = bytes([_USER]) + public_key
+    body = bytes([_USER_PREFIX]) + public_key
     checksum = binascii.crc_hqx(body, 0).to_bytes(2, "little")
     return base64.b32encode(body + checksum).decode().rstrip("=")
 
@@ -64,17 +64,17 @@ def read_bus_key(path: Path) -> str:
         text = path.read_text().strip()
     except (OSError, UnicodeDecodeError) as error:
         raise Malformed(f"{path}: cannot read the key to the bus: {error}") from None
-    return checked_bus_key(text, str(path))
+    return validate_bus_key(text, str(path))
 
 
-def checked_bus_key(text: str, where: str) -> str:
+def validate_bus_key(text: str, where: str) -> str:
     """Return ``text`` if it is a valid public nkey. ``where`` names its source in errors.
 
     Raises:
         Malformed: The key is invalid. A server configured with it would not start.
     """
-    if not _TEXT.fullmatch(text):
+    if not _NKEY_PATTERN.fullmatch(text):
         raise Malformed(f"{where}: no key to the bus; remove it and start its process anew")
-    if _text_of(base64.b32decode(text)[1:33]) != text:
+    if _encode_nkey(base64.b32decode(text)[1:33]) != text:
         raise Malformed(f"{where}: a key to the bus with a letter wrong; start its process anew")
     return text

@@ -10,29 +10,36 @@ from typing import Any
 import msgspec
 
 from engine.core.codec import Malformed
-from engine.core.io.bounded_files import bytes_in
+from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.io.files import PRIVATE, replace_file
-from engine.core.paths import RunPaths
-from engine.core.types import Post
+from engine.core.paths import DataPaths
+from engine.core.types import EnrolledRole
 
-__all__ = ["Far", "Member", "Server", "far_of", "parts_of", "write_far"]
+__all__ = [
+    "RemoteBusConfig",
+    "RemoteBusMember",
+    "RemoteBusServer",
+    "read_remote_bus",
+    "remote_config_sections",
+    "write_remote_bus",
+]
 
 MAX_BYTES = 4 << 20
-ANYWHERE = "0.0.0.0"  # noqa: S104 -- where a router or a container stands before us
+ALL_INTERFACES = "0.0.0.0"  # noqa: S104 -- where a router or a container stands before us
 CLUSTER = "swarm"
 """Name of the NATS cluster."""
 
 
-class Member(msgspec.Struct, frozen=True):
+class RemoteBusMember(msgspec.Struct, frozen=True):
     """A client that may connect from another machine."""
 
     key: str
     """The client's public bus key."""
-    post: Post | None = None
+    post: EnrolledRole | None = None
     """The client's role, or None for an agent."""
 
 
-class Server(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+class RemoteBusServer(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """The public addresses and the certificate of one bus server."""
 
     callers: str
@@ -43,12 +50,12 @@ class Server(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields
     """The PEM certificate by which clients and other servers verify this server."""
 
 
-class Far(msgspec.Struct, frozen=True, omit_defaults=True):
+class RemoteBusConfig(msgspec.Struct, frozen=True, omit_defaults=True):
     """Configuration of remote bus access. With no servers, remote access is off."""
 
-    servers: tuple[Server, ...] = ()
+    servers: tuple[RemoteBusServer, ...] = ()
     """The servers, starting with the engine's own."""
-    members: Mapping[str, Member] = {}
+    members: Mapping[str, RemoteBusMember] = {}
     password: str = ""
     """The password with which the servers authenticate to each other."""
 
@@ -63,25 +70,25 @@ class Far(msgspec.Struct, frozen=True, omit_defaults=True):
         return "".join(it.certificate for it in self.servers)
 
 
-def far_of(paths: RunPaths) -> Far:
+def read_remote_bus(paths: DataPaths) -> RemoteBusConfig:
     """Return the remote bus configuration in the data directory, or an empty one if it is unreadable."""
     try:
-        data = bytes_in(paths.bus / "far.json", MAX_BYTES, "start the engine anew")
-        return msgspec.json.decode(data, type=Far)
+        data = read_bounded_bytes(paths.bus / "far.json", MAX_BYTES, "start the engine anew")
+        return msgspec.json.decode(data, type=RemoteBusConfig)
     except (OSError, Malformed, msgspec.DecodeError):
-        return Far()
+        return RemoteBusConfig()
 
 
-def write_far(paths: RunPaths, far: Far) -> None:
+def write_remote_bus(paths: DataPaths, far: RemoteBusConfig) -> None:
     """Save ``far`` for later starts, and write the certificate file that the server reads."""
     replace_file(paths.bus / "far.json", msgspec.json.encode(far), mode=PRIVATE)
     replace_file(paths.bus / "servers.pem", far.certificates)
 
 
-def parts_of(
-    paths: RunPaths,
-    far: Far,
-    own: Server | None,
+def remote_config_sections(
+    paths: DataPaths,
+    far: RemoteBusConfig,
+    own: RemoteBusServer | None,
     files: tuple[str, str],
     is_here: Callable[[str], bool],
 ) -> Mapping[str, Any]:
@@ -115,7 +122,7 @@ def parts_of(
 def _address(text: str, is_here: Callable[[str], bool]) -> Mapping[str, Any]:
     host, _, port = text.rpartition(":")
     host = host.strip("[]")
-    return {"host": host if is_here(host) else ANYWHERE, "port": int(port)}
+    return {"host": host if is_here(host) else ALL_INTERFACES, "port": int(port)}
 
 
 def _routes(addresses: Iterable[str], password: str) -> Iterable[str]:

@@ -1,42 +1,49 @@
 """Risk, undo and blast radius of the actions in the catalogue. No I/O.
 
 Only actions in the catalogue can be executed. A plan's risk, undo and blast radius are computed
-from its actions and the manifest, not chosen by the proposer. ``objection_to`` rejects a plan that
+from its actions and the manifest, not chosen by the proposer. ``plan_rejection_reason`` rejects a plan that
 states other values.
 """
 
 from typing import assert_never
 
-from engine.consensus.cluster.catalogues import NEWEST, RULES, Catalogue, Rule
+from engine.consensus.cluster.catalogues import NEWEST, RULES, ActionRule, Catalogue
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import (
     MAX_ITEMS,
-    Adjust,
-    Deploy,
     Digest,
     EndSession,
     FlushCache,
     Hypothesis,
-    Knob,
-    Plan,
-    Reach,
+    RedeployRelease,
+    RemediationPlan,
     Repair,
     RestartService,
-    Risk,
+    RiskLevel,
     RollBack,
+    RuntimeParameterKind,
     ServiceName,
+    SetParameter,
+    TruncatedBlastRadius,
 )
 
-__all__ = ["MAX_ACTIONS_PER_PLAN", "RULES", "Rule", "catalogue_digest", "objection_to", "plan"]
+__all__ = [
+    "MAX_ACTIONS_PER_PLAN",
+    "RULES",
+    "ActionRule",
+    "catalogue_digest",
+    "plan",
+    "plan_rejection_reason",
+]
 
 MAX_ACTIONS_PER_PLAN = NEWEST.most_actions
-FIRST_NAMED = 16
+MAX_NAMED_SERVICES = 16
 """Number of services that a plan lists by name when its blast radius is too large to list."""
-LONGEST_LAPSE_S = 3_600
+MAX_AUTO_REVERT_S = 3_600
 """Maximum lifetime of a change that reverts automatically, such as load shedding."""
 
 
-_RANK = {Risk.LOW: 0, Risk.MEDIUM: 1, Risk.HIGH: 2}
+_RANK = {RiskLevel.LOW: 0, RiskLevel.MEDIUM: 1, RiskLevel.HIGH: 2}
 
 
 def catalogue_digest() -> Digest:
@@ -46,26 +53,28 @@ def catalogue_digest() -> Digest:
 
 def tag_of(action: Repair) -> str:
     """Return the action's name in the catalogue: its wire tag, or the parameter that it adjusts."""
-    return str(action.knob if isinstance(action, Adjust) else action.__struct_config__.tag)
+    return str(action.knob if isinstance(action, SetParameter) else action.__struct_config__.tag)
 
 
-def rule_of(action: Repair, catalogue: Catalogue = NEWEST) -> Rule | None:
+def rule_of(action: Repair, catalogue: Catalogue = NEWEST) -> ActionRule | None:
     """Return the catalogue's rule for ``action``, or None if the catalogue lacks that action."""
     return catalogue.rule(tag_of(action))
 
 
-def risk_of(actions: tuple[Repair, ...], manifest: Manifest, catalogue: Catalogue = NEWEST) -> Risk:
+def risk_of(
+    actions: tuple[Repair, ...], manifest: Manifest, catalogue: Catalogue = NEWEST
+) -> RiskLevel:
     """Return the highest risk among ``actions``. Changing several services is always high risk."""
     if len({action.service for action in actions}) > 1:
-        return Risk.HIGH
+        return RiskLevel.HIGH
     risks = [_risk_of_one(action, manifest, catalogue) for action in actions]
-    return max(risks, key=_RANK.__getitem__, default=Risk.LOW)
+    return max(risks, key=_RANK.__getitem__, default=RiskLevel.LOW)
 
 
-def _risk_of_one(action: Repair, manifest: Manifest, catalogue: Catalogue) -> Risk:
+def _risk_of_one(action: Repair, manifest: Manifest, catalogue: Catalogue) -> RiskLevel:
     rule, spec = rule_of(action, catalogue), manifest.spec(action.service)
     if rule is None:
-        return Risk.HIGH
+        return RiskLevel.HIGH
     return rule.risk_if_stateful if spec is None or spec.stateful else rule.risk
 
 
@@ -75,10 +84,10 @@ def undo_of(actions: tuple[Repair, ...]) -> tuple[Repair, ...]:
     for action in reversed(actions):
         match action:
             case RollBack():
-                undo.append(Deploy(action.service, action.generation.release))
-            case Adjust(service, knob, old, new, about):
-                undo.append(Adjust(service, knob, new, old, about))
-            case RestartService() | Deploy() | EndSession() | FlushCache():
+                undo.append(RedeployRelease(action.service, action.generation.release))
+            case SetParameter(service, knob, old, new, about):
+                undo.append(SetParameter(service, knob, new, old, about))
+            case RestartService() | RedeployRelease() | EndSession() | FlushCache():
                 pass
             case _:
                 assert_never(action)
@@ -87,7 +96,7 @@ def undo_of(actions: tuple[Repair, ...]) -> tuple[Repair, ...]:
 
 def blast_radius_of(
     actions: tuple[Repair, ...], manifest: Manifest
-) -> tuple[ServiceName, ...] | Reach:
+) -> tuple[ServiceName, ...] | TruncatedBlastRadius:
     """Return the target services and all their direct and indirect callers, in manifest order.
 
     If there are too many for a list, return only the targets and their nearest callers, with a
@@ -97,7 +106,9 @@ def blast_radius_of(
     for action in actions:
         nearest.update(dict.fromkeys(manifest.callers_of(action.service)))
     if len(nearest) > MAX_ITEMS:
-        return Reach(tuple(nearest)[:FIRST_NAMED], len(nearest) - FIRST_NAMED)
+        return TruncatedBlastRadius(
+            tuple(nearest)[:MAX_NAMED_SERVICES], len(nearest) - MAX_NAMED_SERVICES
+        )
     return tuple(service.name for service in manifest.service if service.name in nearest)
 
 
@@ -107,9 +118,9 @@ def plan(
     manifest: Manifest,
     not_after_ms: int,
     catalogue: Catalogue = NEWEST,
-) -> Plan:
+) -> RemediationPlan:
     """Build a plan, computing its undo, risk and blast radius from the catalogue and the manifest."""
-    return Plan(
+    return RemediationPlan(
         actions=actions,
         undo=undo_of(actions),
         hypothesis=hypothesis,
@@ -119,15 +130,17 @@ def plan(
     )
 
 
-def _turns(action: Adjust) -> bool:
+def _is_valid_adjustment(action: SetParameter) -> bool:
     """Check that the action changes the value and that any automatic revert is within the time limit."""
     if not action.old or not action.new or action.old == action.new:
         return False
-    least = 1 if action.knob is Knob.ADMITTED else 0
-    return least <= action.lapses_s <= LONGEST_LAPSE_S
+    least = 1 if action.knob is RuntimeParameterKind.ADMITTED else 0
+    return least <= action.lapses_s <= MAX_AUTO_REVERT_S
 
 
-def objection_to(proposed: Plan, manifest: Manifest, catalogue: Catalogue = NEWEST) -> str:
+def plan_rejection_reason(
+    proposed: RemediationPlan, manifest: Manifest, catalogue: Catalogue = NEWEST
+) -> str:
     """Return why the catalogue rejects a plan, or an empty string if the plan is valid.
 
     Every agent and the actuator run these same checks.
@@ -147,7 +160,7 @@ def objection_to(proposed: Plan, manifest: Manifest, catalogue: Catalogue = NEWE
             spec.kind != "http" or action.to_release == action.generation.release
         ):
             return "rolls back to where it is, or a service that has no releases of ours"
-        if isinstance(action, Adjust) and not _turns(action):
+        if isinstance(action, SetParameter) and not _is_valid_adjustment(action):
             return "turns something to where it is, or for a time that is none"
     expected = plan(
         proposed.actions, proposed.hypothesis, manifest, proposed.not_after_ms, catalogue

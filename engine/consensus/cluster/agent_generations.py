@@ -11,19 +11,19 @@ from pathlib import Path
 import msgspec
 
 from engine.consensus.cluster.bootstrap import publish_key
-from engine.consensus.cluster.epoch_changes import Claim
+from engine.consensus.cluster.epoch_changes import KeyClaim
 from engine.consensus.cluster.genesis import Genesis
 from engine.core.codec import Malformed, encode
 from engine.core.io.files import replace_file
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import Domain, Signer, Verifier
 from engine.core.types import AgentId, AuthorId
 
-MOST_GENERATIONS = 64
+MAX_GENERATIONS = 64
 """Maximum number of successors of one agent. A swarm that needs more has a different problem."""
 
 
-class Claimed(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class SuccessorClaim(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A successor's signed request to take over an agent ID with a new key."""
 
     agent: AgentId
@@ -34,45 +34,45 @@ class Claimed(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def holds(self, constitution: Genesis, verifier: Verifier) -> bool:
         """Check that the claim is signed by its own key, for the current epoch of this cluster."""
-        claimed = Claim(constitution.cluster, constitution.epoch, self.agent, self.public_key)
+        claimed = KeyClaim(constitution.cluster, constitution.epoch, self.agent, self.public_key)
         return self.epoch == constitution.epoch and verifier.verify(
             self.public_key, Domain.CLAIM, encode(claimed), self.signature
         )
 
 
 def publish_claim(
-    paths: RunPaths, agent: AgentId, generation: int, constitution: Genesis, signer: Signer
+    paths: DataPaths, agent: AgentId, generation: int, constitution: Genesis, signer: Signer
 ) -> None:
     """Atomically write a successor's claim to the file that operator commands read."""
-    claimed = Claim(constitution.cluster, constitution.epoch, agent, signer.public_key)
+    claimed = KeyClaim(constitution.cluster, constitution.epoch, agent, signer.public_key)
     signature = signer.sign(Domain.CLAIM, encode(claimed))
     publish_key(paths, AuthorId(f"{agent}.{generation}"), signer)
-    claim = Claimed(agent, constitution.epoch, signer.public_key, signature)
+    claim = SuccessorClaim(agent, constitution.epoch, signer.public_key, signature)
     replace_file(paths.claim(agent, generation), msgspec.json.encode(claim))
 
 
-def read_claim(path: Path) -> Claimed | None:
+def read_claim(path: Path) -> SuccessorClaim | None:
     """Read the claim at ``path``, or return None if the file does not exist yet.
 
     Raises:
         Malformed: The file is invalid. The message gives the file and the fix.
     """
     try:
-        return msgspec.json.decode(path.read_bytes(), type=Claimed)
+        return msgspec.json.decode(path.read_bytes(), type=SuccessorClaim)
     except FileNotFoundError:
         return None
     except (OSError, msgspec.DecodeError, UnicodeDecodeError) as error:
         raise Malformed(f"{path}: no claim: {error}; remove it, its agent writes it anew") from None
 
 
-def generations(paths: RunPaths, agent: AgentId) -> list[int]:
+def generations(paths: DataPaths, agent: AgentId) -> list[int]:
     """Return the generation numbers of all successors of ``agent`` ever started, oldest first."""
     prefix = f"{agent}."
     found = (it.name.removeprefix(prefix) for it in paths.agents.glob(f"{prefix}*") if it.is_dir())
     return sorted(int(name) for name in found if name.isdecimal())
 
 
-def claimants(paths: RunPaths, agent: AgentId) -> list[int]:
+def claimed_generations(paths: DataPaths, agent: AgentId) -> list[int]:
     """Return the generations of ``agent`` that were started here or sent a claim from another machine."""
     prefix = f"{agent}."
     claims = (
@@ -82,10 +82,10 @@ def claimants(paths: RunPaths, agent: AgentId) -> list[int]:
     return sorted({*generations(paths, agent), *(int(it) for it in claims if it.isdecimal())})
 
 
-def in_office(paths: RunPaths, agent: AgentId, constitution: Genesis) -> int:
+def active_generation(paths: DataPaths, agent: AgentId, constitution: Genesis) -> int:
     """Return the generation of ``agent`` whose key is in ``constitution``. The original agent is 0."""
     wanted = constitution.agent_keys()[agent]
-    for generation in claimants(paths, agent):
+    for generation in claimed_generations(paths, agent):
         try:
             claimed = read_claim(paths.claim(agent, generation))
         except Malformed:

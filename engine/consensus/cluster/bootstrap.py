@@ -16,42 +16,42 @@ import structlog
 
 from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.cluster.action_catalogue import catalogue_digest
-from engine.consensus.cluster.catalogues import founding_catalogue
+from engine.consensus.cluster.catalogues import genesis_catalogue
 from engine.consensus.cluster.fleet_manifest import Manifest, read_manifest
 from engine.consensus.cluster.genesis import (
     ACTUATOR,
     PROBE,
+    AgentMember,
     Genesis,
-    Member,
 )
 from engine.consensus.cluster.policy import Rules, read_rules
-from engine.consensus.cluster.quorum import too_many
+from engine.consensus.cluster.quorum import swarm_size_error
 from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import Signer
-from engine.core.types import AgentId, AuthorId, Role
+from engine.core.types import AgentId, AgentRole, AuthorId
 
 WAIT_S = 30.0
 """How long to wait for another process's key before reporting that process as broken."""
-APART_WAIT_S = 900.0
+DISTRIBUTED_WAIT_S = 900.0
 """How long to wait for keys when each process has its own machine, which must boot and install first."""
-TELL_EVERY_S = 10.0
+WAIT_LOG_INTERVAL_S = 10.0
 """Interval between log messages about the files that are still missing."""
 
 log = structlog.get_logger()
 
 
-def swarm_of(size: int) -> list[tuple[AgentId, Role]]:
+def agent_roster(size: int) -> list[tuple[AgentId, AgentRole]]:
     """Return the IDs and roles of ``size`` agents, cycling through the five roles.
 
     Raises:
         ValueError: ``size`` is not a positive multiple of five, or is too large for consensus.
     """
-    objection = too_many(size)
+    objection = swarm_size_error(size)
     if objection:
         raise ValueError(objection)
-    roles = list(Role)
+    roles = list(AgentRole)
     if size < len(roles) or size % len(roles):
         raise ValueError(
             f"{size} agents: a swarm has 5, 10, 15 … agents, one of each role at least"
@@ -62,40 +62,40 @@ def swarm_of(size: int) -> list[tuple[AgentId, Role]]:
     ]
 
 
-def wait_s(paths: RunPaths) -> float:
+def wait_s(paths: DataPaths) -> float:
     """Return how long the processes of this instance wait for each other's files."""
-    return WAIT_S if paths.apart is None else APART_WAIT_S
+    return WAIT_S if paths.apart is None else DISTRIBUTED_WAIT_S
 
 
-def publish_key(paths: RunPaths, author: AuthorId, signer: Signer) -> None:
+def publish_key(paths: DataPaths, author: AuthorId, signer: Signer) -> None:
     """Write the public key of ``signer`` to the file that bootstrap reads for ``author``."""
-    publish_half(paths, author, signer.public_key)
+    publish_public_key(paths, author, signer.public_key)
 
 
-def publish_half(paths: RunPaths, author: AuthorId, public_key: bytes) -> None:
+def publish_public_key(paths: DataPaths, author: AuthorId, public_key: bytes) -> None:
     """Write ``public_key`` to the file of ``author``, whose private key may be on another machine."""
     replace_file(paths.public_key(author), public_key.hex() + "\n")
 
 
-async def introduce(paths: RunPaths, author: AuthorId, signer: Signer) -> None:
+async def publish_key_for_bootstrap(paths: DataPaths, author: AuthorId, signer: Signer) -> None:
     """Publish the public key of ``author``, unless the cluster is already bootstrapped.
 
     Raises:
         Malformed: The directory for public keys did not appear in time.
     """
     if not paths.genesis.exists():
-        await appearances([paths.public_keys], wait_s(paths))
+        await wait_for_files([paths.public_keys], wait_s(paths))
         publish_key(paths, author, signer)
 
 
-async def appearance(path: Path) -> None:
+async def wait_for_file(path: Path) -> None:
     """Wait until another process has created ``path``. The caller must set a timeout."""
     # Poll, because another process creates the file and there is no event to wait for.
     while not path.exists():  # noqa: ASYNC110
         await asyncio.sleep(0.02)
 
 
-async def appearances(wanted: Sequence[Path], within_s: float) -> None:
+async def wait_for_files(wanted: Sequence[Path], within_s: float) -> None:
     """Wait until all files in ``wanted`` exist, and periodically log which are missing.
 
     Raises:
@@ -111,13 +111,13 @@ async def appearances(wanted: Sequence[Path], within_s: float) -> None:
                 "whose it is"
             )
         try:
-            async with asyncio.timeout(min(TELL_EVERY_S, left_s)):
-                await appearance(missing[0])
+            async with asyncio.timeout(min(WAIT_LOG_INTERVAL_S, left_s)):
+                await wait_for_file(missing[0])
         except TimeoutError:
             log.info("waits_for", files=[path.name for path in missing], left_s=round(left_s))
 
 
-def _public_key(paths: RunPaths, author: AuthorId) -> bytes:
+def _public_key(paths: DataPaths, author: AuthorId) -> bytes:
     path = paths.public_key(author)
     try:
         key = bytes.fromhex(path.read_text().strip())
@@ -128,8 +128,8 @@ def _public_key(paths: RunPaths, author: AuthorId) -> bytes:
     return key
 
 
-async def found(
-    paths: RunPaths, name: str, size: int, operators: list[AuthorId], *, with_probe: bool
+async def bootstrap_cluster(
+    paths: DataPaths, name: str, size: int, operators: list[AuthorId], *, with_probe: bool
 ) -> Genesis:
     """Wait for all public keys, then write and return the genesis of a new cluster.
 
@@ -137,11 +137,11 @@ async def found(
         Malformed: A key or a file is invalid, or a key did not appear in time.
     """
     manifest, rules = read_manifest(paths.manifest), read_rules(paths.policy)
-    agents = swarm_of(size)
+    agents = agent_roster(size)
     authors = [*(AuthorId(agent) for agent, _ in agents), *operators, ACTUATOR]
     if with_probe:
         authors.append(PROBE)
-    await appearances([paths.public_key(author) for author in authors], wait_s(paths))
+    await wait_for_files([paths.public_key(author) for author in authors], wait_s(paths))
     keys = {author: _public_key(paths, author) for author in authors}
     genesis = Genesis(
         name=name,
@@ -149,7 +149,7 @@ async def found(
         epoch=0,
         n=size,
         f=(size - 1) // 3,
-        agents=tuple(Member(agent, role, keys[AuthorId(agent)]) for agent, role in agents),
+        agents=tuple(AgentMember(agent, role, keys[AuthorId(agent)]) for agent, role in agents),
         operators={operator: keys[operator] for operator in operators},
         actuator=keys[ACTUATOR],
         probe=keys.get(PROBE, b""),
@@ -157,7 +157,7 @@ async def found(
         catalogue=catalogue_digest(),
         manifest=manifest.digest,
     )
-    objection = genesis_file.objection_to(genesis)
+    objection = genesis_file.genesis_rejection_reason(genesis)
     if objection:
         # Every process would reject this genesis. Write nothing, so there is nothing to clean up.
         raise Malformed(f"{paths.public_keys}: {objection}; start the run anew")
@@ -179,26 +179,26 @@ def check_key(genesis: Genesis, author: AuthorId, signer: Signer, key_file: Path
         raise Malformed(f"{key_file}: not the key of {author} that the genesis pins; put it back")
 
 
-def trust_folder() -> Path:
+def trust_directory() -> Path:
     """Return the directory that holds a trusted copy of each genesis created on this machine."""
     return platformdirs.user_state_path("incident-commander") / "trust"
 
 
 def _pin(genesis: Genesis) -> None:
-    folder = trust_folder()
+    folder = trust_directory()
     folder.mkdir(parents=True, exist_ok=True)
     genesis_file.write(genesis, folder / f"{genesis.cluster.hex()}.json")
 
 
-async def constitution(paths: RunPaths) -> tuple[Genesis, Rules, Manifest]:
+async def wait_for_genesis(paths: DataPaths) -> tuple[Genesis, Rules, Manifest]:
     """Wait for the genesis, and return it with the policy rules and the manifest that it pins.
 
     Raises:
         Malformed: A file does not match its digest in the genesis, or the genesis did not appear in time.
     """
-    await appearances([paths.genesis], wait_s(paths))
-    _keep_to_first(paths)
-    checked = check_constitution(paths.genesis, paths.policy, paths.manifest)
+    await wait_for_files([paths.genesis], wait_s(paths))
+    _pin_first_genesis(paths)
+    checked = load_genesis_files(paths.genesis, paths.policy, paths.manifest)
     if paths.apart is not None:
         # Readers of the ledger in that directory need these files next to it.
         for file in (paths.policy, paths.manifest):
@@ -207,13 +207,13 @@ async def constitution(paths: RunPaths) -> tuple[Genesis, Rules, Manifest]:
     return checked
 
 
-def _keep_to_first(paths: RunPaths) -> None:
+def _pin_first_genesis(paths: DataPaths) -> None:
     """Keep a copy of the first genesis seen, if other users or machines can write to the data directory.
 
     Raises:
         Malformed: The genesis has changed since the copy was made.
     """
-    own = paths.apart or (paths.actuator if _is_others(paths.root) else None)
+    own = paths.apart or (paths.actuator if _is_group_writable(paths.root) else None)
     if own is None:
         return
     genesis, kept = genesis_file.read(paths.genesis), own / "genesis.json"
@@ -227,13 +227,13 @@ def _keep_to_first(paths: RunPaths) -> None:
         raise Malformed(f"{paths.genesis}: not the one that {kept} keeps; put the original back")
 
 
-def _is_others(folder: Path) -> bool:
+def _is_group_writable(folder: Path) -> bool:
     """Check whether we own ``folder`` and its group may write to it."""
     found = folder.stat()
     return found.st_uid == os.geteuid() and bool(found.st_mode & stat.S_IWGRP)
 
 
-def check_constitution(
+def load_genesis_files(
     genesis_path: Path, policy_path: Path, manifest_path: Path
 ) -> tuple[Genesis, Rules, Manifest]:
     """Read the genesis, policy and manifest, and check the latter two against the genesis.
@@ -252,7 +252,7 @@ def check_pins(genesis: Genesis, policy_path: Path, manifest_path: Path) -> tupl
         Malformed: A file is missing, invalid or does not match, or a newer release bootstrapped the cluster.
     """
     rules, manifest = read_rules(policy_path), read_manifest(manifest_path)
-    fold = founding_catalogue(genesis.catalogue).fold
+    fold = genesis_catalogue(genesis.catalogue).fold
     for path, found_digest, pinned in (
         (policy_path, rules.digest, genesis.policy),
         (manifest_path, manifest.digest_in(fold), genesis.manifest),

@@ -1,22 +1,22 @@
 """Action catalogues: the allowed actions and the format version of the state machine. No I/O.
 
 A cluster is bootstrapped with one of these catalogues, and its genesis pins the digest. It keeps
-that catalogue until an operator applies another one with ``Upgraded`` (``docs/adr/0004``). A log is
+that catalogue until an operator applies another one with ``CatalogueUpgraded`` (``docs/adr/0004``). A log is
 therefore always replayed under the rules that were in effect when it was written.
 """
 
 import msgspec
 
 from engine.core.codec import Malformed, decode, digest_of, encode
-from engine.core.types import Digest, Risk
+from engine.core.types import Digest, RiskLevel
 
 
-class Rule(msgspec.Struct, frozen=True):
+class ActionRule(msgspec.Struct, frozen=True):
     """The risk and the undo of one kind of action."""
 
     action: str
-    risk: Risk
-    risk_if_stateful: Risk
+    risk: RiskLevel
+    risk_if_stateful: RiskLevel
     undo: str
     """The name of the action that undoes this one, or explicitly ``none``."""
     proposable: bool
@@ -33,7 +33,7 @@ class Catalogue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
     an incident ends when the evidence that opened it clears; adds nodes and service lifecycle
     events. 4: the ledger records when agents observed an incident (``docs/adr/0007``).
     """
-    rules: tuple[Rule, ...]
+    rules: tuple[ActionRule, ...]
     most_actions: int = 4
     """Maximum number of actions in one plan."""
 
@@ -44,49 +44,49 @@ class Catalogue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
             return digest_of("catalogue", encode(self.rules), self.most_actions.to_bytes(2, "big"))
         return digest_of("catalogue", encode(self))
 
-    def rule(self, action: str) -> Rule | None:
+    def rule(self, action: str) -> ActionRule | None:
         """Return the rule for the action with this name, or None if there is none."""
         return next((rule for rule in self.rules if rule.action == action), None)
 
 
-RULES: tuple[Rule, ...] = (
+RULES: tuple[ActionRule, ...] = (
     # At worst a stateless service loses its in-flight requests, which are already failing.
-    Rule("restart-service", Risk.LOW, Risk.HIGH, undo="none", proposable=True),
+    ActionRule("restart-service", RiskLevel.LOW, RiskLevel.HIGH, undo="none", proposable=True),
     # A rollback is reversible, but it changes behaviour for all callers.
-    Rule("roll-back", Risk.MEDIUM, Risk.HIGH, undo="deploy", proposable=True),
-    Rule("deploy", Risk.MEDIUM, Risk.HIGH, undo="none", proposable=False),
+    ActionRule("roll-back", RiskLevel.MEDIUM, RiskLevel.HIGH, undo="deploy", proposable=True),
+    ActionRule("deploy", RiskLevel.MEDIUM, RiskLevel.HIGH, undo="none", proposable=False),
 )
 
-TURNED: tuple[Rule, ...] = (
+PARAMETER_RULES: tuple[ActionRule, ...] = (
     # Restores the last good configuration, so it has the same risk as a rollback.
-    Rule("settings", Risk.MEDIUM, Risk.HIGH, undo="settings", proposable=True),
-    Rule("replicas", Risk.LOW, Risk.HIGH, undo="replicas", proposable=True),
-    Rule("route", Risk.MEDIUM, Risk.HIGH, undo="route", proposable=True),
+    ActionRule("settings", RiskLevel.MEDIUM, RiskLevel.HIGH, undo="settings", proposable=True),
+    ActionRule("replicas", RiskLevel.LOW, RiskLevel.HIGH, undo="replicas", proposable=True),
+    ActionRule("route", RiskLevel.MEDIUM, RiskLevel.HIGH, undo="route", proposable=True),
     # Enlarging a cache loses no data.
-    Rule("cache-mb", Risk.LOW, Risk.MEDIUM, undo="cache-mb", proposable=True),
-    Rule("retries", Risk.LOW, Risk.MEDIUM, undo="retries", proposable=True),
+    ActionRule("cache-mb", RiskLevel.LOW, RiskLevel.MEDIUM, undo="cache-mb", proposable=True),
+    ActionRule("retries", RiskLevel.LOW, RiskLevel.MEDIUM, undo="retries", proposable=True),
     # Load shedding: some customers are rejected for a while so that the others are served.
-    Rule("admitted", Risk.MEDIUM, Risk.HIGH, undo="admitted", proposable=True),
-    Rule("instance", Risk.LOW, Risk.HIGH, undo="instance", proposable=True),
+    ActionRule("admitted", RiskLevel.MEDIUM, RiskLevel.HIGH, undo="admitted", proposable=True),
+    ActionRule("instance", RiskLevel.LOW, RiskLevel.HIGH, undo="instance", proposable=True),
     # One client's open transaction is rolled back, as if its connection had dropped.
-    Rule("end-session", Risk.MEDIUM, Risk.MEDIUM, undo="none", proposable=True),
+    ActionRule("end-session", RiskLevel.MEDIUM, RiskLevel.MEDIUM, undo="none", proposable=True),
     # All cached data is lost, and all of it is requested again at once.
-    Rule("flush-cache", Risk.MEDIUM, Risk.HIGH, undo="none", proposable=True),
+    ActionRule("flush-cache", RiskLevel.MEDIUM, RiskLevel.HIGH, undo="none", proposable=True),
 )
 
 RELEASED = (
     Catalogue(1, RULES),
     Catalogue(2, RULES),
-    Catalogue(2, (*RULES, *TURNED)),
-    Catalogue(3, (*RULES, *TURNED)),
-    Catalogue(4, (*RULES, *TURNED)),
+    Catalogue(2, (*RULES, *PARAMETER_RULES)),
+    Catalogue(3, (*RULES, *PARAMETER_RULES)),
+    Catalogue(4, (*RULES, *PARAMETER_RULES)),
 )
 """All catalogues that were ever released. Never change or remove one: clusters pin them."""
 FIRST, SECOND, NEWEST = RELEASED[0], RELEASED[2], RELEASED[-1]
 MAX_CATALOGUE_BYTES = 16 << 10
 
 
-def founding_catalogue(digest: bytes) -> Catalogue:
+def genesis_catalogue(digest: bytes) -> Catalogue:
     """Return the released catalogue with the digest that a genesis pins.
 
     Raises:
@@ -100,7 +100,7 @@ def founding_catalogue(digest: bytes) -> Catalogue:
     )
 
 
-def ordered_catalogue(data: bytes) -> Catalogue:
+def decode_catalogue(data: bytes) -> Catalogue:
     """Decode and validate a catalogue that an operator submitted.
 
     Raises:
@@ -117,7 +117,7 @@ def ordered_catalogue(data: bytes) -> Catalogue:
     return catalogue
 
 
-def require_known(catalogue: Catalogue) -> None:
+def require_supported_format(catalogue: Catalogue) -> None:
     """Check that this release supports the catalogue's format version.
 
     Raises:

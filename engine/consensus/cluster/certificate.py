@@ -3,20 +3,20 @@
 from engine.consensus.cluster.genesis import Genesis
 from engine.core.codec import NO_DIGEST, digest_of, encode
 from engine.core.signing import Domain, Signer, Verifier
-from engine.core.types import Approved, Certificate, CertificateBody, Digest, Plan
+from engine.core.types import Certificate, CertificateBody, Digest, PlanApproved, RemediationPlan
 
 
-def plan_digest(plan: Plan) -> Digest:
+def plan_digest(plan: RemediationPlan) -> Digest:
     """Return the digest by which approvals and certificates refer to a plan."""
     return digest_of("plan", encode(plan))
 
 
-def undo_digest(plan: Plan) -> Digest:
+def undo_digest(plan: RemediationPlan) -> Digest:
     """Return the digest of the plan's undo. A certificate authorizes both the plan and its undo."""
     return digest_of("undo", encode(plan.undo))
 
 
-def approval_digest(approved: Approved | None) -> Digest:
+def approval_digest(approved: PlanApproved | None) -> Digest:
     """Return the digest of an operator's approval, or zeros if the policy required none."""
     return NO_DIGEST if approved is None else digest_of("approval", encode(approved))
 
@@ -31,7 +31,9 @@ def sign_body(body: CertificateBody, signer: Signer) -> bytes:
     return signer.sign(Domain.CERTIFICATE, encode(body))
 
 
-def objection_to(certificate: Certificate, genesis: Genesis, verifier: Verifier) -> str:
+def certificate_rejection_reason(
+    certificate: Certificate, genesis: Genesis, verifier: Verifier
+) -> str:
     """Return why ``certificate`` is invalid, or an empty string if a quorum of this cluster signed it."""
     body = certificate.body
     if body.cluster != genesis.cluster:

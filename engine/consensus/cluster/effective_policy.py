@@ -11,27 +11,27 @@ from typing import NamedTuple
 import msgspec
 
 from engine.consensus.cluster.action_catalogue import tag_of
-from engine.consensus.cluster.catalogues import Catalogue, founding_catalogue
+from engine.consensus.cluster.catalogues import Catalogue, genesis_catalogue
 from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
-from engine.core.types import AuthorId, Duty, Plan, Policy, Post
+from engine.core.types import AuthorId, EnrolledRole, OperatorRole, Policy, RemediationPlan
 
-_RANK = {duty: place for place, duty in enumerate(Duty)}
+_RANK = {duty: place for place, duty in enumerate(OperatorRole)}
 
 
-class Posted(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+class EnrolledKey(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """The role and public key of a node's executor or of an external monitor."""
 
-    post: Post
+    post: EnrolledRole
     public_key: bytes
 
 
-class Invitation(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class PendingInvitation(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A one-time key whose only use is to register the invitee's own key."""
 
     public_key: bytes
-    duty: Duty
+    duty: OperatorRole
     until_ms: int
 
 
@@ -51,12 +51,12 @@ class Amendments(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     fleet: Manifest | None = None
     joined: tuple[ServiceSpec, ...] = ()
     """The services that f+1 agents have discovered since the last fleet change."""
-    duties: dict[AuthorId, Duty] = {}
+    duties: dict[AuthorId, OperatorRole] = {}
     """The roles of the operators. An operator who is not listed is an admin."""
     speakers: dict[AuthorId, bytes] = {}
     """The keys of the notifier processes, which relay responses on behalf of users."""
-    posts: dict[AuthorId, Posted] = {}
-    invitations: dict[AuthorId, Invitation] = {}
+    posts: dict[AuthorId, EnrolledKey] = {}
+    invitations: dict[AuthorId, PendingInvitation] = {}
     places: dict[AuthorId, str] = {}
     """The node of each agent, executor and external monitor that is not on the engine's own node."""
     join_tokens: dict[AuthorId, JoinToken] = {}
@@ -80,23 +80,23 @@ class Amendments(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
 
     def fleet_in(self, founding: Manifest) -> Manifest:
         """Return the fleet in effect, given the manifest ``founding`` from bootstrap."""
-        return _joined(self.fleet or founding, self.joined)
+        return _with_services(self.fleet or founding, self.joined)
 
 
-class Law(NamedTuple):
+class EffectivePolicy(NamedTuple):
     """The catalogue, rules, fleet and operator roles that are in effect in one epoch."""
 
     catalogue: Catalogue
     rules: Rules
     fleet: Manifest
-    duties: Mapping[AuthorId, Duty] = {}
+    duties: Mapping[AuthorId, OperatorRole] = {}
 
     @property
     def fold(self) -> int:
         """The format version that the state machine uses."""
         return self.catalogue.fold
 
-    def mode(self, plan: Plan) -> Policy:
+    def mode(self, plan: RemediationPlan) -> Policy:
         """Return the mode for ``plan``: the strictest that the policy and its target services allow.
 
         If the fleet grants autonomy service by service, a service's own mode overrides the policy.
@@ -120,13 +120,13 @@ class Law(NamedTuple):
         more = f"; otherwise at {own} service{'s' if own > 1 else ''}" if own else ""
         return f"{self.rules.in_words()}{more}"
 
-    def lets(self, operator: AuthorId, duty: Duty) -> bool:
+    def lets(self, operator: AuthorId, duty: OperatorRole) -> bool:
         """Check whether ``operator`` has the role ``duty`` or a higher one."""
-        return _RANK[self.duties.get(operator, Duty.GOVERN)] >= _RANK[duty]
+        return _RANK[self.duties.get(operator, OperatorRole.GOVERN)] >= _RANK[duty]
 
-    def amended(self, amendments: Amendments) -> "Law":
+    def amended(self, amendments: Amendments) -> "EffectivePolicy":
         """Return this initial policy with ``amendments`` applied."""
-        return Law(
+        return EffectivePolicy(
             amendments.catalogue or self.catalogue,
             amendments.rules or self.rules,
             amendments.fleet_in(self.fleet),
@@ -134,21 +134,21 @@ class Law(NamedTuple):
         )
 
 
-def founding_law(genesis: Genesis, rules: Rules, manifest: Manifest) -> Law:
+def initial_effective_policy(genesis: Genesis, rules: Rules, manifest: Manifest) -> EffectivePolicy:
     """Return the effective policy of the first epoch.
 
     Raises:
         Malformed: The cluster was bootstrapped by a newer release.
     """
-    return Law(founding_catalogue(genesis.catalogue), rules, manifest)
+    return EffectivePolicy(genesis_catalogue(genesis.catalogue), rules, manifest)
 
 
-def _joined(fleet: Manifest, services: tuple[ServiceSpec, ...]) -> Manifest:
+def _with_services(fleet: Manifest, services: tuple[ServiceSpec, ...]) -> Manifest:
     new = tuple(spec for spec in services if fleet.spec(spec.name) is None)
     return msgspec.structs.replace(fleet, service=(*fleet.service, *new)) if new else fleet
 
 
-def newcomer(name: str, kind: str, release: str, shown: str) -> ServiceSpec:
+def discovered_service_spec(name: str, kind: str, release: str, shown: str) -> ServiceSpec:
     """Return the manifest entry for a discovered service. It is only monitored until an operator allows more.
 
     Raises:

@@ -5,13 +5,13 @@ from urllib.parse import urlsplit
 
 from engine.consensus.cluster.fleet_manifest import Manifest
 
-__all__ = ["entrances", "who_answers_users"]
+__all__ = ["entry_services", "user_facing_service"]
 
 _PORTS = {"http": 80, "https": 443}
-_HERE = {"localhost", "127.0.0.1", "::1"}
+_LOCAL_HOSTS = {"localhost", "127.0.0.1", "::1"}
 
 
-def entrances(services: Iterable[str], calls: Iterable[tuple[str, str]]) -> tuple[str, ...]:
+def entry_services(services: Iterable[str], calls: Iterable[tuple[str, str]]) -> tuple[str, ...]:
     """Return the services that no other service calls, those with the most dependencies first.
 
     Calls within a cycle are ignored, because a site may call its own front end to run deferred work.
@@ -20,12 +20,12 @@ def entrances(services: Iterable[str], calls: Iterable[tuple[str, str]]) -> tupl
     for caller, callee in calls:
         if caller in callees and callee in callees:
             callees[caller].add(callee)
-    reached = {it: _reached(it, callees) for it in callees}
+    reached = {it: _reachable_from(it, callees) for it in callees}
     asked = {it for caller, found in reached.items() for it in found if caller not in reached[it]}
     return tuple(sorted(callees.keys() - asked, key=lambda it: (-len(reached[it]), it)))
 
 
-def _reached(first: str, callees: Mapping[str, set[str]]) -> set[str]:
+def _reachable_from(first: str, callees: Mapping[str, set[str]]) -> set[str]:
     """Return ``first`` and all services that it calls, directly or indirectly."""
     found = {first}
     rest = [first]
@@ -36,22 +36,24 @@ def _reached(first: str, callees: Mapping[str, set[str]]) -> set[str]:
     return found
 
 
-def who_answers_users(manifest: Manifest, url: str, health: Mapping[str, str]) -> str:
+def user_facing_service(manifest: Manifest, url: str, health: Mapping[str, str]) -> str:
     """Return the service whose ``health`` URL has the same host and port as the probe's ``url``.
 
     Fall back to a service that is called from outside, and then to one that no other service calls.
     """
-    first = entrances(
+    first = entry_services(
         (it.name for it in manifest.service), ((it.caller, it.callee) for it in manifest.call)
     )
-    there = [it for it, page in health.items() if url and _place(page) == _place(url)]
+    there = [
+        it for it, page in health.items() if url and _host_and_port(page) == _host_and_port(url)
+    ]
     outside = [it.callee for it in manifest.call if manifest.spec(it.caller) is None]
     likely = there or outside or first
     return next((it for it in first if it in likely), likely[0])
 
 
-def _place(url: str) -> tuple[str, int]:
+def _host_and_port(url: str) -> tuple[str, int]:
     """Return the host and port of ``url``. All loopback names map to the same host."""
     parts = urlsplit(url)
     host = parts.hostname or ""
-    return "" if host in _HERE else host, parts.port or _PORTS.get(parts.scheme, 0)
+    return "" if host in _LOCAL_HOSTS else host, parts.port or _PORTS.get(parts.scheme, 0)

@@ -5,69 +5,69 @@ agents have seen joins the fleet automatically. All changes take effect together
 on every replica (``docs/adr/0004``).
 """
 
-from engine.consensus.cluster.catalogues import ordered_catalogue, require_known
+from engine.consensus.cluster.catalogues import decode_catalogue, require_supported_format
 from engine.consensus.cluster.epoch_config import (
-    Amended,
-    Charter,
-    Claim,
+    EpochConfig,
+    KeyClaim,
+    PolicyEpochStart,
     amendments_of,
     claim,
-    difference_in_words,
-    law_of,
+    describe_epoch_changes,
+    effective_policy_of,
     rules_of,
 )
-from engine.consensus.cluster.fleet_edits import ordered_edits
-from engine.consensus.cluster.fleet_manifest import ordered_fleet
+from engine.consensus.cluster.fleet_edits import decode_edits
+from engine.consensus.cluster.fleet_manifest import decode_fleet
 from engine.consensus.cluster.genesis import ACTUATOR, PROBE, Genesis
 from engine.consensus.cluster.join_tokens import NAME_IN_USE, is_node_name
 from engine.consensus.cluster.key_holders import KeyIssuer
 from engine.consensus.cluster.next_epoch import (
-    AGAIN,
-    USED,
+    INVITATION_UNUSABLE,
+    RETRY_HINT,
+    AgentSighting,
     Change,
-    Order,
-    Ordered,
-    Seen,
+    OperatorChange,
+    PendingEpoch,
     fleet_after,
     fleet_after_join,
-    newcomer_in,
+    sighted_service_spec,
 )
-from engine.consensus.cluster.policy import ordered_rules
+from engine.consensus.cluster.policy import decode_rules
 from engine.core.codec import Malformed, encode
 from engine.core.signing import Domain
 from engine.core.types import (
     MAX_TEXT,
-    Accepted,
     AgentId,
-    Appointed,
-    Arranged,
+    AgentKeyReplaced,
     AuthorId,
-    Configured,
-    Dismissed,
-    Duty,
-    Edited,
-    Enrolled,
-    Expired,
-    Invited,
+    CatalogueUpgraded,
+    FleetEdited,
+    FleetReplaced,
+    InvitationAccepted,
+    InvitationExpired,
     JoinTokenCreated,
-    Moved,
+    KeyRevoked,
+    MemberEnrolled,
+    MemberMoved,
     NodeJoined,
-    Replaced,
-    Sighted,
-    Upgraded,
+    OperatorInvited,
+    OperatorRole,
+    PolicyChanged,
+    RoleGranted,
+    ServiceDiscovered,
 )
 
 __all__ = [
-    "Amended",
+    "AgentSighting",
     "Change",
-    "Changes",
-    "Charter",
-    "Claim",
-    "Order",
-    "Seen",
+    "EpochChanges",
+    "EpochConfig",
+    "KeyClaim",
+    "OperatorChange",
+    "PolicyEpochStart",
     "claim",
-    "difference_in_words",
-    "law_of",
+    "describe_epoch_changes",
+    "effective_policy_of",
     "rules_of",
 ]
 
@@ -81,10 +81,10 @@ MAX_INVITATIONS = 16
 MAX_JOIN_TOKENS = 16
 MAX_JOINS = 16
 """Maximum token joins per epoch. Separate from ``MAX_CHANGES``, so joins cannot delay a revocation."""
-TAKEN = "this name is somebody's, or none"
+NAME_UNAVAILABLE = "this name is somebody's, or none"
 
 
-class Changes(Ordered):
+class EpochChanges(PendingEpoch):
     """The configuration changes accepted in one epoch, and the entry at which that epoch ends.
 
     Every process that follows the log applies the same rule, so all end the epoch at the same entry.
@@ -95,17 +95,21 @@ class Changes(Ordered):
         objection = self.objection(number, author, epoch, change)
         if objection:
             return objection
-        if isinstance(change, Sighted | Expired):
-            self.ordered.append(Seen(author, change))
+        if isinstance(change, ServiceDiscovered | InvitationExpired):
+            self.ordered.append(AgentSighting(author, change))
             agreed = {*self.expired, *(spec.name for spec in self.joining)}
-            if (change.name if isinstance(change, Expired) else change.service) not in agreed:
+            if (
+                change.name if isinstance(change, InvitationExpired) else change.service
+            ) not in agreed:
                 return ""
         else:
             self.ordered.append(change)
         self.first = self.first or number
-        if isinstance(change, Replaced | Accepted):
+        if isinstance(change, AgentKeyReplaced | InvitationAccepted):
             self.used.add(change.public_key)
-        elif isinstance(change, Appointed | Enrolled | Invited | JoinTokenCreated | NodeJoined):
+        elif isinstance(
+            change, RoleGranted | MemberEnrolled | OperatorInvited | JoinTokenCreated | NodeJoined
+        ):
             self.used.add(change.public_key)
             if self.catalogue.fold >= KeyIssuer.SINCE:
                 self.ordered.append(KeyIssuer(change.name, author))
@@ -119,18 +123,21 @@ class Changes(Ordered):
             return "its author has no authority for it"
         if epoch != self.constitution.epoch:
             return "of another cluster or epoch"
-        if self.catalogue.fold < change.SINCE and not isinstance(change, Upgraded):
+        if self.catalogue.fold < change.SINCE and not isinstance(change, CatalogueUpgraded):
             return self._too_new
         objection = self._objection_to(author, change)
         if objection:
             return objection
         boundary = self.boundary
         if boundary is not None and number > boundary - 2 * self.period:
-            return f"an epoch is about to begin; {AGAIN} in that one"
+            return f"an epoch is about to begin; {RETRY_HINT} in that one"
         joins = sum(isinstance(it, NodeJoined) for it in self.orders)
         if isinstance(change, NodeJoined):
             return f"{MAX_JOINS} nodes wait for the next epoch" if joins >= MAX_JOINS else ""
-        if not isinstance(change, Sighted | Expired) and len(self.orders) - joins >= MAX_CHANGES:
+        if (
+            not isinstance(change, ServiceDiscovered | InvitationExpired)
+            and len(self.orders) - joins >= MAX_CHANGES
+        ):
             return f"{MAX_CHANGES} changes wait for the next epoch"
         return ""
 
@@ -140,18 +147,21 @@ class Changes(Ordered):
 
     def _may_order(self, author: AuthorId, change: Change) -> bool:
         now = self.constitution
-        if isinstance(change, Sighted | Expired):
+        if isinstance(change, ServiceDiscovered | InvitationExpired):
             return author in now.agent_keys()
-        if isinstance(change, Accepted):
+        if isinstance(change, InvitationAccepted):
             return author == change.name and author in amendments_of(now).invitations
         if isinstance(change, NodeJoined):
             return author == change.token and author in amendments_of(now).join_tokens
         if self.catalogue.fold >= KeyIssuer.SINCE and any(
-            isinstance(it, Dismissed) and it.name == author for it in self.ordered
+            isinstance(it, KeyRevoked) and it.name == author for it in self.ordered
         ):
             return False  # The key is valid until the epoch ends, but must not issue another one.
         duties = amendments_of(now).duties
-        return author in now.operators and duties.get(author, Duty.GOVERN) is Duty.GOVERN
+        return (
+            author in now.operators
+            and duties.get(author, OperatorRole.GOVERN) is OperatorRole.GOVERN
+        )
 
     def _objection_to(self, author: AuthorId, change: Change) -> str:  # noqa: C901 -- one line an order
         command = getattr(change, "command", "")
@@ -159,38 +169,38 @@ class Changes(Ordered):
             return f"a text has {len(command)} characters; {MAX_TEXT} are allowed"
         try:
             match change:
-                case Replaced():
+                case AgentKeyReplaced():
                     return self._objection_to_key(change)
-                case Configured():
+                case PolicyChanged():
                     return self._objection_to_rules(change)
-                case Arranged():
+                case FleetReplaced():
                     return self._objection_to_fleet(change)
-                case Upgraded():
+                case CatalogueUpgraded():
                     return self._objection_to_catalogue(change)
-                case Appointed():
+                case RoleGranted():
                     return self._objection_to_appointment(change)
-                case Dismissed():
+                case KeyRevoked():
                     return self._objection_to_dismissal(author, change)
-                case Sighted():
+                case ServiceDiscovered():
                     return self._objection_to_sighting(author, change)
-                case Edited():
+                case FleetEdited():
                     return self._objection_to_edits(change)
-                case Enrolled() | Invited():
+                case MemberEnrolled() | OperatorInvited():
                     return self._objection_to_newcomer(change)
                 case JoinTokenCreated():
                     return self._objection_to_join_token(change)
                 case NodeJoined():
                     return self._objection_to_join(change)
-                case Accepted():
+                case InvitationAccepted():
                     return self._objection_to_guest(change)
-                case Moved():
+                case MemberMoved():
                     return self._objection_to_move(change)
-                case Expired():
+                case InvitationExpired():
                     return self._objection_to_expiry(author, change)
         except Malformed as error:
             return str(error)
 
-    def _objection_to_key(self, change: Replaced) -> str:
+    def _objection_to_key(self, change: AgentKeyReplaced) -> str:
         if change.agent not in self.constitution.agent_keys():
             return "no such agent"
         return self._objection_to_holder(change.agent, change.public_key, change.claim)
@@ -199,14 +209,14 @@ class Changes(Ordered):
         now = self.constitution
         if len(public_key) != 32 or public_key in self.used:
             return "not a new Ed25519 key"
-        body = encode(Claim(now.cluster, now.epoch, AgentId(name), public_key))
+        body = encode(KeyClaim(now.cluster, now.epoch, AgentId(name), public_key))
         if not self.verifier.verify(public_key, Domain.CLAIM, body, claimed):
             return "nobody proves to hold this key"
         return ""
 
-    def _objection_to_rules(self, change: Configured) -> str:
+    def _objection_to_rules(self, change: PolicyChanged) -> str:
         try:
-            wanted = ordered_rules(change.rules)
+            wanted = decode_rules(change.rules)
         except Malformed as error:
             return f"no policy: {error}"
         # Compare with the pending policy, so that a change can be reverted before it takes effect.
@@ -215,46 +225,46 @@ class Changes(Ordered):
             return "this policy is in force, or ordered, already"
         return ""
 
-    def _objection_to_fleet(self, change: Arranged) -> str:
-        fleet = ordered_fleet(change.fleet)
+    def _objection_to_fleet(self, change: FleetReplaced) -> str:
+        fleet = decode_fleet(change.fleet)
         if fleet.format > self.catalogue.fold:
             return self._too_new
         return "this fleet is in force, or ordered, already" if fleet == self.due.fleet else ""
 
-    def _objection_to_catalogue(self, change: Upgraded) -> str:
-        wanted = ordered_catalogue(change.catalogue)
-        require_known(wanted)
+    def _objection_to_catalogue(self, change: CatalogueUpgraded) -> str:
+        wanted = decode_catalogue(change.catalogue)
+        require_supported_format(wanted)
         if wanted.fold < self.catalogue.fold:
             return f"format {self.catalogue.fold} is in force; there is no way back from it"
         due = self.due.catalogue or self.catalogue
         return "this is in force, or ordered, already" if wanted == due else ""
 
-    def _objection_to_appointment(self, change: Appointed) -> str:
+    def _objection_to_appointment(self, change: RoleGranted) -> str:
         now, name = self.constitution, change.name
         if not name or len(name) > MAX_TEXT or name in {ACTUATOR, PROBE, *now.agent_keys()}:
-            return TAKEN
+            return NAME_UNAVAILABLE
         speakers = amendments_of(now).speakers
         if name in (speakers if change.duty is not None else now.operators):
-            return TAKEN
+            return NAME_UNAVAILABLE
         if name in {*self.due.posts, *self.due.expiring}:
-            return TAKEN
+            return NAME_UNAVAILABLE
         if len(now.operators) + len(speakers) >= MAX_OPERATORS:
             return f"{MAX_OPERATORS} may sign already; dismiss one first"
         return self._objection_to_holder(name, change.public_key, change.claim)
 
-    def _objection_to_dismissal(self, author: AuthorId, change: Dismissed) -> str:
+    def _objection_to_dismissal(self, author: AuthorId, change: KeyRevoked) -> str:
         if change.name == author:
             return "nobody dismisses himself: somebody must be left who may"
         if change.name not in {*self.operators, *self.due.keys}:
             return "no such operator"
         return ""
 
-    def _objection_to_sighting(self, author: AuthorId, change: Sighted) -> str:
-        newcomer_in(change)
-        seen = [it for it in self.ordered if isinstance(it, Seen) and it.agent == author]
+    def _objection_to_sighting(self, author: AuthorId, change: ServiceDiscovered) -> str:
+        sighted_service_spec(change)
+        seen = [it for it in self.ordered if isinstance(it, AgentSighting) and it.agent == author]
         if len(seen) >= MAX_SIGHTINGS:
             return f"{MAX_SIGHTINGS} services of this agent wait for the next epoch"
-        if Seen(author, change) in seen:
+        if AgentSighting(author, change) in seen:
             return "this agent has said so"
         known = amendments_of(self.constitution)
         fleet = known.fleet.service if known.fleet is not None else ()
@@ -264,40 +274,40 @@ class Changes(Ordered):
 
     # --- format 3 and later -----------------------------------------------------------------------
 
-    def _objection_to_edits(self, change: Edited) -> str:
+    def _objection_to_edits(self, change: FleetEdited) -> str:
         # Services discovered in this epoch are added after all operator changes, so cannot be
         # edited yet.
         due = self.ordered_so_far
         if due.fleet is None:
-            self._require_founding(ordered_edits(change.edits).fleet)
+            self._require_founding(decode_edits(change.edits).fleet)
         fleet_after(change, due)
         return ""
 
     def _require_founding(self, fleet: bytes) -> None:
-        founding = ordered_fleet(fleet)
+        founding = decode_fleet(fleet)
         if self.constitution.manifest not in (founding.digest, founding.digest_in(1)):
             raise Malformed("not the fleet that this cluster was founded with")
 
-    def _objection_to_newcomer(self, change: Enrolled | Invited) -> str:
+    def _objection_to_newcomer(self, change: MemberEnrolled | OperatorInvited) -> str:
         due, name = self.due, change.name
         taken = {ACTUATOR, PROBE, *self.constitution.agent_keys(), *self.operators, *due.keys}
         if not name or len(name) > MAX_TEXT or name in taken:
-            return TAKEN
-        most = MAX_POSTS if isinstance(change, Enrolled) else MAX_INVITATIONS
-        if len(due.posts if isinstance(change, Enrolled) else due.invitations) >= most:
+            return NAME_UNAVAILABLE
+        most = MAX_POSTS if isinstance(change, MemberEnrolled) else MAX_INVITATIONS
+        if len(due.posts if isinstance(change, MemberEnrolled) else due.invitations) >= most:
             return f"there are {most} already; dismiss one first"
-        if isinstance(change, Enrolled) and len(change.place) > MAX_TEXT:
+        if isinstance(change, MemberEnrolled) and len(change.place) > MAX_TEXT:
             return f"the name of a place has up to {MAX_TEXT} characters"
         return self._objection_to_holder(name, change.public_key, change.claim)
 
-    def _objection_to_guest(self, change: Accepted) -> str:
+    def _objection_to_guest(self, change: InvitationAccepted) -> str:
         if change.name not in self.due.invitations:
-            return f"{USED}; ask for another one"
+            return f"{INVITATION_UNUSABLE}; ask for another one"
         if len(self.operators) + len(self.due.speakers) >= MAX_OPERATORS:
             return f"{MAX_OPERATORS} may sign already; dismiss one first"
         return self._objection_to_holder(change.name, change.public_key, change.claim)
 
-    def _objection_to_move(self, change: Moved) -> str:
+    def _objection_to_move(self, change: MemberMoved) -> str:
         due = self.due
         if change.name not in {*self.constitution.agent_keys(), *due.posts}:
             return "no such agent, hands or watcher"
@@ -306,10 +316,10 @@ class Changes(Ordered):
         stands = due.places.get(change.name, "")
         return "it stands there already" if stands == change.place else ""
 
-    def _objection_to_expiry(self, author: AuthorId, change: Expired) -> str:
+    def _objection_to_expiry(self, author: AuthorId, change: InvitationExpired) -> str:
         if change.name not in amendments_of(self.constitution).expiring:
             return "nobody is invited under this name"
-        return "this agent has said so" if Seen(author, change) in self.ordered else ""
+        return "this agent has said so" if AgentSighting(author, change) in self.ordered else ""
 
     # --- format 4 and later -----------------------------------------------------------------------
 
@@ -342,6 +352,6 @@ class Changes(Ordered):
         fleet_after_join(change, self.ordered_so_far)
         return self._objection_to_holder(change.name, change.public_key, change.claim)
 
-    def following(self, charter: Genesis) -> "Changes":
+    def following(self, charter: Genesis) -> "EpochChanges":
         """Return an empty set of changes for the next epoch. Keys that were used before stay unusable."""
-        return Changes(charter, self.verifier, self.period, self.used)
+        return EpochChanges(charter, self.verifier, self.period, self.used)

@@ -14,41 +14,41 @@ from typing import NamedTuple
 
 import msgspec
 
-from engine.consensus.cluster.catalogues import Catalogue, founding_catalogue
-from engine.consensus.cluster.effective_policy import Amendments, Law
+from engine.consensus.cluster.catalogues import Catalogue, genesis_catalogue
+from engine.consensus.cluster.effective_policy import Amendments, EffectivePolicy
 from engine.consensus.cluster.genesis import Genesis
-from engine.consensus.cluster.policy import Rules, changes_in_words
+from engine.consensus.cluster.policy import Rules, describe_policy_changes
 from engine.consensus.cluster.quorum import SHORT_PERIOD, checkpoint_period_of
 from engine.core.codec import digest_of, encode
 from engine.core.signing import Domain, Signer
 from engine.core.types import AgentId, AuthorId, Digest
 
 
-class Amended(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class PolicyEpochStart(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The previous chain digest and the rules of an epoch whose policy differs from the genesis.
 
-    Only clusters of format 1 use it. Later formats use ``Enacted``.
+    Only clusters of format 1 use it. Later formats use ``AmendedEpochStart``.
     """
 
     chain: Digest
     rules: Rules
 
 
-class Enacted(NamedTuple):
+class AmendedEpochStart(NamedTuple):
     """The previous chain digest and all changes since bootstrap, for an epoch that has any."""
 
     chain: Digest
     amendments: Amendments
 
 
-class Charter(Genesis, frozen=True, forbid_unknown_fields=True):
+class EpochConfig(Genesis, frozen=True, forbid_unknown_fields=True):
     """The configuration of an epoch after the first. Its keys are valid from entry ``after`` + 1."""
 
     founded: Digest
     """The cluster ID, which is always the digest of the genesis."""
     after: int
     """The number of the previous epoch's last entry."""
-    begins: Digest | Amended | Enacted = msgspec.field(name="chain")
+    begins: Digest | PolicyEpochStart | AmendedEpochStart = msgspec.field(name="chain")
     """The previous epoch's final chain digest, together with any changes since bootstrap.
 
     A separate field for the changes would alter the digest of every configuration that has none.
@@ -71,9 +71,9 @@ class Charter(Genesis, frozen=True, forbid_unknown_fields=True):
     def amendments(self) -> Amendments:
         """All changes since bootstrap, so that no earlier configuration is needed."""
         match self.begins:
-            case Enacted():
+            case AmendedEpochStart():
                 return self.begins.amendments
-            case Amended():
+            case PolicyEpochStart():
                 return Amendments(rules=self.begins.rules)
             case _:
                 return NO_AMENDMENTS
@@ -103,10 +103,10 @@ NO_AMENDMENTS = Amendments()
 
 def amendments_of(constitution: Genesis) -> Amendments:
     """Return the changes since bootstrap that are in effect in ``constitution``."""
-    return constitution.amendments if isinstance(constitution, Charter) else NO_AMENDMENTS
+    return constitution.amendments if isinstance(constitution, EpochConfig) else NO_AMENDMENTS
 
 
-def are_enough(voices: Iterable[AuthorId], constitution: Genesis) -> bool:
+def has_weak_quorum(voices: Iterable[AuthorId], constitution: Genesis) -> bool:
     """Check whether ``voices`` has f+1 independent authors, so that at least one is honest.
 
     Authors on the same node count as one, because an attacker who controls the node controls them all.
@@ -116,7 +116,7 @@ def are_enough(voices: Iterable[AuthorId], constitution: Genesis) -> bool:
     return len(apart) > constitution.f
 
 
-def law_of(constitution: Genesis, founding: Law) -> Law:
+def effective_policy_of(constitution: Genesis, founding: EffectivePolicy) -> EffectivePolicy:
     """Return the effective policy of an epoch, given the policy ``founding`` from bootstrap."""
     return founding.amended(amendments_of(constitution))
 
@@ -127,13 +127,13 @@ def catalogue_of(constitution: Genesis) -> Catalogue:
     Raises:
         Malformed: The cluster was bootstrapped by a newer release.
     """
-    return amendments_of(constitution).catalogue or founding_catalogue(constitution.catalogue)
+    return amendments_of(constitution).catalogue or genesis_catalogue(constitution.catalogue)
 
 
-def period_of(founding: Genesis) -> int:
+def cluster_checkpoint_period(founding: Genesis) -> int:
     """Return the number of entries between checkpoints. It is fixed for the life of the cluster."""
     most = checkpoint_period_of(founding.n, founding.f)
-    return most if founding_catalogue(founding.catalogue).fold == 1 else min(most, SHORT_PERIOD)
+    return most if genesis_catalogue(founding.catalogue).fold == 1 else min(most, SHORT_PERIOD)
 
 
 def rules_of(constitution: Genesis, founding: Rules) -> Rules:
@@ -141,19 +141,19 @@ def rules_of(constitution: Genesis, founding: Rules) -> Rules:
     return amendments_of(constitution).rules or founding
 
 
-def difference_in_words(charter: Genesis, before: Genesis, founding: Rules) -> str:
+def describe_epoch_changes(charter: Genesis, before: Genesis, founding: Rules) -> str:
     """Describe how ``charter`` differs from the previous epoch's configuration ``before``."""
     old, keys = before.agent_keys(), charter.agent_keys()
     replaced = sorted(agent for agent, key in keys.items() if old[agent] != key)
     words = [f"another key for {', '.join(replaced)}"] if replaced else []
-    rules = changes_in_words(rules_of(before, founding), rules_of(charter, founding))
+    rules = describe_policy_changes(rules_of(before, founding), rules_of(charter, founding))
     words += [f"policy {', '.join(rules)}"] if rules else []
-    words += _law_in_words(amendments_of(before), amendments_of(charter))
-    words += _people_in_words(before, charter)
+    words += _describe_amendments(amendments_of(before), amendments_of(charter))
+    words += _describe_signer_changes(before, charter)
     return "; ".join(words) or "what was ordered was taken back"
 
 
-def _law_in_words(old: Amendments, new: Amendments) -> Sequence[str]:
+def _describe_amendments(old: Amendments, new: Amendments) -> Sequence[str]:
     words = []
     if new.fleet != old.fleet and new.fleet is not None:
         words.append(f"a fleet of {len(new.fleet.service)} services")
@@ -165,7 +165,7 @@ def _law_in_words(old: Amendments, new: Amendments) -> Sequence[str]:
     return words
 
 
-def _people_in_words(before: Genesis, charter: Genesis) -> Sequence[str]:
+def _describe_signer_changes(before: Genesis, charter: Genesis) -> Sequence[str]:
     old, new = before.author_keys(), charter.author_keys()
     agents = {str(agent) for agent in charter.agent_keys()}
     given = sorted(name for name, key in new.items() if old.get(name) != key and name not in agents)
@@ -174,7 +174,7 @@ def _people_in_words(before: Genesis, charter: Genesis) -> Sequence[str]:
     return [*words, f"{', '.join(gone)} may sign no more"] if gone else words
 
 
-class Claim(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+class KeyClaim(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """The message that a new process signs to prove that it holds a key, for one name and epoch."""
 
     cluster: Digest
@@ -185,10 +185,10 @@ class Claim(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=
 
 def claim(agent: AgentId, constitution: Genesis, signer: Signer) -> bytes:
     """Return the signature with which ``signer`` asks to take over ``agent`` in the next epoch."""
-    return claimed_from_afar(AuthorId(agent), constitution.cluster, constitution.epoch, signer)
+    return sign_key_claim(AuthorId(agent), constitution.cluster, constitution.epoch, signer)
 
 
-def claimed_from_afar(name: AuthorId, cluster: Digest, epoch: int, signer: Signer) -> bytes:
+def sign_key_claim(name: AuthorId, cluster: Digest, epoch: int, signer: Signer) -> bytes:
     """Sign a key claim from the cluster ID and epoch number alone, without the epoch configuration."""
-    claimed = Claim(cluster, epoch, AgentId(name), signer.public_key)
+    claimed = KeyClaim(cluster, epoch, AgentId(name), signer.public_key)
     return signer.sign(Domain.CLAIM, encode(claimed))

@@ -11,11 +11,11 @@ import msgspec
 
 from engine.core.lifecycle import MAX_DEPLOYMENT_MS
 
-MAX_COMPLAINTS = 4
+MAX_FINDINGS = 4
 """Maximum number of findings per service. The most significant come first."""
 
 
-class ComplaintKind(StrEnum):
+class OrchestratorFindingKind(StrEnum):
     """The kinds of problem that an object can have.
 
     ``HAS_PORT``, ``HAS_PLACE``, ``FULL``, ``HIDES``, ``FORGETS`` and ``CHANGED_BESIDE`` are no
@@ -112,7 +112,7 @@ class ComplaintKind(StrEnum):
     """One replica has crashed while others run."""
 
 
-class Meaning(msgspec.Struct, frozen=True):
+class FindingExplanation(msgspec.Struct, frozen=True):
     """The description, suggested fix and properties of one kind of finding."""
 
     says: str
@@ -138,207 +138,207 @@ class Meaning(msgspec.Struct, frozen=True):
 
 
 _SHOW_HEALTH = "docker inspect --format '{{{{json .State.Health}}}}' {name}"
-MEANINGS: Mapping[ComplaintKind, Meaning] = {
-    ComplaintKind.MISSING: Meaning(
+FINDING_EXPLANATIONS: Mapping[OrchestratorFindingKind, FindingExplanation] = {
+    OrchestratorFindingKind.MISSING: FindingExplanation(
         "does not exist, or lacks a key",
         "create what is missing, or correct its name",
         command="kubectl describe {kind}",
     ),
-    ComplaintKind.NO_VOLUME: Meaning(
+    OrchestratorFindingKind.NO_VOLUME: FindingExplanation(
         "gives no volume",
         "see the claim's events, and which node holds its volume",
         may_pass=True,
     ),
-    ComplaintKind.HOLDS: Meaning(
+    OrchestratorFindingKind.HOLDS: FindingExplanation(
         "keeps the volume that its new pods wait for",
         "let it end its old pods first, by the strategy Recreate",
     ),
-    ComplaintKind.HAS_PORT: Meaning(
+    OrchestratorFindingKind.HAS_PORT: FindingExplanation(
         "has the port of their nodes that its pods ask for",
         "let one of the two use another port, or none of the node",
     ),
-    ComplaintKind.HAS_PLACE: Meaning(
+    OrchestratorFindingKind.HAS_PLACE: FindingExplanation(
         "has the place that its pods look for",
         "see whether both are needed, and what each asks for",
         release_may_bring=False,
     ),
-    ComplaintKind.NO_ROOM: Meaning(
+    OrchestratorFindingKind.NO_ROOM: FindingExplanation(
         "have no room for its pods",
         "add a node, or let its pods ask for less",
         release_may_bring=False,
         may_pass=True,
     ),
-    ComplaintKind.FULL: Meaning(
+    OrchestratorFindingKind.FULL: FindingExplanation(
         "has no room for its pods",
         "add a node, or let its pods ask for less",
         release_may_bring=False,
         may_pass=True,
     ),
-    ComplaintKind.TOO_LARGE: Meaning(
+    OrchestratorFindingKind.TOO_LARGE: FindingExplanation(
         "asks for more than a node can give",
         "let its pods ask for less, or add a larger node",
         command="kubectl describe nodes",
     ),
-    ComplaintKind.NO_NODE_FITS: Meaning(
+    OrchestratorFindingKind.NO_NODE_FITS: FindingExplanation(
         "asks for a node that there is not",
         "compare its node selector with the nodes' labels",
         command="kubectl get nodes --show-labels",
     ),
-    ComplaintKind.QUOTA: Meaning(
+    OrchestratorFindingKind.QUOTA: FindingExplanation(
         "is used up", "raise the quota, or free a part of it", release_may_bring=False
     ),
-    ComplaintKind.REFUSED: Meaning(
+    OrchestratorFindingKind.REFUSED: FindingExplanation(
         "may not make its pods",
         "see the events of its newest ReplicaSet",
         command="kubectl get events --sort-by=.lastTimestamp",
     ),
-    ComplaintKind.NO_ANSWER: Meaning(
+    OrchestratorFindingKind.NO_ANSWER: FindingExplanation(
         "does not answer the cluster, which makes no pods without it",
         "mend the pods behind that Service, or take its webhook away",
         release_may_bring=False,
     ),
-    ComplaintKind.NOT_ALLOWED: Meaning(
+    OrchestratorFindingKind.NOT_ALLOWED: FindingExplanation(
         "does not allow what its pods ask for", "let its pods ask for less, or allow them more"
     ),
-    ComplaintKind.NO_RIGHT: Meaning(
+    OrchestratorFindingKind.NO_RIGHT: FindingExplanation(
         "lacks a right", "bind it to a role that has it", release_may_bring=False
     ),
-    ComplaintKind.NODE: Meaning(
+    OrchestratorFindingKind.NODE: FindingExplanation(
         "fails, or throws pods out",
         "mend the node, or drain it",
         release_may_bring=False,
         may_pass=True,
     ),
-    ComplaintKind.TAINTED: Meaning(
+    OrchestratorFindingKind.TAINTED: FindingExplanation(
         "has a taint that its pods do not tolerate",
         "let them tolerate it, or take it away",
     ),
-    ComplaintKind.CORDONED: Meaning(
+    OrchestratorFindingKind.CORDONED: FindingExplanation(
         "is cordoned, and takes no new pods",
         "let it take pods again, once the work on it is done",
         release_may_bring=False,
         may_pass=True,
         command="kubectl uncordon {name}",
     ),
-    ComplaintKind.NO_NETWORK: Meaning(
+    OrchestratorFindingKind.NO_NETWORK: FindingExplanation(
         "cannot connect its pods", "see the network plugin on that node", release_may_bring=False
     ),
-    ComplaintKind.FINDS_NO_POD: Meaning(
+    OrchestratorFindingKind.FINDS_NO_POD: FindingExplanation(
         "looks for labels or ports that no pod has",
         "give the Service the pods' labels and ports",
         command="kubectl get pods --show-labels",
     ),
-    ComplaintKind.NO_IMAGE: Meaning(
+    OrchestratorFindingKind.NO_IMAGE: FindingExplanation(
         "has an image that cannot be pulled",
         "correct the image's name or the registry's login, or take the release back",
         command="kubectl rollout undo {thing}",
     ),
-    ComplaintKind.CANNOT_START: Meaning(
+    OrchestratorFindingKind.CANNOT_START: FindingExplanation(
         "has a program that cannot be started",
         "correct the command, the image or the settings",
         command="kubectl get events --sort-by=.lastTimestamp",
     ),
-    ComplaintKind.OUT_OF_MEMORY: Meaning(
+    OrchestratorFindingKind.OUT_OF_MEMORY: FindingExplanation(
         "uses more memory than it may",
         "allow it more memory, or find what keeps it",
         restart_may_mend=True,
     ),
-    ComplaintKind.OUT_OF_STORAGE: Meaning(
+    OrchestratorFindingKind.OUT_OF_STORAGE: FindingExplanation(
         "uses more storage than it may",
         "allow it more storage, or find what fills it",
         restart_may_mend=True,
     ),
-    ComplaintKind.AILS_BESIDE: Meaning(
+    OrchestratorFindingKind.AILS_BESIDE: FindingExplanation(
         "is missing or complains, though the pods work",
         "see its events",
         keeps_from_work=False,
     ),
-    ComplaintKind.LEADS_ASTRAY: Meaning(
+    OrchestratorFindingKind.LEADS_ASTRAY: FindingExplanation(
         "leads to nothing, or to a wrong port",
         "compare the names and ports in it with what there is",
         keeps_from_work=False,
     ),
-    ComplaintKind.SHUTS_OUT: Meaning(
+    OrchestratorFindingKind.SHUTS_OUT: FindingExplanation(
         "lets nobody call its pods",
         "allow those who have to",
         keeps_from_work=False,
     ),
-    ComplaintKind.NEEDED: Meaning(
+    OrchestratorFindingKind.NEEDED: FindingExplanation(
         "is called by its pods and does not work",
         "mend that first",
         release_may_bring=False,
         may_pass=True,
         is_symptom=True,
     ),
-    ComplaintKind.CHANGED: Meaning(
+    OrchestratorFindingKind.CHANGED: FindingExplanation(
         "was changed just before its pods began to fail",
         "compare it with what it was before",
         release_may_bring=False,
     ),
-    ComplaintKind.OUTDATED: Meaning(
+    OrchestratorFindingKind.OUTDATED: FindingExplanation(
         "is older than what uses it, or has expired",
         "renew it, or make it anew together with what uses it",
         release_may_bring=False,
     ),
-    ComplaintKind.UNREADABLE: Meaning(
+    OrchestratorFindingKind.UNREADABLE: FindingExplanation(
         "holds what its program cannot use",
         "see the program's log for the line that it does not accept, and what the settings lack",
         release_may_bring=False,
     ),
-    ComplaintKind.LEAVES_OUT: Meaning(
+    OrchestratorFindingKind.LEAVES_OUT: FindingExplanation(
         "has no working pod on a node that needs one",
         "let it tolerate that node's taints",
         release_may_bring=False,
     ),
-    ComplaintKind.SWITCHED_OFF: Meaning(
+    OrchestratorFindingKind.SWITCHED_OFF: FindingExplanation(
         "shall have no pods, though others call it",
         "scale it up, or take it out of their settings",
         release_may_bring=False,
         keeps_from_work=False,
         command="kubectl scale {thing} --replicas=1",
     ),
-    ComplaintKind.CALLS_NOBODY: Meaning(
+    OrchestratorFindingKind.CALLS_NOBODY: FindingExplanation(
         "calls a Service or a port that there is not",
         "correct the address in its settings",
         keeps_from_work=False,
         command="kubectl get services",
     ),
-    ComplaintKind.CUTS_OFF: Meaning(
+    OrchestratorFindingKind.CUTS_OFF: FindingExplanation(
         "keeps its pods from what they call",
         "allow what they call, and port 53 for names",
         release_may_bring=False,
     ),
-    ComplaintKind.HIDES: Meaning(
+    OrchestratorFindingKind.HIDES: FindingExplanation(
         "lets no node ask its pods whether they are well",
         "allow the nodes' addresses, at the ports of the probes",
         release_may_bring=False,
     ),
-    ComplaintKind.FORGETS: Meaning(
+    OrchestratorFindingKind.FORGETS: FindingExplanation(
         "has lost its data with its last pod",
         "make its tables anew, and give it a claim for its data",
         release_may_bring=False,
     ),
-    ComplaintKind.CHANGED_BESIDE: Meaning(
+    OrchestratorFindingKind.CHANGED_BESIDE: FindingExplanation(
         "was changed of late, though the pods work",
         "compare it with what it was before",
         is_symptom=True,
         keeps_from_work=False,
     ),
-    ComplaintKind.ENDS: Meaning(
+    OrchestratorFindingKind.ENDS: FindingExplanation(
         "ends by itself",
         "see the log of the run that ended",
         restart_may_mend=True,
         is_symptom=True,
         command="kubectl logs {thing} --previous",
     ),
-    ComplaintKind.FAILS_PROBE: Meaning(
+    OrchestratorFindingKind.FAILS_PROBE: FindingExplanation(
         "fails its probe",
         "see what the probe asks, and how long it waits",
         restart_may_mend=True,
         may_pass=True,
         is_symptom=True,
     ),
-    ComplaintKind.NOT_STARTED: Meaning(
+    OrchestratorFindingKind.NOT_STARTED: FindingExplanation(
         "has not started, and nothing says why",
         "see whether what makes and connects pods works",
         restart_may_mend=True,
@@ -346,20 +346,20 @@ MEANINGS: Mapping[ComplaintKind, Meaning] = {
         is_symptom=True,
         command="kubectl get events --sort-by=.lastTimestamp",
     ),
-    ComplaintKind.NOT_CARRIED_OUT: Meaning(
+    OrchestratorFindingKind.NOT_CARRIED_OUT: FindingExplanation(
         "of the cluster do not work: nothing that is ordered gets carried out",
         "look at kube-controller-manager",
         release_may_bring=False,
         command="kubectl describe lease kube-controller-manager --namespace=kube-system",
     ),
-    ComplaintKind.HELD_BACK: Meaning(
+    OrchestratorFindingKind.HELD_BACK: FindingExplanation(
         "was created by a deployment that has not started it",
         "check the containers that it depends on, such as a migration",
         release_may_bring=False,
         command="docker ps --all",
         incident_after_ms=MAX_DEPLOYMENT_MS,
     ),
-    ComplaintKind.UNHEALTHY: Meaning(
+    OrchestratorFindingKind.UNHEALTHY: FindingExplanation(
         "fails its Docker health check",
         "read the output of the health check",
         restart_may_mend=True,
@@ -367,7 +367,7 @@ MEANINGS: Mapping[ComplaintKind, Meaning] = {
         command=_SHOW_HEALTH,
         incident_after_ms=0,
     ),
-    ComplaintKind.ALL_UNHEALTHY: Meaning(
+    OrchestratorFindingKind.ALL_UNHEALTHY: FindingExplanation(
         "and all other replicas began to fail their Docker health checks together",
         "look for a shared cause in the service's dependencies, such as a database lock",
         release_may_bring=False,
@@ -375,14 +375,14 @@ MEANINGS: Mapping[ComplaintKind, Meaning] = {
         command=_SHOW_HEALTH,
         incident_after_ms=0,
     ),
-    ComplaintKind.NEVER_HEALTHY: Meaning(
+    OrchestratorFindingKind.NEVER_HEALTHY: FindingExplanation(
         "is unhealthy, and was never seen to pass its health check",
         "read the output of the health check, and compare the container's settings with the previous ones",
         is_symptom=True,
         command=_SHOW_HEALTH,
         incident_after_ms=0,
     ),
-    ComplaintKind.HALTED: Meaning(
+    OrchestratorFindingKind.HALTED: FindingExplanation(
         "is stopped by a signal",
         "resume the container, or restart it",
         restart_may_mend=True,
@@ -390,7 +390,7 @@ MEANINGS: Mapping[ComplaintKind, Meaning] = {
         command="docker restart {name}",
         incident_after_ms=10_000,
     ),
-    ComplaintKind.REPLICA_DOWN: Meaning(
+    OrchestratorFindingKind.REPLICA_DOWN: FindingExplanation(
         "has exited while other replicas run",
         "read the log of the container, then start it",
         is_symptom=True,
@@ -400,10 +400,10 @@ MEANINGS: Mapping[ComplaintKind, Meaning] = {
 }
 
 
-class Complaint(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class OrchestratorFinding(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """One problem that keeps a service's pods from working."""
 
-    kind: ComplaintKind
+    kind: OrchestratorFindingKind
     thing: str
     """The object at fault, such as ``Secret orders-key``.
 
@@ -421,9 +421,9 @@ class Complaint(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Whether another failure, which is reported separately, may be the cause."""
 
     @property
-    def meaning(self) -> Meaning:
+    def meaning(self) -> FindingExplanation:
         """The description and suggested fix for this kind of finding."""
-        return MEANINGS[self.kind]
+        return FINDING_EXPLANATIONS[self.kind]
 
     @property
     def is_of_one_replica(self) -> bool:
@@ -436,18 +436,18 @@ class Complaint(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return f"{self.thing} {self.meaning.says}{f' ({self.detail})' if self.detail else ''}"
 
 
-def meaning_of(words: str) -> Meaning | None:
+def explanation_for(words: str) -> FindingExplanation | None:
     """Return the explanation that matches a finding's text, or None if the text is not a finding."""
-    return next((it for it in MEANINGS.values() if f" {it.says}" in words), None)
+    return next((it for it in FINDING_EXPLANATIONS.values() if f" {it.says}" in words), None)
 
 
-def remedy_in(words: str, tool: str = "kubectl", undo: str = "") -> str:
+def remedy_for_finding(words: str, tool: str = "kubectl", undo: str = "") -> str:
     """Return the suggested fix and command for a finding's text, or an empty string if there is none.
 
     ``tool`` is the command prefix that selects the object's namespace. ``undo`` is the command that
     rolls back the new release, if that release is at fault.
     """
-    meaning = meaning_of(words)
+    meaning = explanation_for(words)
     if meaning is None:
         return ""
     kind, _, name = words.partition(f" {meaning.says}")[0].partition(" ")

@@ -15,4 +15,4 @@ class FirstOperatorClaim(msgspec.Struct, frozen=True, array_like=True, forbid_un
 
     name: AuthorId
     claim: bytes
-    """The key's signature over the name and the current epoch, as ``Appointed`` needs it."""
+    """The key's signature over the name and the current epoch, as ``RoleGranted`` needs it."""

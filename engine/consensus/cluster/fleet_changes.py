@@ -6,7 +6,7 @@ import msgspec
 
 from engine.consensus.cluster.fleet_manifest import Manifest
 
-__all__ = ["differences", "with_places", "without_place"]
+__all__ = ["differences", "merge_remote_services", "remove_node_services"]
 
 
 def differences(before: Manifest, after: Manifest) -> Iterator[str]:
@@ -38,7 +38,7 @@ def differences(before: Manifest, after: Manifest) -> Iterator[str]:
         yield "another promise to users"
 
 
-def with_places(wanted: Manifest, before: Manifest) -> Manifest:
+def merge_remote_services(wanted: Manifest, before: Manifest) -> Manifest:
     """Return ``wanted``, from the engine's settings, plus the services that ``before`` has on other nodes.
 
     A service in ``wanted`` that was moved to another node stays there. The nodes' permits are kept.
@@ -65,7 +65,7 @@ def with_places(wanted: Manifest, before: Manifest) -> Manifest:
     )
 
 
-def without_place(fleet: Manifest, place: str) -> Manifest:
+def remove_node_services(fleet: Manifest, place: str) -> Manifest:
     """Return ``fleet`` without the services on the node ``place`` and their calls, SLOs and permits."""
     gone = {str(it.name) for it in fleet.service if it.place == place}
     objective = fleet.objective

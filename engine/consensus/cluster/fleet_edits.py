@@ -14,13 +14,13 @@ from engine.consensus.cluster.fleet_manifest import (
     CallSpec,
     Manifest,
     ServiceSpec,
-    checked_fleet,
+    validate_fleet,
 )
 from engine.core.codec import Malformed, decode, encode
 
 MAX_EDITS = 1_024
 """A fleet has at most 512 services."""
-NOTHING = b""
+ABSENT = b""
 """Marks an absent value: the old value of an addition, or the new value of a removal."""
 _ROWS = {"service": ServiceSpec, "call": CallSpec}
 """The row type of each list field of the manifest."""
@@ -39,14 +39,14 @@ class Edits(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=
     """All edits of one command."""
 
     edits: tuple[Edit, ...]
-    fleet: bytes = NOTHING
+    fleet: bytes = ABSENT
     """The encoded manifest from bootstrap, which is needed until the first change to the fleet.
 
     The epoch configuration holds only its digest until then.
     """
 
 
-def ordered_edits(data: bytes) -> Edits:
+def decode_edits(data: bytes) -> Edits:
     """Decode and validate the edits that an operator submitted.
 
     Raises:
@@ -66,16 +66,16 @@ def edits_between(before: Manifest, after: Manifest) -> tuple[Edit, ...]:
         edit
         for field in before.__struct_fields__
         if field not in _ROWS
-        for edit in _between((field,), getattr(before, field), getattr(after, field))
+        for edit in _diff_values((field,), getattr(before, field), getattr(after, field))
     ]
     for table in _ROWS:
         old, new = _rows_of(before, table), _rows_of(after, table)
         for key in {**old, **new}:
-            found += _between((table, *key), old.get(key), new.get(key))
+            found += _diff_values((table, *key), old.get(key), new.get(key))
     return tuple(found)
 
 
-def edited(fleet: Manifest, edits: Sequence[Edit]) -> Manifest:
+def apply_edits(fleet: Manifest, edits: Sequence[Edit]) -> Manifest:
     """Return ``fleet`` with ``edits`` applied.
 
     Raises:
@@ -90,11 +90,11 @@ def edited(fleet: Manifest, edits: Sequence[Edit]) -> Manifest:
         if table in rows:
             _edit_row(rows[table], table, tuple(rest), edit)
         elif table in plain and not rest:
-            plain[table] = _replaced(edit, plain[table])
+            plain[table] = _compare_and_swap(edit, plain[table])
         else:
-            raise Malformed(f"{_place(edit)}: a fleet has no such place")
+            raise Malformed(f"{_edit_path(edit)}: a fleet has no such place")
     whole = {**plain, **{table: tuple(found.values()) for table, found in rows.items()}}
-    return checked_fleet(encode(whole))
+    return validate_fleet(encode(whole))
 
 
 def _rows_of(fleet: Manifest, table: str) -> dict[tuple[str, ...], Any]:
@@ -104,15 +104,15 @@ def _rows_of(fleet: Manifest, table: str) -> dict[tuple[str, ...], Any]:
     return {(call.caller, call.callee, call.protocol): call for call in fleet.call}
 
 
-def _between(at: tuple[str, ...], old: Any, new: Any) -> Iterator[Edit]:  # noqa: ANN401 -- any value of a fleet
+def _diff_values(at: tuple[str, ...], old: Any, new: Any) -> Iterator[Edit]:  # noqa: ANN401 -- any value of a fleet
     if old == new:
         return
     if isinstance(old, ServiceSpec) and isinstance(new, ServiceSpec):
         for field in old.__struct_fields__:
-            yield from _between((*at, field), getattr(old, field), getattr(new, field))
+            yield from _diff_values((*at, field), getattr(old, field), getattr(new, field))
     elif isinstance(old, dict) and isinstance(new, dict):
         for key in {**old, **new}:
-            yield from _between((*at, key), old.get(key), new.get(key))
+            yield from _diff_values((*at, key), old.get(key), new.get(key))
     else:
         yield Edit(at, _bytes_of(old), _bytes_of(new))
 
@@ -124,27 +124,27 @@ def _edit_row(
     key, rest = place[:named], place[named:]
     row = rows.get(key)
     if not rest:
-        new = _replaced(edit, row)
+        new = _compare_and_swap(edit, row)
         if new is None:
             rows.pop(key, None)
         else:
             rows[key] = _row(table, new, edit)
         return
     if row is None:
-        raise Malformed(f"{_place(edit)}: there is no {' '.join(key)} any more; look again")
+        raise Malformed(f"{_edit_path(edit)}: there is no {' '.join(key)} any more; look again")
     fields: dict[str, Any] = {name: getattr(row, name) for name in row.__struct_fields__}
     field, *inner = rest
     if field not in fields or len(inner) > 1:
-        raise Malformed(f"{_place(edit)}: a fleet has no such place")
+        raise Malformed(f"{_edit_path(edit)}: a fleet has no such place")
     if inner and isinstance(fields[field], dict):
         words = dict(fields[field])
-        new = _replaced(edit, words.get(inner[0]))
+        new = _compare_and_swap(edit, words.get(inner[0]))
         words.pop(inner[0], None)
         fields[field] = words if new is None else {**words, inner[0]: new}
     elif not inner:
-        fields[field] = _replaced(edit, fields[field])
+        fields[field] = _compare_and_swap(edit, fields[field])
     else:
-        raise Malformed(f"{_place(edit)}: a fleet has no such place")
+        raise Malformed(f"{_edit_path(edit)}: a fleet has no such place")
     rows[key] = _row(table, fields, edit)
 
 
@@ -152,23 +152,23 @@ def _row(table: str, value: object, edit: Edit) -> Any:  # noqa: ANN401 -- of ei
     try:
         return msgspec.convert(msgspec.to_builtins(value), _ROWS[table])
     except msgspec.ValidationError as error:
-        raise Malformed(f"{_place(edit)}: {error}") from None
+        raise Malformed(f"{_edit_path(edit)}: {error}") from None
 
 
-def _replaced(edit: Edit, stands: Any) -> Any:  # noqa: ANN401 -- any value of a fleet
+def _compare_and_swap(edit: Edit, stands: Any) -> Any:  # noqa: ANN401 -- any value of a fleet
     """Return the edit's new value. Raise ``Malformed`` if ``stands`` is not its old value."""
     if _bytes_of(stands) != edit.old:
         now = "nothing" if stands is None else msgspec.json.encode(stands).decode()[:80]
-        raise Malformed(f"{_place(edit)} is {now} by now; look again, and order it anew")
+        raise Malformed(f"{_edit_path(edit)} is {now} by now; look again, and order it anew")
     try:
         return msgspec.msgpack.decode(edit.new) if edit.new else None
     except (msgspec.DecodeError, RecursionError) as error:
-        raise Malformed(f"{_place(edit)}: no value: {error}") from None
+        raise Malformed(f"{_edit_path(edit)}: no value: {error}") from None
 
 
 def _bytes_of(value: Any) -> bytes:  # noqa: ANN401 -- any value of a fleet
-    return NOTHING if value is None else encode(value)
+    return ABSENT if value is None else encode(value)
 
 
-def _place(edit: Edit) -> str:
+def _edit_path(edit: Edit) -> str:
     return " ".join(edit.at) or "nothing"

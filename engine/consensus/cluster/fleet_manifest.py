@@ -9,30 +9,42 @@ from typing import Annotated
 
 import msgspec
 
-from engine.consensus.cluster.findings import MAX_COMPLAINTS, Complaint
+from engine.consensus.cluster.findings import MAX_FINDINGS, OrchestratorFinding
 from engine.consensus.cluster.first_manifest import first_digest
-from engine.consensus.cluster.runtime_parameters import MAX_BLOCKERS, MAX_DIALS, Blocker, Dial
+from engine.consensus.cluster.runtime_parameters import (
+    MAX_BLOCKERS,
+    MAX_PARAMETERS,
+    BlockingSession,
+    RuntimeParameter,
+)
 from engine.core.codec import Malformed, decode, digest_of, encode
-from engine.core.io.toml_files import tables_in
-from engine.core.lifecycle import Life
-from engine.core.types import Digest, Generation, Knob, Policy, ServiceName, SignalKind
+from engine.core.io.toml_files import read_toml
+from engine.core.lifecycle import ProcessLifecycle
+from engine.core.types import (
+    Digest,
+    InstanceId,
+    Policy,
+    RuntimeParameterKind,
+    ServiceName,
+    SignalKind,
+)
 
 MAX_SERVICES = 512
-MAX_PROMISES = 64
+MAX_SLOS = 64
 KINDS = frozenset({"http", "postgres", "redis"})
 PROTOCOLS = frozenset({"http", "tcp"})
-MOST_WRONG = 4
+MAX_INVALID_NAMES_LISTED = 4
 """Maximum number of invalid names that one error message lists."""
-MOST_SHOWN = 80
+MAX_NAME_CHARS_SHOWN = 80
 """Maximum number of characters shown for each invalid name."""
-_NAMED = {
+_NAME_FIELDS = {
     "": ("name",),
     "service": ("name",),
     "objective": ("subject",),
     "call": ("caller", "callee"),
 }
 """The fields that contain names, by manifest table."""
-OUTSIDE = "customers"
+EXTERNAL_CALLER = "customers"
 """Default name of the external caller."""
 
 _PATTERN = r"^[a-z0-9]([a-z0-9_-]{0,62}[a-z0-9])?\Z"
@@ -44,7 +56,7 @@ Release = Annotated[str, msgspec.Meta(min_length=1, max_length=128)]
 Millis = Annotated[int, msgspec.Meta(ge=1, le=24 * 3_600_000)]
 
 
-class Part(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+class ManifestSection(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """Base class of manifest sections. Adding a field with a default does not change any digest."""
 
 
@@ -52,7 +64,7 @@ EVERY_REPAIR = "*"
 """Wildcard key in ``may`` for all actions that are not listed by name."""
 
 
-class ServiceSpec(Part, frozen=True):
+class ServiceSpec(ManifestSection, frozen=True):
     """One service of the fleet."""
 
     name: Annotated[ServiceName, _NAME]
@@ -86,7 +98,7 @@ class ServiceSpec(Part, frozen=True):
         return self.word(repair) or Policy.AUTO
 
 
-class CallSpec(Part, frozen=True):
+class CallSpec(ManifestSection, frozen=True):
     """An edge of the call graph: ``caller`` calls ``callee``."""
 
     caller: Name
@@ -98,7 +110,7 @@ class CallSpec(Part, frozen=True):
     """How the call was discovered, if not configured: ``traces``, ``environment``, ``sockets`` or ``guess``."""
 
 
-class Objective(Part, frozen=True):
+class Objective(ManifestSection, frozen=True):
     """A service level objective (SLO), which the probe checks."""
 
     subject: Name
@@ -112,7 +124,7 @@ class Objective(Part, frozen=True):
     """The user-facing service, or empty if unknown."""
 
 
-class Permit(Part, frozen=True):
+class Permit(ManifestSection, frozen=True):
     """Permission for a node's executor to run an action while it is partitioned from the swarm."""
 
     service: Annotated[ServiceName, _NAME]
@@ -125,7 +137,7 @@ class Permit(Part, frozen=True):
     """When the permit expires, in Unix milliseconds."""
 
 
-class Manifest(Part, frozen=True):
+class Manifest(ManifestSection, frozen=True):
     """The definition of a fleet: its services, call graph and SLOs."""
 
     name: Name
@@ -156,7 +168,7 @@ class Manifest(Part, frozen=True):
             return 3
         if any(it.job or it.place for it in self.service):
             return 3
-        return 1 if _is_plain(self) else 2
+        return 1 if _fits_first_format(self) else 2
 
     @property
     def digest(self) -> Digest:
@@ -165,7 +177,7 @@ class Manifest(Part, frozen=True):
 
     def digest_in(self, fold: int) -> Digest:
         """Return the digest in a cluster of format ``fold``. Format 1 omits the fields that were added later."""
-        return first_digest(self) if fold == 1 and _is_plain(self) else self.digest
+        return first_digest(self) if fold == 1 and _fits_first_format(self) else self.digest
 
     @property
     def watched(self) -> "Manifest":
@@ -191,7 +203,7 @@ class Manifest(Part, frozen=True):
         """Return all direct and indirect callers of ``name``, nearest first."""
         kept = _callers.get(id(self))
         if kept is None or kept[0] is not self:
-            if len(_callers) >= MOST_KEPT:
+            if len(_callers) >= MAX_CACHED_MANIFESTS:
                 _callers.clear()
             kept = _callers[id(self)] = (self, {})
         if name not in kept[1]:
@@ -213,10 +225,10 @@ class Manifest(Part, frozen=True):
 
 _callers: dict[int, tuple[Manifest, dict[str, tuple[ServiceName, ...]]]] = {}
 """Cache for ``callers_of``, which agents call several times a second."""
-MOST_KEPT = 8
+MAX_CACHED_MANIFESTS = 8
 
 
-def _is_plain(manifest: Manifest) -> bool:
+def _fits_first_format(manifest: Manifest) -> bool:
     """Check whether the manifest uses only the fields of the first release."""
     if manifest.earns_trust or manifest.promise or manifest.permit or manifest.objective.service:
         return False
@@ -230,7 +242,7 @@ def _is_plain(manifest: Manifest) -> bool:
 MAX_FLEET_BYTES = 64 << 10
 
 
-def ordered_fleet(data: bytes) -> Manifest:
+def decode_fleet(data: bytes) -> Manifest:
     """Decode and validate a canonically encoded manifest that an operator submitted.
 
     Raises:
@@ -239,10 +251,10 @@ def ordered_fleet(data: bytes) -> Manifest:
     if len(data) > MAX_FLEET_BYTES:
         raise Malformed(f"{len(data)} bytes; {MAX_FLEET_BYTES} are allowed")
     decode(data, Manifest)
-    return checked_fleet(data)
+    return validate_fleet(data)
 
 
-def checked_fleet(data: bytes) -> Manifest:
+def validate_fleet(data: bytes) -> Manifest:
     """Decode and validate a manifest whose encoding may include fields with default values.
 
     Raises:
@@ -252,7 +264,7 @@ def checked_fleet(data: bytes) -> Manifest:
         manifest = msgspec.msgpack.decode(data, type=Manifest)
     except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:
         raise Malformed(str(error)) from None
-    objection = _objection_to(manifest)
+    objection = _manifest_error(manifest)
     if objection:
         raise Malformed(objection)
     if len(encode(manifest)) > MAX_FLEET_BYTES:
@@ -267,8 +279,8 @@ def read_manifest(path: Path) -> Manifest:
         Malformed: The file is missing or invalid. The message gives the file, the location and the fix.
     """
     try:
-        found = tables_in(path)
-        misnamed = _misnamed(found)
+        found = read_toml(path)
+        misnamed = _invalid_names_error(found)
         if misnamed:
             raise Malformed(f"{path}: {misnamed}")
         manifest = msgspec.convert(found, Manifest)
@@ -276,24 +288,28 @@ def read_manifest(path: Path) -> Manifest:
         raise Malformed(f"{path}: cannot read the manifest: {error.strerror}") from None
     except msgspec.ValidationError as error:
         raise Malformed(f"{path}: {error}; see assets/fleets/shop.toml for the form") from None
-    objection = _objection_to(manifest)
+    objection = _manifest_error(manifest)
     if objection:
         raise Malformed(f"{path}: {objection}")
     return manifest
 
 
-def _misnamed(found: Mapping[str, object]) -> str:
+def _invalid_names_error(found: Mapping[str, object]) -> str:
     """Return an error that lists the invalid names with replacements, or an empty string if all are valid."""
     wrong = [name for name in dict.fromkeys(_names_in(found)) if not re.match(_PATTERN, name)]
     if not wrong:
         return ""
     changes = ", ".join(
-        f"{name[:MOST_SHOWN]!r} to {_name_for(name)!r}"
-        if _name_for(name)
-        else repr(name[:MOST_SHOWN])
-        for name in wrong[:MOST_WRONG]
+        f"{name[:MAX_NAME_CHARS_SHOWN]!r} to {_suggest_name(name)!r}"
+        if _suggest_name(name)
+        else repr(name[:MAX_NAME_CHARS_SHOWN])
+        for name in wrong[:MAX_INVALID_NAMES_LISTED]
     )
-    more = f" and {len(wrong) - MOST_WRONG} more" if len(wrong) > MOST_WRONG else ""
+    more = (
+        f" and {len(wrong) - MAX_INVALID_NAMES_LISTED} more"
+        if len(wrong) > MAX_INVALID_NAMES_LISTED
+        else ""
+    )
     return (
         f"change the name {changes}{more}: a name has up to 64 small letters, digits, - and _; "
         "telemetry may go on spelling it with capitals and points"
@@ -302,21 +318,21 @@ def _misnamed(found: Mapping[str, object]) -> str:
 
 def _names_in(found: Mapping[str, object]) -> Iterator[str]:
     """Yield the value of every name field in a raw manifest."""
-    for table, fields in _NAMED.items():
+    for table, fields in _NAME_FIELDS.items():
         rows = found if not table else found.get(table)
         for row in rows if isinstance(rows, list) else [rows]:
             named = [row.get(field) for field in fields] if isinstance(row, Mapping) else []
             yield from (name for name in named if isinstance(name, str))
 
 
-def _name_for(text: str) -> str:
+def _suggest_name(text: str) -> str:
     """Convert a name such as ``OrderService`` to ``order-service``. The result may be empty."""
     latin = unicodedata.normalize("NFKD", text).encode("ascii", "ignore").decode()
     words = re.findall(r"[A-Z]+(?![a-z])\d*|[A-Z]?[a-z]+\d*|\d+", latin)
     return "-".join(words).lower()[:64].strip("-")
 
 
-def _objection_to(manifest: Manifest) -> str:
+def _manifest_error(manifest: Manifest) -> str:
     names = Counter(service.name for service in manifest.service)
     if not 1 <= names.total() <= MAX_SERVICES:
         return f"{names.total()} services are listed; a fleet has 1 to {MAX_SERVICES}"
@@ -333,12 +349,12 @@ def _objection_to(manifest: Manifest) -> str:
             return f"call to {call.callee!r} by {call.protocol!r}; it is one of {sorted(PROTOCOLS)}"
         if calls[call] > 1 or call.caller == call.callee:
             return f"call from {call.caller!r} to {call.callee!r} is listed twice or to itself"
-    return _objection_to_promises(manifest, names)
+    return _slo_or_permit_error(manifest, names)
 
 
-def _objection_to_promises(manifest: Manifest, names: Collection[str]) -> str:
-    if max(len(manifest.promise), len(manifest.permit)) > MAX_PROMISES:
-        return f"more than {MAX_PROMISES} promises or permissions"
+def _slo_or_permit_error(manifest: Manifest, names: Collection[str]) -> str:
+    if max(len(manifest.promise), len(manifest.permit)) > MAX_SLOS:
+        return f"more than {MAX_SLOS} promises or permissions"
     subjects = [it.subject for it in manifest.promises]
     for promise in manifest.promises:
         if subjects.count(promise.subject) > 1:
@@ -366,7 +382,7 @@ class ReleaseChange(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 MAX_USES = 16
 
 
-class Use(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class ResourceUsage(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A process instance's usage of one limited resource, as in ``kubectl top``."""
 
     kind: SignalKind
@@ -380,13 +396,13 @@ class ServiceStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     name: ServiceName
     alive: bool
     """Whether the process exists. It may still be unhealthy."""
-    generation: Generation | None
+    generation: InstanceId | None
     """The current process instance, or the last one if the service is down."""
     exit: str = ""
     """How the last process instance exited, such as ``signal 9`` or ``code 1``. Empty while it runs."""
     changes: tuple[ReleaseChange, ...] = ()
     """The newest 16 releases in the order in which they went live. The last one is live."""
-    uses: Annotated[tuple[Use, ...], msgspec.Meta(max_length=MAX_USES)] = ()
+    uses: Annotated[tuple[ResourceUsage, ...], msgspec.Meta(max_length=MAX_USES)] = ()
     """Resource usage of the current process instance. Empty if it is not measured."""
     restarts: int = 0
     """Number of automatic restarts by the orchestrator."""
@@ -394,13 +410,15 @@ class ServiceStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """How the previous process instance exited, if the orchestrator restarted the service."""
     process: int = 0
     """PID of the main process, if it runs on this machine. Use ``generation`` to identify the instance."""
-    complaints: Annotated[tuple[Complaint, ...], msgspec.Meta(max_length=MAX_COMPLAINTS)] = ()
+    complaints: Annotated[
+        tuple[OrchestratorFinding, ...], msgspec.Meta(max_length=MAX_FINDINGS)
+    ] = ()
     """The problems that keep the service from working, most significant first."""
-    dials: Annotated[tuple[Dial, ...], msgspec.Meta(max_length=MAX_DIALS)] = ()
+    dials: Annotated[tuple[RuntimeParameter, ...], msgspec.Meta(max_length=MAX_PARAMETERS)] = ()
     """The parameters that can be changed while the service runs."""
-    blockers: Annotated[tuple[Blocker, ...], msgspec.Meta(max_length=MAX_BLOCKERS)] = ()
+    blockers: Annotated[tuple[BlockingSession, ...], msgspec.Meta(max_length=MAX_BLOCKERS)] = ()
     """For a database, the sessions that block others."""
-    life: Life | None = None
+    life: ProcessLifecycle | None = None
     """The service's lifecycle state and who initiated it, or None if it is not tracked."""
     unanswered: int = 0
     """Number of incoming connections that have waited seconds for a response, according to the kernel."""
@@ -411,7 +429,7 @@ class ServiceStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     coming: ReleaseChange | None = None
     """A release that is rolling out next to the live one but does not serve traffic yet."""
 
-    def dial(self, knob: Knob, about: str = "") -> Dial | None:
+    def dial(self, knob: RuntimeParameterKind, about: str = "") -> RuntimeParameter | None:
         """Return the runtime parameter ``knob``, or None if the service does not have it."""
         return next((it for it in self.dials if (it.knob, it.about) == (knob, about)), None)
 
@@ -422,7 +440,7 @@ class FleetStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     services: tuple[ServiceStatus, ...]
 
 
-class ToldStatus(FleetStatus, frozen=True, forbid_unknown_fields=True):
+class ReportedFleetStatus(FleetStatus, frozen=True, forbid_unknown_fields=True):
     """The status of all services, together with any errors from reading it."""
 
     unread: dict[str, str] = {}

@@ -8,16 +8,16 @@ import msgspec
 
 from engine.consensus.cluster.quorum import quorum_of
 from engine.core.codec import Malformed, digest_of, encode
-from engine.core.io.bounded_files import bytes_in
+from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.io.files import replace_file
-from engine.core.types import AgentId, AuthorId, Digest, Role
+from engine.core.types import AgentId, AgentRole, AuthorId, Digest
 
 
-class Member(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class AgentMember(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """One agent of the cluster. Its replica number is its index in ``Genesis.agents``."""
 
     id: AgentId
-    role: Role
+    role: AgentRole
     public_key: bytes
 
 
@@ -30,7 +30,7 @@ class Genesis(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     epoch: int
     n: int
     f: int
-    agents: tuple[Member, ...]
+    agents: tuple[AgentMember, ...]
     operators: dict[AuthorId, bytes]
     actuator: bytes
     probe: bytes
@@ -81,7 +81,7 @@ def write(genesis: Genesis, path: Path) -> None:
     replace_file(path, text + "\n")
 
 
-def objection_to(genesis: Genesis) -> str:
+def genesis_rejection_reason(genesis: Genesis) -> str:
     """Return why ``genesis`` is invalid, or an empty string if it is valid.
 
     Keys and names must be unique. Otherwise one key could vote twice, or an operator could
@@ -121,12 +121,12 @@ def read(path: Path) -> Genesis:
         Malformed: The file is missing or invalid. The message gives the file, the location and the fix.
     """
     try:
-        genesis = msgspec.json.decode(bytes_in(path, MAX_BYTES, REMEDY), type=Genesis)
+        genesis = msgspec.json.decode(read_bounded_bytes(path, MAX_BYTES, REMEDY), type=Genesis)
     except OSError as error:
         raise Malformed(f"{path}: cannot read the genesis: {error.strerror}") from None
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise Malformed(f"{path}: no genesis: {error}; {REMEDY}") from None
-    objection = objection_to(genesis)
+    objection = genesis_rejection_reason(genesis)
     if objection:
         raise Malformed(f"{path}: {objection}; {REMEDY}")
     return genesis

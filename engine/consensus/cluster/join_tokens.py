@@ -17,7 +17,7 @@ from engine.consensus.cluster.fleet_manifest import (
     CallSpec,
     Manifest,
     ServiceSpec,
-    checked_fleet,
+    validate_fleet,
 )
 from engine.core.codec import Malformed, decode, encode
 from engine.core.types import NodeJoined, Policy
@@ -98,4 +98,4 @@ def fleet_with_node(fleet: Manifest, joined: NodeJoined, mode: Policy) -> Manife
     wanted = msgspec.structs.replace(
         fleet, service=(*fleet.service, *services), call=(*fleet.call, *found.call)
     )
-    return checked_fleet(encode(wanted))
+    return validate_fleet(encode(wanted))

@@ -4,18 +4,23 @@ from collections.abc import Collection, Iterable
 
 import msgspec
 
-from engine.consensus.cluster.effective_policy import Amendments, Invitation, JoinToken, Posted
+from engine.consensus.cluster.effective_policy import (
+    Amendments,
+    EnrolledKey,
+    JoinToken,
+    PendingInvitation,
+)
 from engine.core.types import (
-    Accepted,
-    Appointed,
     AuthorId,
-    Dismissed,
-    Enrolled,
-    Invited,
+    EnrolledRole,
+    InvitationAccepted,
     JoinTokenCreated,
-    Moved,
+    KeyRevoked,
+    MemberEnrolled,
+    MemberMoved,
     NodeJoined,
-    Post,
+    OperatorInvited,
+    RoleGranted,
 )
 
 
@@ -28,7 +33,7 @@ class KeyIssuer(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="ke
     """An operator, or the join token that a node used."""
 
 
-def with_people(  # noqa: C901 -- one case for each order
+def apply_key_changes(  # noqa: C901 -- one case for each order
     due: Amendments, orders: Iterable[object], expired: Collection[AuthorId]
 ) -> Amendments:
     """Return ``due`` with the key changes in ``orders`` applied and the ``expired`` invitations removed."""
@@ -44,27 +49,27 @@ def with_people(  # noqa: C901 -- one case for each order
 
     for it in orders:
         match it:
-            case Appointed(duty=None):
+            case RoleGranted(duty=None):
                 speakers[it.name] = it.public_key
-            case Appointed(duty=duty) if duty is not None:
+            case RoleGranted(duty=duty) if duty is not None:
                 duties[it.name] = duty
-            case Enrolled():
-                posts[it.name] = Posted(it.post, it.public_key)
+            case MemberEnrolled():
+                posts[it.name] = EnrolledKey(it.post, it.public_key)
                 places[it.name] = it.place
             case NodeJoined():
-                posts[it.name] = Posted(Post.HANDS, it.public_key)
+                posts[it.name] = EnrolledKey(EnrolledRole.HANDS, it.public_key)
                 places[it.name] = it.name
-            case Moved():
+            case MemberMoved():
                 places[it.name] = it.place
-            case Invited():
-                invitations[it.name] = Invitation(it.public_key, it.duty, it.until_ms)
+            case OperatorInvited():
+                invitations[it.name] = PendingInvitation(it.public_key, it.duty, it.until_ms)
             case JoinTokenCreated():
                 tokens[it.name] = JoinToken(it.public_key, it.mode, it.until_ms)
             case KeyIssuer():
                 issuers[it.name] = it.issuer
-            case Accepted() if it.name in invitations:
+            case InvitationAccepted() if it.name in invitations:
                 duties[it.name] = invitations.pop(it.name).duty
-            case Dismissed():
+            case KeyRevoked():
                 for held in (speakers, duties, posts, invitations, tokens, places, issuers):
                     held.pop(it.name, None)
                 void(name for name, issuer in issuers.items() if issuer == it.name)

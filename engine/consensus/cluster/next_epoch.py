@@ -5,79 +5,79 @@ from typing import NamedTuple
 
 import msgspec
 
-from engine.consensus.cluster.catalogues import ordered_catalogue, require_known
-from engine.consensus.cluster.effective_policy import Amendments, newcomer
+from engine.consensus.cluster.catalogues import decode_catalogue, require_supported_format
+from engine.consensus.cluster.effective_policy import Amendments, discovered_service_spec
 from engine.consensus.cluster.epoch_config import (
-    Amended,
-    Charter,
-    Enacted,
+    AmendedEpochStart,
+    EpochConfig,
+    PolicyEpochStart,
     amendments_of,
-    are_enough,
     catalogue_of,
+    has_weak_quorum,
 )
-from engine.consensus.cluster.fleet_edits import edited as apply_edits
-from engine.consensus.cluster.fleet_edits import ordered_edits
-from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec, ordered_fleet
-from engine.consensus.cluster.genesis import Genesis, Member
+from engine.consensus.cluster.fleet_edits import apply_edits as apply_edits
+from engine.consensus.cluster.fleet_edits import decode_edits
+from engine.consensus.cluster.fleet_manifest import Manifest, ServiceSpec, decode_fleet
+from engine.consensus.cluster.genesis import AgentMember, Genesis
 from engine.consensus.cluster.join_tokens import fleet_with_node
-from engine.consensus.cluster.key_holders import KeyIssuer, with_people
-from engine.consensus.cluster.policy import Rules, ordered_rules
+from engine.consensus.cluster.key_holders import KeyIssuer, apply_key_changes
+from engine.consensus.cluster.policy import Rules, decode_rules
 from engine.core.codec import Malformed
 from engine.core.signing import Verifier
 from engine.core.types import (
-    Accepted,
     AgentId,
-    Appointed,
-    Arranged,
+    AgentKeyReplaced,
     AuthorId,
-    Configured,
+    CatalogueUpgraded,
     Digest,
-    Dismissed,
-    Edited,
-    Enrolled,
-    Expired,
-    Invited,
+    FleetEdited,
+    FleetReplaced,
+    InvitationAccepted,
+    InvitationExpired,
     JoinTokenCreated,
-    Moved,
+    KeyRevoked,
+    MemberEnrolled,
+    MemberMoved,
     NodeJoined,
-    Replaced,
-    Sighted,
-    Upgraded,
+    OperatorInvited,
+    PolicyChanged,
+    RoleGranted,
+    ServiceDiscovered,
 )
 
-AGAIN = "order it again"
+RETRY_HINT = "order it again"
 """Phrase in a rejection that marks a command as worth retrying in the next epoch."""
-USED = "this invitation is used, withdrawn or over"
+INVITATION_UNUSABLE = "this invitation is used, withdrawn or over"
 
 
-class Seen(NamedTuple):
+class AgentSighting(NamedTuple):
     """One agent's report of a new service or an expiry. f+1 matching reports make it a change."""
 
     agent: AuthorId
-    sighted: Sighted | Expired
+    sighted: ServiceDiscovered | InvitationExpired
 
 
-Order = (
-    Replaced
-    | Configured
-    | Arranged
-    | Appointed
-    | Dismissed
-    | Upgraded
-    | Edited
-    | Enrolled
-    | Moved
-    | Invited
-    | Accepted
+OperatorChange = (
+    AgentKeyReplaced
+    | PolicyChanged
+    | FleetReplaced
+    | RoleGranted
+    | KeyRevoked
+    | CatalogueUpgraded
+    | FleetEdited
+    | MemberEnrolled
+    | MemberMoved
+    | OperatorInvited
+    | InvitationAccepted
     | JoinTokenCreated
     | NodeJoined
 )
 """A configuration change that an operator, an invitee or a joining node submits."""
-Change = Order | Sighted | Expired
+Change = OperatorChange | ServiceDiscovered | InvitationExpired
 """Any operation that can change the epoch configuration."""
 
 
-class Ordered:
+class PendingEpoch:
     """The changes that operators and agents submitted in one epoch, and the resulting epoch boundary."""
 
     def __init__(
@@ -93,9 +93,9 @@ class Ordered:
         """
         self.constitution = constitution
         self.catalogue = catalogue_of(constitution)
-        require_known(self.catalogue)
+        require_supported_format(self.catalogue)
         self.period = period
-        self.ordered: list[Order | Seen | KeyIssuer] = []
+        self.ordered: list[OperatorChange | AgentSighting | KeyIssuer] = []
         """The accepted changes and the agents' reports, in log order."""
         self.first = 0
         """The number of the entry with the first change, or 0 if there is none yet."""
@@ -104,7 +104,10 @@ class Ordered:
         """All keys that were ever active or pending. None of them may be reused."""
 
     def resume(
-        self, ordered: Iterable[Order | Seen | KeyIssuer], first: int, used: Iterable[bytes]
+        self,
+        ordered: Iterable[OperatorChange | AgentSighting | KeyIssuer],
+        first: int,
+        used: Iterable[bytes],
     ) -> None:
         """Restore the changes that were accepted earlier in this epoch."""
         self.ordered, self.first = list(ordered), first
@@ -113,39 +116,39 @@ class Ordered:
     # --- pending changes --------------------------------------------------------------------------
 
     @property
-    def orders(self) -> list[Order]:
+    def orders(self) -> list[OperatorChange]:
         """The pending changes, without the agents' reports and the key issuer records."""
-        return [it for it in self.ordered if not isinstance(it, Seen | KeyIssuer)]
+        return [it for it in self.ordered if not isinstance(it, AgentSighting | KeyIssuer)]
 
     @property
-    def pending(self) -> dict[AgentId, Replaced]:
+    def pending(self) -> dict[AgentId, AgentKeyReplaced]:
         """The pending key replacements by agent. A later one overrides an earlier one."""
-        return {it.agent: it for it in self.orders if isinstance(it, Replaced)}
+        return {it.agent: it for it in self.orders if isinstance(it, AgentKeyReplaced)}
 
     @property
     def rules(self) -> Rules | None:
         """The most recently submitted policy rules, or None if there are none."""
-        found = [it.rules for it in self.orders if isinstance(it, Configured)]
-        return ordered_rules(found[-1]) if found else None
+        found = [it.rules for it in self.orders if isinstance(it, PolicyChanged)]
+        return decode_rules(found[-1]) if found else None
 
     @property
     def joining(self) -> tuple[ServiceSpec, ...]:
         """The new services that f+1 agents reported identically, so at least one honest agent did."""
-        found = {it.service: it for it in self._agreed if isinstance(it, Sighted)}
-        return tuple(map(newcomer_in, found.values()))
+        found = {it.service: it for it in self._agreed if isinstance(it, ServiceDiscovered)}
+        return tuple(map(sighted_service_spec, found.values()))
 
     @property
     def expired(self) -> frozenset[AuthorId]:
         """The invitations and join tokens that f+1 agents reported as expired."""
-        return frozenset(it.name for it in self._agreed if isinstance(it, Expired))
+        return frozenset(it.name for it in self._agreed if isinstance(it, InvitationExpired))
 
     @property
-    def _agreed(self) -> list[Sighted | Expired]:
-        voices: dict[Sighted | Expired, set[AuthorId]] = {}
+    def _agreed(self) -> list[ServiceDiscovered | InvitationExpired]:
+        voices: dict[ServiceDiscovered | InvitationExpired, set[AuthorId]] = {}
         for it in self.ordered:
-            if isinstance(it, Seen):
+            if isinstance(it, AgentSighting):
                 voices.setdefault(it.sighted, set()).add(it.agent)
-        return [it for it, who in voices.items() if are_enough(who, self.constitution)]
+        return [it for it, who in voices.items() if has_weak_quorum(who, self.constitution)]
 
     @property
     def boundary(self) -> int | None:
@@ -162,16 +165,18 @@ class Ordered:
 
     # --- the next epoch -------------------------------------------------------------------------
 
-    def charter(self, chain: bytes) -> Charter:
+    def charter(self, chain: bytes) -> EpochConfig:
         """Build the next epoch's configuration. ``chain`` is the chain digest after this epoch's last entry."""
         now, boundary, pending = self.constitution, self.boundary, self.pending
         assert boundary is not None, "an epoch ends only when something changes"
         members = tuple(
-            Member(it.id, it.role, pending[it.id].public_key if it.id in pending else it.public_key)
+            AgentMember(
+                it.id, it.role, pending[it.id].public_key if it.id in pending else it.public_key
+            )
             for it in now.agents
         )
         due = self.due
-        return Charter(
+        return EpochConfig(
             name=now.name,
             nonce=now.nonce,
             epoch=now.epoch + 1,
@@ -194,7 +199,7 @@ class Ordered:
         """All changes since bootstrap that will be in effect in the next epoch."""
         due = self.ordered_so_far
         due = msgspec.structs.replace(due, joined=(*due.joined, *self.joining))
-        return with_people(due, self.ordered, self.expired)
+        return apply_key_changes(due, self.ordered, self.expired)
 
     @property
     def ordered_so_far(self) -> Amendments:
@@ -204,14 +209,14 @@ class Ordered:
             due = msgspec.structs.replace(due, rules=self.rules)
         for it in self.orders:
             match it:
-                case Upgraded():
-                    due = msgspec.structs.replace(due, catalogue=ordered_catalogue(it.catalogue))
-                case Arranged():
-                    due = msgspec.structs.replace(due, fleet=ordered_fleet(it.fleet), joined=())
-                case Edited():
+                case CatalogueUpgraded():
+                    due = msgspec.structs.replace(due, catalogue=decode_catalogue(it.catalogue))
+                case FleetReplaced():
+                    due = msgspec.structs.replace(due, fleet=decode_fleet(it.fleet), joined=())
+                case FleetEdited():
                     due = msgspec.structs.replace(due, fleet=fleet_after(it, due), joined=())
                 case JoinTokenCreated() if due.fleet is None:
-                    due = msgspec.structs.replace(due, fleet=ordered_fleet(it.founding))
+                    due = msgspec.structs.replace(due, fleet=decode_fleet(it.founding))
                 case NodeJoined():
                     due = msgspec.structs.replace(due, fleet=fleet_after_join(it, due), joined=())
                 case _:
@@ -226,30 +231,34 @@ class Ordered:
         """The operators of the next epoch, with their public keys."""
         operators = dict(self.constitution.operators)
         for it in self.orders:
-            if isinstance(it, Accepted) or (isinstance(it, Appointed) and it.duty is not None):
+            if isinstance(it, InvitationAccepted) or (
+                isinstance(it, RoleGranted) and it.duty is not None
+            ):
                 operators[it.name] = it.public_key
-            elif isinstance(it, Dismissed):
+            elif isinstance(it, KeyRevoked):
                 operators.pop(it.name, None)
         return operators
 
-    def _beginning(self, chain: Digest, due: Amendments) -> Digest | Amended | Enacted:
+    def _beginning(
+        self, chain: Digest, due: Amendments
+    ) -> Digest | PolicyEpochStart | AmendedEpochStart:
         if due == Amendments():
             return chain
         if self.catalogue.fold == 1 and due.rules is not None and due.catalogue is None:
-            return Amended(chain, due.rules)
-        return Enacted(chain, due)
+            return PolicyEpochStart(chain, due.rules)
+        return AmendedEpochStart(chain, due)
 
 
-def fleet_after(edited: Edited, due: Amendments) -> Manifest:
+def fleet_after(edited: FleetEdited, due: Amendments) -> Manifest:
     """Return the pending fleet in ``due`` with the edits of ``edited`` applied.
 
     Raises:
         Malformed: An edit's old value no longer matches.
     """
-    edits = ordered_edits(edited.edits)
+    edits = decode_edits(edited.edits)
     # The epoch configuration has no fleet before the first change, so the command carries the
     # initial one.
-    founding = due.fleet if due.fleet is not None else ordered_fleet(edits.fleet)
+    founding = due.fleet if due.fleet is not None else decode_fleet(edits.fleet)
     return apply_edits(due.fleet_in(founding), edits.edits)
 
 
@@ -263,13 +272,15 @@ def fleet_after_join(joined: NodeJoined, due: Amendments) -> Manifest:
     return fleet_with_node(due.fleet_in(due.fleet), joined, due.join_tokens[joined.token].mode)
 
 
-def newcomer_in(sighted: Sighted) -> ServiceSpec:
+def sighted_service_spec(sighted: ServiceDiscovered) -> ServiceSpec:
     """Return the manifest entry for a service that an agent discovered.
 
     Raises:
         Malformed: The service name is invalid.
     """
     try:
-        return newcomer(sighted.service, sighted.kind, sighted.release, sighted.shown)
+        return discovered_service_spec(
+            sighted.service, sighted.kind, sighted.release, sighted.shown
+        )
     except msgspec.ValidationError as error:
         raise Malformed(f"no name for a service: {error}") from None

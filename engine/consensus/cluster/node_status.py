@@ -13,7 +13,7 @@ from engine.consensus.cluster.fleet_manifest import MAX_SERVICES
 from engine.consensus.cluster.genesis import ACTUATOR, Genesis
 from engine.core.codec import MAX_FRAME_BYTES, Malformed, decode, encode
 from engine.core.signing import Domain, Signer, Verifier
-from engine.core.types import AuthorId, Digest, Post, Signed
+from engine.core.types import AuthorId, Digest, EnrolledRole, Signed
 
 __all__ = [
     "FREEZE_SUBJECT",
@@ -67,7 +67,7 @@ Status = TypeVar("Status", FreezeStatus, NodeInfo)
 def actuator_keys(constitution: Genesis) -> Mapping[AuthorId, bytes]:
     """Return the key of each process that can act: the engine's actuator and each node's."""
     posts = amendments_of(constitution).posts
-    nodes = {name: it.public_key for name, it in posts.items() if it.post is Post.HANDS}
+    nodes = {name: it.public_key for name, it in posts.items() if it.post is EnrolledRole.HANDS}
     return {ACTUATOR: constitution.actuator, **nodes}
 
 

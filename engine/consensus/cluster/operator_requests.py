@@ -2,7 +2,7 @@
 
 A request is signed with the operator's key in a separate signature domain and bypasses the log. It
 can make the engine start a successor process, but only the log decides whether that process becomes
-an agent (``Replaced``) and which policy is in effect.
+an agent (``AgentKeyReplaced``) and which policy is in effect.
 """
 
 from typing import Any, cast
@@ -15,13 +15,23 @@ from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
 from engine.core.codec import Malformed, decode, encode
 from engine.core.signing import Domain, Signer, Verifier
-from engine.core.types import AgentId, AuthorId, CommandId, Digest, Duty, ServiceName, Signed
+from engine.core.types import (
+    AgentId,
+    AuthorId,
+    CommandId,
+    Digest,
+    OperatorRole,
+    ServiceName,
+    Signed,
+)
 
-FRESH_MS = 60_000
+MAX_REQUEST_AGE_MS = 60_000
 """Older requests are rejected, so that a recorded request cannot be replayed later."""
 
 
-class Wished(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+class OperatorRequestHeader(
+    msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True
+):
     """The fields of every request: the cluster, the operator and the time."""
 
     cluster: Digest
@@ -30,42 +40,42 @@ class Wished(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields
     """The time on the operator's clock, in Unix milliseconds."""
 
 
-class SuccessorWanted(Wished, frozen=True, tag="successor-wanted"):
+class StartSuccessorRequest(OperatorRequestHeader, frozen=True, tag="successor-wanted"):
     """Request to start a replacement process with a new key. It waits until the log activates the key."""
 
     agent: AgentId
 
 
-class OrderGiven(Wished, frozen=True, tag="order-given"):
+class SubmitChangeRequest(OperatorRequestHeader, frozen=True, tag="order-given"):
     """Request to pass a signed submission on to consensus."""
 
     submission: bytes
 
 
-class StandingWanted(Wished, frozen=True, tag="standing-wanted"):
+class ReplacementStatusRequest(OperatorRequestHeader, frozen=True, tag="standing-wanted"):
     """Request for the progress of an agent's replacement."""
 
     agent: AgentId
 
 
-class PolicyWanted(Wished, frozen=True, tag="policy-wanted"):
+class PolicyStatusRequest(OperatorRequestHeader, frozen=True, tag="policy-wanted"):
     """Request for the active policy and the pending one."""
 
 
-class LawWanted(Wished, frozen=True, tag="law-wanted"):
+class ClusterStatusRequest(OperatorRequestHeader, frozen=True, tag="law-wanted"):
     """Request for the current configuration and the outcome of ``command``."""
 
     command: CommandId
 
 
-class ReleaseWanted(Wished, frozen=True, tag="release-wanted"):
+class SwitchReleaseRequest(OperatorRequestHeader, frozen=True, tag="release-wanted"):
     """Request to restart the engine and its agents with a release that is already on disk."""
 
     release: str
     """The release to run. If empty, they restart unconditionally with the installed release."""
 
 
-class ReadingWanted(Wished, frozen=True, tag="reading-wanted"):
+class ReadOnlyCommandRequest(OperatorRequestHeader, frozen=True, tag="reading-wanted"):
     """Request to run a read-only command and return its output to an operator on another machine."""
 
     words: tuple[str, ...]
@@ -75,18 +85,18 @@ class ReadingWanted(Wished, frozen=True, tag="reading-wanted"):
     """Width of the operator's terminal, or 0 if there is none."""
 
 
-Wish = (
-    SuccessorWanted
-    | OrderGiven
-    | StandingWanted
-    | PolicyWanted
-    | LawWanted
-    | ReleaseWanted
-    | ReadingWanted
+OperatorRequest = (
+    StartSuccessorRequest
+    | SubmitChangeRequest
+    | ReplacementStatusRequest
+    | PolicyStatusRequest
+    | ClusterStatusRequest
+    | SwitchReleaseRequest
+    | ReadOnlyCommandRequest
 )
 
 
-class Standing(msgspec.Struct, frozen=True):
+class ReplacementStatus(msgspec.Struct, frozen=True):
     """The progress of an agent's replacement, as the engine reports it."""
 
     epoch: int
@@ -109,7 +119,7 @@ class Standing(msgspec.Struct, frozen=True):
     """Why the latest command about this agent was rejected. Empty if it was accepted."""
 
 
-class LawStanding(msgspec.Struct, frozen=True):
+class ClusterConfigStatus(msgspec.Struct, frozen=True):
     """The cluster's current configuration, and the outcome of the requested command."""
 
     epoch: int
@@ -138,7 +148,7 @@ class LawStanding(msgspec.Struct, frozen=True):
     """The active catalogue, encoded."""
     founding: bytes = b""
     """The encoded initial manifest, which a fleet edit must include. Empty after the first fleet change."""
-    people: dict[AuthorId, Duty] = {}
+    people: dict[AuthorId, OperatorRole] = {}
     """The current operators and their roles."""
     invited: dict[AuthorId, int] = {}
     """By invitee, when the invitation expires, in Unix milliseconds."""
@@ -153,7 +163,7 @@ class LawStanding(msgspec.Struct, frozen=True):
     """The public key of each node that can execute actions."""
 
 
-class PolicyStanding(msgspec.Struct, frozen=True):
+class PolicyStatus(msgspec.Struct, frozen=True):
     """The active policy and the pending one, as the engine reports them."""
 
     epoch: int
@@ -176,25 +186,27 @@ class PolicyStanding(msgspec.Struct, frozen=True):
     """Why the latest policy change was rejected. Empty if it was accepted."""
 
 
-def signed_wish(wish: Wish, signer: Signer) -> bytes:
+def sign_operator_request(wish: OperatorRequest, signer: Signer) -> bytes:
     """Sign the request ``wish`` and return it as an encoded ``Signed``."""
     payload = encode(wish)
     return encode(Signed(payload, signer.sign(Domain.WISH, payload)))
 
 
-def read_wish(raw: bytes, constitution: Genesis, verifier: Verifier, now_ms: int) -> Wish:
+def read_operator_request(
+    raw: bytes, constitution: Genesis, verifier: Verifier, now_ms: int
+) -> OperatorRequest:
     """Decode the request in ``raw``, and check that an operator of this cluster signed it recently.
 
     Raises:
         Malformed: The request is invalid, unauthorized or expired. The message gives the reason.
     """
     signed = decode(raw, Signed)
-    wish = decode(signed.payload, cast("type[Wish]", cast("Any", Wish)))
+    wish = decode(signed.payload, cast("type[OperatorRequest]", cast("Any", OperatorRequest)))
     key = constitution.operators.get(wish.operator)
     if key is None or wish.cluster != constitution.cluster:
         raise Malformed("not of an operator of this cluster")
     if not verifier.verify(key, Domain.WISH, signed.payload, signed.signature):
         raise Malformed("the signature does not verify")
-    if abs(now_ms - wish.at_ms) > FRESH_MS:
+    if abs(now_ms - wish.at_ms) > MAX_REQUEST_AGE_MS:
         raise Malformed("too old, or from a clock that is wrong; say it again")
     return wish

@@ -11,8 +11,8 @@ from urllib.parse import urlsplit
 import msgspec
 
 from engine.core.codec import Malformed, decode, digest_of, encode
-from engine.core.io.toml_files import tables_in
-from engine.core.types import Digest, Policy, Risk
+from engine.core.io.toml_files import read_toml
+from engine.core.types import Digest, Policy, RiskLevel
 
 
 class Automation(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -22,9 +22,11 @@ class Automation(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     medium: Policy = Policy.ASK
     high: Policy = Policy.ASK
 
-    def mode(self, risk: Risk) -> Policy:
+    def mode(self, risk: RiskLevel) -> Policy:
         """Return the mode for ``risk``."""
-        return {Risk.LOW: self.low, Risk.MEDIUM: self.medium, Risk.HIGH: self.high}[risk]
+        return {RiskLevel.LOW: self.low, RiskLevel.MEDIUM: self.medium, RiskLevel.HIGH: self.high}[
+            risk
+        ]
 
 
 def automation_for(mode: Policy, most: Automation | None = None) -> Automation:
@@ -34,7 +36,7 @@ def automation_for(mode: Policy, most: Automation | None = None) -> Automation:
 
 
 Count = Annotated[int, msgspec.Meta(ge=1, le=1_000)]
-Span = Annotated[int, msgspec.Meta(ge=100, le=24 * 3_600_000)]
+DurationMs = Annotated[int, msgspec.Meta(ge=100, le=24 * 3_600_000)]
 """A duration in milliseconds, from 0.1 seconds to one day."""
 
 
@@ -49,14 +51,14 @@ class Limits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The actuator's rate limit across all its actions. Further actions wait for an operator."""
 
 
-class Spans(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class PlanLifetimes(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """How long a decided plan may still be executed, in milliseconds."""
 
-    auto_ms: Span = 60_000
+    auto_ms: DurationMs = 60_000
     """How far in the future a plan's ``not_after_ms`` may be when an agent signs it."""
-    ask_ms: Span = 900_000
+    ask_ms: DurationMs = 900_000
     """How far in the future ``not_after_ms`` may be for a plan that needs an operator's approval."""
-    undo_ms: Span = 300_000
+    undo_ms: DurationMs = 300_000
     """How long after an action the agents may trigger its undo. An operator can do so at any time."""
 
     def of(self, mode: Policy) -> int:
@@ -64,18 +66,18 @@ class Spans(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return self.ask_ms if mode is Policy.ASK else self.auto_ms
 
 
-class Patience(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """How long an agent waits for each step, by its own monotonic clock, before it submits ``Elapsed``."""
+class StepTimeouts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """How long an agent waits for each step, by its own monotonic clock, before it submits ``StepTimedOut``."""
 
-    corroborate_ms: Span = 15_000
-    diagnose_ms: Span = 10_000
-    propose_ms: Span = 5_000
-    assess_ms: Span = 5_000
-    certify_ms: Span = 8_000
-    recover_ms: Span = 30_000
+    corroborate_ms: DurationMs = 15_000
+    diagnose_ms: DurationMs = 10_000
+    propose_ms: DurationMs = 5_000
+    assess_ms: DurationMs = 5_000
+    certify_ms: DurationMs = 8_000
+    recover_ms: DurationMs = 30_000
 
 
-class Handover(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class EscalationConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """How incidents that the swarm cannot fix are escalated. If both are set, command and webhook both run."""
 
     command: tuple[str, ...] = ()
@@ -102,9 +104,9 @@ class Rules(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     automation: Automation = Automation()
     limits: Limits = Limits()
-    spans: Spans = Spans()
-    patience: Patience = Patience()
-    handover: Handover = Handover()
+    spans: PlanLifetimes = PlanLifetimes()
+    patience: StepTimeouts = StepTimeouts()
+    handover: EscalationConfig = EscalationConfig()
 
     @property
     def digest(self) -> Digest:
@@ -119,7 +121,7 @@ class Rules(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     @property
     def ordered(self) -> "Rules":
         """The part of the policy that may be stored in the log: everything except the escalation settings."""
-        return msgspec.structs.replace(self, handover=Handover())
+        return msgspec.structs.replace(self, handover=EscalationConfig())
 
     def in_words(self) -> str:
         """Return the modes as text, such as ``low auto, medium ask, high ask``."""
@@ -127,7 +129,7 @@ class Rules(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return f"low {modes.low}, medium {modes.medium}, high {modes.high}"
 
 
-def changes_in_words(before: Rules, after: Rules) -> tuple[str, ...]:
+def describe_policy_changes(before: Rules, after: Rules) -> tuple[str, ...]:
     """Describe each changed setting, such as ``automation.medium auto (was ask)``. Ignore escalation."""
     old: dict[str, dict[str, object]] = msgspec.to_builtins(before.ordered)
     new: dict[str, dict[str, object]] = msgspec.to_builtins(after.ordered)
@@ -141,17 +143,17 @@ def changes_in_words(before: Rules, after: Rules) -> tuple[str, ...]:
 
 DRILL_RULES = Rules(automation=Automation(low=Policy.AUTO, medium=Policy.AUTO, high=Policy.AUTO))
 """Policy for drills and for instances without a terminal: auto for all risk levels."""
-DRY_RULES = Rules(
+DRY_RUN_RULES = Rules(
     automation=Automation(low=Policy.OBSERVE, medium=Policy.OBSERVE, high=Policy.OBSERVE)
 )
 """Policy for a dry run: plans are reported, but nothing is changed."""
 
 
-MAX_ORDERED_BYTES = 2048
+MAX_POLICY_BYTES = 2048
 """Size limit for a policy in the log, which keeps it forever. The largest valid one is about 400 bytes."""
 
 
-def ordered_rules(data: bytes) -> Rules:
+def decode_rules(data: bytes) -> Rules:
     """Decode and validate the policy rules that an operator submitted.
 
     Escalation settings are rejected. A webhook URL is often a secret, which the log would keep
@@ -160,8 +162,8 @@ def ordered_rules(data: bytes) -> Rules:
     Raises:
         Malformed: The data is not a policy, or includes escalation settings.
     """
-    if len(data) > MAX_ORDERED_BYTES:
-        raise Malformed(f"{len(data)} bytes; {MAX_ORDERED_BYTES} are allowed")
+    if len(data) > MAX_POLICY_BYTES:
+        raise Malformed(f"{len(data)} bytes; {MAX_POLICY_BYTES} are allowed")
     rules = decode(data, Rules)
     if rules != rules.ordered:
         raise Malformed("handover: how people are told is not ordered in the log")
@@ -175,7 +177,7 @@ def read_rules(path: Path) -> Rules:
         Malformed: The file is missing or invalid. The message gives the file, the location and the fix.
     """
     try:
-        return msgspec.convert(tables_in(path), Rules)
+        return msgspec.convert(read_toml(path), Rules)
     except OSError as error:
         raise Malformed(f"{path}: cannot read the policy: {error.strerror}") from None
     except msgspec.ValidationError as error:

@@ -6,7 +6,7 @@ f = 1 it is four, because two quorums of three could overlap only in the Byzanti
 """
 
 from engine.core.codec import MAX_FRAME_BYTES
-from engine.core.types import Role
+from engine.core.types import AgentRole
 
 CHECKPOINT_PERIOD = 64
 SHORT_PERIOD = 16
@@ -39,10 +39,10 @@ def quorum_of(n: int, f: int) -> int:
 
 def checkpoint_period_of(n: int, f: int) -> int:
     """Return the batches between checkpoints: 64, or fewer if a NEW-VIEW would otherwise be too large."""
-    return min(CHECKPOINT_PERIOD, most_checkpoint_period_of(n, f))
+    return min(CHECKPOINT_PERIOD, max_checkpoint_period(n, f))
 
 
-def most_checkpoint_period_of(n: int, f: int) -> int:
+def max_checkpoint_period(n: int, f: int) -> int:
     """Return the longest checkpoint period for which a NEW-VIEW of ``n`` replicas fits its size limit.
 
     A NEW-VIEW holds a quorum of VIEW-CHANGEs, each with proofs for up to two periods of batches.
@@ -50,15 +50,15 @@ def most_checkpoint_period_of(n: int, f: int) -> int:
     return NEW_VIEW_BYTES // (2 * quorum_of(n, f) ** 2 * VOTE_BYTES)
 
 
-def most_replicas_of(checkpoint_period: int) -> int:
+def max_replicas_for(checkpoint_period: int) -> int:
     """Return the size of the largest cluster, at its maximum f, that can use this checkpoint period."""
     n = 1
-    while most_checkpoint_period_of(n + 1, n // 3) >= checkpoint_period:
+    while max_checkpoint_period(n + 1, n // 3) >= checkpoint_period:
         n += 1
     return n
 
 
-def view_change_bytes_of(n: int, f: int) -> int:
+def max_view_change_bytes(n: int, f: int) -> int:
     """Return the size limit of a VIEW-CHANGE. A NEW-VIEW holds a quorum of them, and evidence two."""
     return NEW_VIEW_BYTES // quorum_of(n, f)
 
@@ -68,14 +68,14 @@ def weak_quorum_of(f: int) -> int:
     return f + 1
 
 
-MOST_AGENTS = most_replicas_of(checkpoint_period=1) // len(Role) * len(Role)
+MAX_AGENTS = max_replicas_for(checkpoint_period=1) // len(AgentRole) * len(AgentRole)
 """Maximum number of agents in a swarm, with equally many in each role.
 
 With more agents, a NEW-VIEW exceeds its size limit even with a checkpoint after every batch.
 """
 
 
-def too_many(size: int, most: int = MOST_AGENTS) -> str:
+def swarm_size_error(size: int, most: int = MAX_AGENTS) -> str:
     """Return an error message if ``size`` agents are too many, or else an empty string."""
     if size <= most:
         return ""

@@ -8,21 +8,21 @@ from typing import Annotated
 
 import msgspec
 
-from engine.core.types import Knob
+from engine.core.types import RuntimeParameterKind
 
-MAX_DIALS = 16
+MAX_PARAMETERS = 16
 MAX_BLOCKERS = 8
 MAX_VALUES = 8
-Word = Annotated[str, msgspec.Meta(min_length=1, max_length=64)]
+ShortText = Annotated[str, msgspec.Meta(min_length=1, max_length=64)]
 
 
-class Dial(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """A runtime parameter that an ``Adjust`` action can set."""
+class RuntimeParameter(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """A runtime parameter that an ``SetParameter`` action can set."""
 
-    knob: Knob
-    now: Word
+    knob: RuntimeParameterKind
+    now: ShortText
     """The current value."""
-    may_be: Annotated[tuple[Word, ...], msgspec.Meta(max_length=MAX_VALUES)] = ()
+    may_be: Annotated[tuple[ShortText, ...], msgspec.Meta(max_length=MAX_VALUES)] = ()
     """The other allowed values, best first, such as earlier configurations or a larger size."""
     about: Annotated[str, msgspec.Meta(max_length=64)] = ""
     """Distinguishes parameters of the same kind: the caller of a route, or a process instance."""
@@ -32,10 +32,10 @@ class Dial(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
     """Whether the limit that this parameter sets is reached, so that further use is rejected."""
 
 
-class Blocker(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+class BlockingSession(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """A database session that blocks others, or a client that holds all connections."""
 
-    session: Word
+    session: ShortText
     started_ms: int
     waiting: int
     """Number of sessions that it blocks, or 0 if no other client can get a connection."""

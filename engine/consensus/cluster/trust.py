@@ -4,14 +4,14 @@ from collections.abc import Mapping, Sequence
 
 from engine.consensus.cluster.fleet_manifest import EVERY_REPAIR
 
-ENOUGH = 3
+REQUIRED_SUCCESSES = 3
 """Number of consecutive successes on a service before an action may run there without approval."""
 
 Results = Mapping[str, Sequence[bool]]
 """By service and action, whether each recent execution fixed the problem, oldest first."""
 
 
-def missing(results: Results, service: str, repair: str) -> str:
+def missing_track_record(results: Results, service: str, repair: str) -> str:
     """Return why ``repair`` has not yet earned autonomy on ``service``, or an empty string if it has.
 
     For the wildcard, every action that was ever run on the service must qualify. An action that is
@@ -25,15 +25,15 @@ def missing(results: Results, service: str, repair: str) -> str:
     }
     if not here:
         what = "no repair" if repair == EVERY_REPAIR else repair
-        return f"{what} has been carried out there yet; {ENOUGH} must have helped"
+        return f"{what} has been carried out there yet; {REQUIRED_SUCCESSES} must have helped"
     return "; ".join(
-        f"{name} {in_words(found)} there, and must have helped {ENOUGH} times on end"
+        f"{name} {describe_track_record(found)} there, and must have helped {REQUIRED_SUCCESSES} times on end"
         for name, found in here.items()
-        if sum(found[-ENOUGH:]) < ENOUGH
+        if sum(found[-REQUIRED_SUCCESSES:]) < REQUIRED_SUCCESSES
     )
 
 
-def in_words(found: Sequence[bool]) -> str:
+def describe_track_record(found: Sequence[bool]) -> str:
     """Describe the results as text, such as ``has helped 2 of the last 3 times``."""
     if len(found) == 1:
         return "has helped once" if found[0] else "was done once and did not help"

@@ -14,23 +14,23 @@ from typing import NamedTuple
 
 import msgspec
 
-from engine.consensus.ledger.compressed import Unpacking, packed
+from engine.consensus.ledger.compressed import BoundedDecompressor, compress_bytes
 from engine.core.codec import MAX_FRAME_BYTES, Malformed
-from engine.core.io.files import PRIVATE, replace_file, sync_names
-from engine.core.io.sqlite_files import reading
+from engine.core.io.files import PRIVATE, fsync_directory, replace_file
+from engine.core.io.sqlite_files import open_sqlite_readonly
 
-AT_ONCE = 1024
+ENTRIES_PER_ARCHIVE = 1024
 """Number of entries per archive: about half a megabyte, compressed in the time of a few decisions."""
 MAX_BYTES = 64 << 20
 """Maximum uncompressed size of an archive.
 
 With 60 agents, each entry has 9 kB of signatures, and most batches are smaller than that.
 """
-MOST_BYTES = MAX_BYTES // 2
+MAX_ENTRY_BYTES_PER_ARCHIVE = MAX_BYTES // 2
 """Maximum total size of the entries written to one archive. Large entries mean fewer per archive."""
 MAX_ROWS = 1024
 """Maximum number of entries in any archive."""
-ROW_BYTES = 2 * MAX_FRAME_BYTES
+MAX_ROW_BYTES = 2 * MAX_FRAME_BYTES
 """Maximum size of a ledger row. No entry is larger than a frame."""
 SCHEMA = """
 CREATE TABLE IF NOT EXISTS archives (
@@ -41,7 +41,7 @@ CREATE TABLE IF NOT EXISTS archives (
 """
 
 
-class Row(NamedTuple):
+class StoredEntryRow(NamedTuple):
     """An entry as it is stored in a ledger."""
 
     number: int
@@ -53,7 +53,7 @@ class Row(NamedTuple):
     received_ms: int
 
 
-class Archived(NamedTuple):
+class ArchiveFile(NamedTuple):
     """The entry range and file name of one archive."""
 
     first: int
@@ -69,18 +69,18 @@ _LISTS = {0xDC: 2, 0xDD: 4}
 _FILE = re.compile(r"[^/]+\.archive/\d{12}-\d{12}")
 
 
-def write_archive(ledger: Path, rows: Sequence[Row]) -> Archived:
+def write_archive(ledger: Path, rows: Sequence[StoredEntryRow]) -> ArchiveFile:
     """Durably write ``rows`` as a new archive of the ledger file ``ledger``."""
     folder = ledger.with_suffix(".archive")
     folder.mkdir(mode=0o700, exist_ok=True)
-    sync_names(folder.parent)
+    fsync_directory(folder.parent)
     first, last = rows[0].number, rows[-1].number
     path = folder / f"{first:012d}-{last:012d}"
-    replace_file(path, packed(msgspec.msgpack.encode(rows)), mode=PRIVATE, durable=True)
-    return Archived(first, last, f"{folder.name}/{path.name}")
+    replace_file(path, compress_bytes(msgspec.msgpack.encode(rows)), mode=PRIVATE, durable=True)
+    return ArchiveFile(first, last, f"{folder.name}/{path.name}")
 
 
-def read_archive(ledger: Path, archived: Archived) -> tuple[Row, ...]:
+def read_archive(ledger: Path, archived: ArchiveFile) -> tuple[StoredEntryRow, ...]:
     """Read the entries of one archive.
 
     Raises:
@@ -92,7 +92,7 @@ def read_archive(ledger: Path, archived: Archived) -> tuple[Row, ...]:
         raise Malformed(f"{archived.file!r} is no archive of entries")
     try:
         with path.open("rb") as file:
-            rows = _rows_in(Unpacking(file, MAX_BYTES), count)
+            rows = _rows_in(BoundedDecompressor(file, MAX_BYTES), count)
     except OSError as error:
         raise Malformed(
             f"entries {archived.first} to {archived.last} are in {archived.file}, and that cannot be "
@@ -106,7 +106,7 @@ def read_archive(ledger: Path, archived: Archived) -> tuple[Row, ...]:
     return rows
 
 
-def _rows_in(packed: Unpacking, count: int) -> tuple[Row, ...]:
+def _rows_in(packed: BoundedDecompressor, count: int) -> tuple[StoredEntryRow, ...]:
     """Parse the ``count`` MessagePack rows of an archive as a stream, to avoid a second copy in memory."""
     if _length(packed, _LISTS) != count:
         raise Malformed("it has not as many entries as the ledger says")
@@ -115,15 +115,17 @@ def _rows_in(packed: Unpacking, count: int) -> tuple[Row, ...]:
     return rows
 
 
-def _row(packed: Unpacking) -> Row:
-    if _length(packed, _LISTS) != len(Row._fields):
+def _row(packed: BoundedDecompressor) -> StoredEntryRow:
+    if _length(packed, _LISTS) != len(StoredEntryRow._fields):
         raise Malformed("an entry has other parts")
     number, entry = _length(packed, _NUMBERS), packed.take(_length(packed, _BYTES))
     chain = packed.take(_length(packed, _BYTES))
-    return Row(number, entry, chain, _length(packed, _NUMBERS), _length(packed, _NUMBERS))
+    return StoredEntryRow(
+        number, entry, chain, _length(packed, _NUMBERS), _length(packed, _NUMBERS)
+    )
 
 
-def _length(packed: Unpacking, forms: Mapping[int, int]) -> int:
+def _length(packed: BoundedDecompressor, forms: Mapping[int, int]) -> int:
     """Read the next MessagePack integer, or the length of the next byte string or array."""
     lead = packed.take(1)[0]
     if lead in forms:
@@ -142,14 +144,14 @@ def copy_archives(source: Path, target: Path) -> None:
         shutil.copytree(folder, target.parent / folder.name, dirs_exist_ok=True)
 
 
-class Shelf:
+class LedgerRowReader:
     """Reads a ledger's rows from both its archives and its SQLite file."""
 
     def __init__(self, path: Path, database: sqlite3.Connection) -> None:
         """Read the ledger file ``path`` through the open connection ``database``."""
         self.path = path
         self.database = database
-        self._open: tuple[Archived, tuple[Row, ...]] | None = None
+        self._open: tuple[ArchiveFile, tuple[StoredEntryRow, ...]] | None = None
         """The most recently read archive, cached because reads are sequential."""
         named = "SELECT name FROM sqlite_schema WHERE name = 'archives'"
         self._has_archives = database.execute(named).fetchone() is not None
@@ -162,13 +164,13 @@ class Shelf:
         (last,) = self.database.execute("SELECT coalesce(max(last), 0) FROM archives").fetchone()
         return int(last)
 
-    def rows(self, first: int, limit: int) -> list[Row]:
+    def rows(self, first: int, limit: int) -> list[StoredEntryRow]:
         """Return up to ``limit`` rows, starting at entry ``first``.
 
         Raises:
             Malformed: An archive is missing or corrupt.
         """
-        found: list[Row] = []
+        found: list[StoredEntryRow] = []
         while len(found) < limit and (archived := self._archive_with(first)) is not None:
             skipped = max(0, first - archived.first)
             found += self._rows_in(archived)[skipped : skipped + limit - len(found)]
@@ -178,9 +180,9 @@ class Shelf:
             "WHERE sequence_number >= ? ORDER BY sequence_number LIMIT ?",
             (first, limit - len(found)),
         )
-        return [*found, *map(Row._make, rows)]
+        return [*found, *map(StoredEntryRow._make, rows)]
 
-    def _archive_with(self, number: int) -> Archived | None:
+    def _archive_with(self, number: int) -> ArchiveFile | None:
         """Return the archive that contains entry ``number``, or else the first one after it."""
         if not self._has_archives:
             return None
@@ -188,14 +190,14 @@ class Shelf:
             "SELECT first, last, file FROM archives WHERE last >= ? ORDER BY first LIMIT 1",
             (number,),
         ).fetchone()
-        return None if row is None else Archived(*row)
+        return None if row is None else ArchiveFile(*row)
 
-    def _rows_in(self, archived: Archived) -> tuple[Row, ...]:
+    def _rows_in(self, archived: ArchiveFile) -> tuple[StoredEntryRow, ...]:
         if self._open is None or self._open[0] != archived:
             self._open = archived, read_archive(self.path, archived)
         return self._open[1]
 
-    def pages(self, first: int = 1) -> Iterator[Row]:
+    def pages(self, first: int = 1) -> Iterator[StoredEntryRow]:
         """Yield all rows starting at entry ``first``. The caller may append entries while iterating.
 
         Raises:
@@ -207,11 +209,11 @@ class Shelf:
 
 
 @contextmanager
-def looking_at(path: Path) -> Generator[tuple[sqlite3.Connection, Shelf]]:
+def open_ledger_readonly(path: Path) -> Generator[tuple[sqlite3.Connection, LedgerRowReader]]:
     """Open a consistent, read-only view of a ledger. Other processes may keep writing to it.
 
     Raises:
         sqlite3.Error: The ledger does not exist or cannot be read.
     """
-    with reading(path, ROW_BYTES) as database:
-        yield database, Shelf(path, database)
+    with open_sqlite_readonly(path, MAX_ROW_BYTES) as database:
+        yield database, LedgerRowReader(path, database)

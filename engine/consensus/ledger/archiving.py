@@ -8,14 +8,14 @@ import sqlite3
 from contextlib import suppress
 
 from engine.consensus.ledger import archives
-from engine.consensus.ledger.archives import Archived, Row, Shelf
+from engine.consensus.ledger.archives import ArchiveFile, LedgerRowReader, StoredEntryRow
 from engine.core.codec import encode
 
-MOST_FREE_PAGES = 4096
+MAX_FREE_PAGES = 4096
 """Up to 16 MB of free pages stay in the SQLite file for reuse."""
 
 
-def archive(shelf: Shelf, begins: int, last: int) -> bool:
+def archive(shelf: LedgerRowReader, begins: int, last: int) -> bool:
     """Archive the oldest entries if there are enough up to ``last``. Return whether it did.
 
     The ledger starts after entry ``begins``.
@@ -24,48 +24,50 @@ def archive(shelf: Shelf, begins: int, last: int) -> bool:
         OSError, sqlite3.Error: The write failed, and nothing was moved.
     """
     before = max(shelf.archived, begins)
-    if before + archives.AT_ONCE > last:
+    if before + archives.ENTRIES_PER_ARCHIVE > last:
         return False
-    archived = archives.write_archive(shelf.path, _next(shelf, before + 1))
+    archived = archives.write_archive(shelf.path, _next_archive_rows(shelf, before + 1))
     database = shelf.database
     # The archive is already synced, so it is safe to delete its entries from the ledger.
     with database:
         database.execute("BEGIN IMMEDIATE")
         database.execute("INSERT INTO archives VALUES (?, ?, ?)", archived)
         database.execute("DELETE FROM entries WHERE sequence_number <= ?", (archived.last,))
-    _give_back(database)
+    _vacuum_if_sparse(database)
     return True
 
 
-def _next(shelf: Shelf, first: int) -> list[Row]:
+def _next_archive_rows(shelf: LedgerRowReader, first: int) -> list[StoredEntryRow]:
     """Return the rows for one archive, starting at entry ``first``."""
-    rows: list[Row] = []
+    rows: list[StoredEntryRow] = []
     size = 0
     for row in shelf.pages(first):
         size += len(row.entry)
-        if rows and (size > archives.MOST_BYTES or len(rows) == archives.AT_ONCE):
+        if rows and (
+            size > archives.MAX_ENTRY_BYTES_PER_ARCHIVE or len(rows) == archives.ENTRIES_PER_ARCHIVE
+        ):
             break
         rows.append(row)
     return rows
 
 
-def _give_back(database: sqlite3.Connection) -> None:
+def _vacuum_if_sparse(database: sqlite3.Connection) -> None:
     """Shrink the SQLite file if it is mostly empty, as happens when a large ledger is first archived."""
     (pages,), (free,) = (
         database.execute(f"PRAGMA {name}").fetchone() for name in ("page_count", "freelist_count")
     )
-    if free > max(MOST_FREE_PAGES, pages // 2):
+    if free > max(MAX_FREE_PAGES, pages // 2):
         with suppress(
             sqlite3.OperationalError
         ):  # Another process is copying the file. Try next time.
             database.execute("VACUUM")
 
 
-def forget(shelf: Shelf, most: int) -> int:
+def prune_archives(shelf: LedgerRowReader, most: int) -> int:
     """Delete all but the newest ``most`` archives. Return the number of entries deleted."""
     database = shelf.database
     rows = database.execute("SELECT first, last, file FROM archives ORDER BY first DESC").fetchall()
-    gone = [Archived(*row) for row in rows[most:]]
+    gone = [ArchiveFile(*row) for row in rows[most:]]
     if not gone:
         return 0
     last = gone[0].last

@@ -10,26 +10,26 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
-from engine.consensus.cluster.certificate import certificate_digest, objection_to
-from engine.consensus.cluster.epoch_changes import Charter
+from engine.consensus.cluster.certificate import certificate_digest, certificate_rejection_reason
+from engine.consensus.cluster.epoch_changes import EpochConfig
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import ACTUATOR, Genesis
 from engine.consensus.cluster.policy import Rules
-from engine.consensus.ledger.byzantine_evidence import convicts
-from engine.consensus.state_machine import Council, Happening
-from engine.consensus.state_machine.authority import Office, office_of
+from engine.consensus.ledger.byzantine_evidence import make_evidence_checker
+from engine.consensus.state_machine import IncidentStateMachine, StateEvent
+from engine.consensus.state_machine.authority import AuthorKind, author_kind_of
 from engine.core.signing import Verifier
 from engine.core.types import (
-    Acted,
-    ActedAlone,
+    ActedWhilePartitioned,
     Certificate,
     CertificateBody,
     Digest,
     IncidentKey,
     ServiceName,
+    StepExecuted,
     Submission,
-    Undone,
+    UndoStepExecuted,
 )
 
 
@@ -59,7 +59,9 @@ class Auditor:
         """Start at the genesis, with the policy rules and the manifest that it pins."""
         self._constitutions: Sequence[Genesis] = (genesis,)
         self._verifier = verifier
-        self._council = Council(genesis, rules, manifest, verifier, convicts(verifier))
+        self._council = IncidentStateMachine(
+            genesis, rules, manifest, verifier, make_evidence_checker(verifier)
+        )
         pinned = (rules.digest, manifest.digest_in(self._council.law.fold))
         assert pinned == (genesis.policy, genesis.manifest), "the files are not the founding ones"
         self._certificates: dict[Digest, Certificate] = {}
@@ -90,12 +92,15 @@ class Auditor:
             self._note(happening)
         author = submission.author
         node = amendments_of(self._council.genesis).places.get(author, "")
-        if author != ACTUATOR and office_of(author, self._council.genesis) is not Office.HANDS:
+        if (
+            author != ACTUATOR
+            and author_kind_of(author, self._council.genesis) is not AuthorKind.HANDS
+        ):
             return
         for operation in submission.operations:
-            if isinstance(operation, Acted | Undone):
+            if isinstance(operation, StepExecuted | UndoStepExecuted):
                 self._check_deed(number, operation, node)
-            elif isinstance(operation, ActedAlone) and node:
+            elif isinstance(operation, ActedWhilePartitioned) and node:
                 self._check_offline_action(number, operation, node)
 
     def result(self) -> Audit:
@@ -113,11 +118,11 @@ class Auditor:
     def _begin_epochs_before(self, number: int) -> None:
         while (epoch := self._council.genesis.epoch + 1) < len(self._constitutions):
             charter = self._constitutions[epoch]
-            if not isinstance(charter, Charter) or charter.after >= number:
+            if not isinstance(charter, EpochConfig) or charter.after >= number:
                 return
             self._council.begin(charter)
 
-    def _note(self, happening: Happening) -> None:
+    def _note(self, happening: StateEvent) -> None:
         incident = self._council.incidents.get(happening.incident or IncidentKey(""))
         if incident is None or happening.kind not in {"certificate", "undoing"}:
             return
@@ -128,7 +133,7 @@ class Auditor:
             return
         place = f"entry {happening.sequence_number}: the certificate of {_plan(certificate.body)}"
         constitution = self._constitutions[certificate.body.epoch]
-        objection = objection_to(certificate, constitution, self._verifier)
+        objection = certificate_rejection_reason(certificate, constitution, self._verifier)
         if objection:
             self._objections.append(f"{place} {objection}")
         attempt = (certificate.body.incident, certificate.body.attempt)
@@ -145,7 +150,7 @@ class Auditor:
         constitutions = self._council.constitutions[epoch:]
         return [amendments_of(it).fleet_in(self._manifest) for it in constitutions]
 
-    def _check_offline_action(self, number: int, report: ActedAlone, node: str) -> None:
+    def _check_offline_action(self, number: int, report: ActedWhilePartitioned, node: str) -> None:
         self._offline_actions += 1
         if not any(
             _hosts(fleet, node, report.service)
@@ -159,7 +164,9 @@ class Auditor:
                 "disconnected, and never had a permit for it"
             )
 
-    def _check_deed(self, number: int, operation: Acted | Undone, node: str) -> None:
+    def _check_deed(
+        self, number: int, operation: StepExecuted | UndoStepExecuted, node: str
+    ) -> None:
         """Check an action report from ``node``, or from the actuator if ``node`` is empty."""
         self._actions += 1
         if node:
@@ -176,7 +183,7 @@ class Auditor:
             for fleet in self._fleets_since(certificate.body.epoch)
         ):
             self._objections.append(f"{place}, which acts on a service of another node")
-        undo = isinstance(operation, Undone)
+        undo = isinstance(operation, UndoStepExecuted)
         steps = certificate.plan.undo if undo else certificate.plan.actions
         if not 0 <= operation.step < len(steps):
             self._objections.append(f"{place}, which has {len(steps)} steps")

@@ -5,21 +5,23 @@ from collections.abc import Sequence
 from engine.consensus import evidence as kinds
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.committee import Committee
-from engine.consensus.evidence import Evidence
+from engine.consensus.evidence import ByzantineEvidence
 from engine.consensus.settings import settings_of
 from engine.consensus.state_machine.contradiction import contradiction
 from engine.core.signing import Verifier
-from engine.core.types import Convicted
+from engine.core.types import EquivocationProven
 
-__all__ = ["convicts", "evidence_of", "is_proof"]
-
-
-def convicts(verifier: Verifier) -> kinds.Proof:
-    """Return a function that checks whether a ``Convicted`` operation has valid evidence."""
-    return kinds.convicts(verifier, contradiction=contradiction)
+__all__ = ["evidence_of", "is_valid_evidence", "make_evidence_checker"]
 
 
-def is_proof(evidence: Evidence, constitutions: Sequence[Genesis], verifier: Verifier) -> bool:
+def make_evidence_checker(verifier: Verifier) -> kinds.Proof:
+    """Return a function that checks whether a ``EquivocationProven`` operation has valid evidence."""
+    return kinds.make_evidence_checker(verifier, contradiction=contradiction)
+
+
+def is_valid_evidence(
+    evidence: ByzantineEvidence, constitutions: Sequence[Genesis], verifier: Verifier
+) -> bool:
     """Check whether ``evidence`` is valid in any of the cluster's epochs.
 
     Evidence against a key stays valid after that key has been replaced.
@@ -34,6 +36,6 @@ def is_proof(evidence: Evidence, constitutions: Sequence[Genesis], verifier: Ver
     )
 
 
-def evidence_of(operation: Convicted) -> Evidence:
+def evidence_of(operation: EquivocationProven) -> ByzantineEvidence:
     """Return the evidence that ``operation`` carries."""
-    return Evidence(operation.culprit, operation.kind, operation.first, operation.second)
+    return ByzantineEvidence(operation.culprit, operation.kind, operation.first, operation.second)

@@ -5,17 +5,17 @@ from typing import BinaryIO
 
 from engine.core.codec import Malformed
 
-STATE_BYTES = 16 << 20
+MAX_STATE_BYTES = 16 << 20
 """Size limit for a state snapshot. With 4,096 signatures and 80 full incidents, it is a few megabytes."""
-PIECE = 1 << 16
+CHUNK_BYTES = 1 << 16
 
 
-def packed(data: bytes) -> bytes:
+def compress_bytes(data: bytes) -> bytes:
     """Compress ``data`` with zlib."""
     return zlib.compress(data)
 
 
-def unpacked(data: bytes, most: int = STATE_BYTES) -> bytes:
+def decompress_bounded(data: bytes, most: int = MAX_STATE_BYTES) -> bytes:
     """Decompress ``data`` to at most ``most`` bytes.
 
     Raises:
@@ -38,7 +38,7 @@ def _too_long(most: int) -> Malformed:
     return Malformed(f"unpacked it has over {most >> 20} MiB, more than was ever written")
 
 
-class Unpacking:
+class BoundedDecompressor:
     """Decompresses a file as a stream, up to a size limit."""
 
     def __init__(self, file: BinaryIO, most: int) -> None:
@@ -76,8 +76,8 @@ class Unpacking:
         piece = b""
         try:
             while not piece and not self._reader.eof:
-                packed = self._reader.unconsumed_tail or self._file.read(PIECE)
-                piece = self._reader.decompress(packed, PIECE)
+                packed = self._reader.unconsumed_tail or self._file.read(CHUNK_BYTES)
+                piece = self._reader.decompress(packed, CHUNK_BYTES)
                 if not piece and not packed:
                     break
         except zlib.error as error:

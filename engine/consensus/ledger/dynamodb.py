@@ -14,37 +14,37 @@ from botocore.exceptions import ClientError
 from engine.consensus.commit_certificate import Seal
 from engine.consensus.ledger.export import Export
 from engine.consensus.ledger.mirroring import (
-    MOST_ENTRIES,
-    Diverged,
-    Head,
+    MAX_TRANSACTION_ENTRIES,
     Item,
-    Row,
+    MirrorDiverged,
+    MirrorHead,
+    MirrorRow,
     append_transaction,
     chunk,
     export_in,
     first_transaction,
     head_in,
+    parse_write_failure,
     partition,
-    refusal_in,
 )
 from engine.consensus.ledger.sqlite import SqliteLedger
-from engine.core.aws.circuit import Circuit
-from engine.core.aws.clients import AWS_ERRORS, Client, code_of
+from engine.core.aws.circuit import CircuitBreaker
+from engine.core.aws.clients import AWS_ERRORS, Client, error_code
 from engine.core.clock import Clock
 from engine.core.codec import encode
 
-LOOK_EVERY_S = 0.2
+POLL_INTERVAL_S = 0.2
 """Interval between polls of the ledger while it has no new entries."""
 
 
-class Mirror:
+class DynamoDbMirror:
     """Copies one ledger to one DynamoDB table."""
 
     def __init__(
         self, client: Client, table: str, ledger: SqliteLedger, clock: Clock, rng: random.Random
     ) -> None:
-        self.circuit = Circuit()
-        self.head: Head | None = None
+        self.circuit = CircuitBreaker()
+        self.head: MirrorHead | None = None
         """The last known head of the mirror, or None if it must be read from the table."""
         self._client = client
         self._table = table
@@ -66,7 +66,7 @@ class Mirror:
         """Mirror entries until cancelled.
 
         Raises:
-            Diverged: The table's history differs from the ledger's.
+            MirrorDiverged: The table's history differs from the ledger's.
         """
         while True:
             now_s = self._now_s()
@@ -75,22 +75,22 @@ class Mirror:
                 continue
             more = await self.step()
             if not more:
-                await asyncio.sleep(LOOK_EVERY_S)
+                await asyncio.sleep(POLL_INTERVAL_S)
 
     async def step(self) -> bool:
         """Perform one mirroring step. Return True if more work may be ready immediately.
 
         Raises:
-            Diverged: The table's history differs from the ledger's.
+            MirrorDiverged: The table's history differs from the ledger's.
         """
         try:
             more = await self._next()
         except AWS_ERRORS as error:
             # The write may or may not have succeeded, so read the head from the table again.
             self.head = None
-            why = f"{code_of(error)}: {error}"
+            why = f"{error_code(error)}: {error}"
             if isinstance(error, ClientError):
-                refusal = refusal_in(error.response)
+                refusal = parse_write_failure(error.response)
                 if refusal.was_first:
                     return True
                 why = f"{refusal.why}: {error}"
@@ -105,17 +105,20 @@ class Mirror:
             if head.number > self._ledger.head[0]:
                 return False  # The local ledger is being fetched again. Wait until it catches up.
             if self._ledger.chain_at(head.number) != head.chain:
-                raise Diverged(
+                raise MirrorDiverged(
                     f"table {self._table}: entry {head.number} is not the one of this ledger; "
                     "another cluster's history, or a forged one"
                 )
             self.head = head
             return True
-        rows = [Row(*row) for row in self._ledger.read_rows(self.head.number + 1, MOST_ENTRIES)]
+        rows = [
+            MirrorRow(*row)
+            for row in self._ledger.read_rows(self.head.number + 1, MAX_TRANSACTION_ENTRIES)
+        ]
         if rows:
             taken = chunk(rows, self.head)
             await asyncio.to_thread(self._append, self.head, taken)
-            self.head = Head(taken[-1].number, taken[-1].chain)
+            self.head = MirrorHead(taken[-1].number, taken[-1].chain)
             return True
         seal = self._ledger.seal
         if seal is not None and seal.sequence_number == self.head.number > self._sealed:
@@ -125,17 +128,17 @@ class Mirror:
 
     # --- called in a worker thread ----------------------------------------------------------------
 
-    def _ask_head(self) -> Head:
+    def _ask_head(self) -> MirrorHead:
         key = {"pk": {"S": partition(self._cluster)}, "sk": {"S": "head"}}
         found = self._client.get_item(TableName=self._table, Key=key, ConsistentRead=True)
         head = head_in(found.get("Item"))
         if head is None:
             first = first_transaction(self._table, self._ledger.genesis)
             self._client.transact_write_items(TransactItems=first)
-            return Head(0, bytes(self._cluster))
+            return MirrorHead(0, bytes(self._cluster))
         return head
 
-    def _append(self, head: Head, rows: list[Row]) -> None:
+    def _append(self, head: MirrorHead, rows: list[MirrorRow]) -> None:
         self._client.transact_write_items(
             TransactItems=append_transaction(self._table, self._cluster, head, rows),
         )

@@ -12,25 +12,25 @@ import msgspec
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
-from engine.consensus.committee import Committee, Refused
-from engine.consensus.effects import Began
-from engine.consensus.epoch_proof import succeeding
+from engine.consensus.committee import Committee, FrameRejected
+from engine.consensus.effects import EpochStartProof
+from engine.consensus.epoch_proof import next_committee
 from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
 from engine.core.signing import Verifier
 
-CHARTERS = "charters.json"
+EPOCHS_FILE_NAME = "charters.json"
 """Name of the file, which is stored next to ``genesis.json``."""
 
-_json = msgspec.json.Decoder(tuple[Began, ...])
+_json = msgspec.json.Decoder(tuple[EpochStartProof, ...])
 
 
-def write_charters(path: Path, beginnings: Sequence[Began]) -> None:
+def write_epoch_proofs(path: Path, beginnings: Sequence[EpochStartProof]) -> None:
     """Atomically write the epoch configurations with their proofs."""
     replace_file(path, msgspec.json.format(msgspec.json.encode(tuple(beginnings)), indent=2))
 
 
-def read_beginnings(path: Path) -> tuple[Began, ...]:
+def read_unverified_epoch_proofs(path: Path) -> tuple[EpochStartProof, ...]:
     """Read the epoch proofs without verifying them. Return none if the file does not exist.
 
     Raises:
@@ -46,16 +46,21 @@ def read_beginnings(path: Path) -> tuple[Began, ...]:
         ) from None
 
 
-def read_charters(path: Path, genesis: Genesis, verifier: Verifier) -> Sequence[Genesis]:
+def read_epoch_configs(path: Path, genesis: Genesis, verifier: Verifier) -> Sequence[Genesis]:
     """Return the genesis followed by the verified epoch configurations in the file.
 
     Raises:
         Malformed: The file or one of its proofs is invalid.
     """
-    return [genesis, *(began.charter for began in read_proved(path, genesis, verifier))]
+    return [
+        genesis,
+        *(began.charter for began in read_verified_epoch_proofs(path, genesis, verifier)),
+    ]
 
 
-def read_proved(path: Path, genesis: Genesis, verifier: Verifier) -> Sequence[Began]:
+def read_verified_epoch_proofs(
+    path: Path, genesis: Genesis, verifier: Verifier
+) -> Sequence[EpochStartProof]:
     """Read the epoch proofs, and verify each against the quorum of the preceding epoch.
 
     Raises:
@@ -63,10 +68,10 @@ def read_proved(path: Path, genesis: Genesis, verifier: Verifier) -> Sequence[Be
     """
     committee = Committee(genesis, verifier)
     found = []
-    for began in read_beginnings(path):
+    for began in read_unverified_epoch_proofs(path):
         try:
-            committee = succeeding(began, committee)
-        except Refused as error:
+            committee = next_committee(began, committee)
+        except FrameRejected as error:
             raise Malformed(
                 f"{path}: epoch {began.charter.epoch}: {error}; remove it, the engine writes it anew"
             ) from None
@@ -74,12 +79,12 @@ def read_proved(path: Path, genesis: Genesis, verifier: Verifier) -> Sequence[Be
     return found
 
 
-def fleet_in_force(
+def effective_fleet(
     path: Path, genesis: Genesis, founding: Manifest, verifier: Verifier
 ) -> Manifest:
     """Return the fleet of the newest epoch in ``path``, or ``founding`` if it is unchanged or unreadable."""
     try:
-        newest = read_charters(path, genesis, verifier)[-1]
+        newest = read_epoch_configs(path, genesis, verifier)[-1]
     except Malformed:
         return founding
     return amendments_of(newest).fleet_in(founding)

@@ -19,26 +19,26 @@ import structlog
 
 from engine.consensus.clients import submission_in
 from engine.consensus.ledger.sqlite import SqliteLedger
-from engine.core.aws.circuit import Circuit
-from engine.core.aws.clients import AWS_ERRORS, Client, code_of
+from engine.core.aws.circuit import CircuitBreaker
+from engine.core.aws.clients import AWS_ERRORS, Client, error_code
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, decode
 from engine.core.io.files import replace_file
-from engine.core.types import Entry
+from engine.core.types import LedgerEntry
 
 SOURCE = "incident-commander"
-LOOK_EVERY_S = 0.5
-MOST_ENTRIES = 50
-KINESIS_MOST = 500
-EVENTBRIDGE_MOST = 10
+POLL_INTERVAL_S = 0.5
+MAX_ENTRIES_PER_STEP = 50
+MAX_KINESIS_RECORDS = 500
+MAX_EVENTBRIDGE_ENTRIES = 10
 """Maximum number of records in one request (service quotas)."""
-Answers = list[dict[str, Any]]
+RecordResults = list[dict[str, Any]]
 """The result of each record in a request, in order. A failed record has an ``ErrorCode``."""
 
 log = structlog.get_logger()
 
 
-class Happened(msgspec.Struct, frozen=True):
+class PublishedOperation(msgspec.Struct, frozen=True):
     """The event that consumers receive for one ordered operation."""
 
     id: str
@@ -55,7 +55,9 @@ class Happened(msgspec.Struct, frozen=True):
     """The position in the batch. Sorting by ``sequence_number`` and ``place`` gives the log order."""
 
 
-def happened_in(entry: Entry, received_ms: int, cluster: str) -> Iterator[Happened]:
+def events_in_entry(
+    entry: LedgerEntry, received_ms: int, cluster: str
+) -> Iterator[PublishedOperation]:
     """Yield one event for each operation in ``entry``. No I/O."""
     place = 0
     for frame in entry.batch:
@@ -64,7 +66,7 @@ def happened_in(entry: Entry, received_ms: int, cluster: str) -> Iterator[Happen
         except Malformed:
             continue
         for operation in submission.operations:
-            yield Happened(
+            yield PublishedOperation(
                 f"{cluster}/{entry.sequence_number}/{place}",
                 cluster,
                 entry.sequence_number,
@@ -77,7 +79,7 @@ def happened_in(entry: Entry, received_ms: int, cluster: str) -> Iterator[Happen
             place += 1
 
 
-class Telling:
+class LedgerEventPublisher:
     """Follows the ledger and publishes its operations to Kinesis and EventBridge."""
 
     def __init__(
@@ -91,7 +93,7 @@ class Telling:
         rng: random.Random,
     ) -> None:
         """Publish to the Kinesis ``stream`` and the EventBridge ``bus``. An empty name disables that target."""
-        self.circuit = Circuit()
+        self.circuit = CircuitBreaker()
         self._stream = stream
         self._bus = bus
         self._make = client
@@ -100,11 +102,11 @@ class Telling:
         self._cursor = cursor
         self._clock = clock
         self._rng = rng
-        self.told = _read(cursor)
+        self.told = _read_cursor(cursor)
         """The sequence number up to which all entries are published."""
         self._telling_to = self.told
         """The last sequence number of the entries that are being published."""
-        self._left: dict[str, list[Happened]] = {}
+        self._left: dict[str, list[PublishedOperation]] = {}
         """The events of those entries that are still unsent, by AWS service."""
 
     async def run(self) -> None:
@@ -114,7 +116,7 @@ class Telling:
             if not self.circuit.may_ask(now_s):
                 await asyncio.sleep(max(0.01, self.circuit.wait_s(now_s)))
             elif not await self.step():
-                await asyncio.sleep(LOOK_EVERY_S)
+                await asyncio.sleep(POLL_INTERVAL_S)
 
     async def step(self) -> bool:
         """Publish the next entries, or the rest of the previous ones. Return True if there may be more."""
@@ -122,9 +124,9 @@ class Telling:
             return False
         try:
             await asyncio.to_thread(self._tell)
-        except (*AWS_ERRORS, Partly) as error:
+        except (*AWS_ERRORS, PartialBatchFailure) as error:
             now_s = self._clock.monotonic_ns() / 1e9
-            self.circuit.failed(now_s, self._rng.random(), f"{code_of(error)}: {error}")
+            self.circuit.failed(now_s, self._rng.random(), f"{error_code(error)}: {error}")
             return False
         self.circuit.answered()
         self.told = self._telling_to
@@ -138,11 +140,11 @@ class Telling:
     def _take(self) -> bool:
         """Load the next ledger entries for publishing. Return False if there are none."""
         cluster = self._ledger.genesis.cluster.hex()[:12]
-        rows = self._ledger.read_rows(self.told + 1, MOST_ENTRIES)
+        rows = self._ledger.read_rows(self.told + 1, MAX_ENTRIES_PER_STEP)
         events = [
             event
             for _, blob, _, received_ms in rows
-            for event in happened_in(decode(blob, Entry), received_ms, cluster)
+            for event in events_in_entry(decode(blob, LedgerEntry), received_ms, cluster)
         ]
         if rows:
             self._telling_to = rows[-1][0]
@@ -159,8 +161,8 @@ class Telling:
 
     def _tell(self) -> None:
         for service, most, put in (
-            ("kinesis", KINESIS_MOST, self._put_records),
-            ("events", EVENTBRIDGE_MOST, self._put_events),
+            ("kinesis", MAX_KINESIS_RECORDS, self._put_records),
+            ("events", MAX_EVENTBRIDGE_ENTRIES, self._put_events),
         ):
             while left := self._left.get(service):
                 answers = put(left[:most])
@@ -171,15 +173,17 @@ class Telling:
                 ]
                 self._left[service] = [event for event, _ in failed] + left[most:]
                 if failed:
-                    raise Partly(f"{service} did not take {len(failed)} events: {failed[0][1]}")
+                    raise PartialBatchFailure(
+                        f"{service} did not take {len(failed)} events: {failed[0][1]}"
+                    )
 
-    def _put_records(self, events: list[Happened]) -> Answers:
+    def _put_records(self, events: list[PublishedOperation]) -> RecordResults:
         # Each cluster has one partition key and so one shard, which accepts 1,000 records a second.
         records = [{"Data": msgspec.json.encode(e), "PartitionKey": e.cluster} for e in events]
         answer = self._client("kinesis").put_records(StreamName=self._stream, Records=records)
         return list(answer["Records"])
 
-    def _put_events(self, events: list[Happened]) -> Answers:
+    def _put_events(self, events: list[PublishedOperation]) -> RecordResults:
         entries = [
             {
                 "Source": SOURCE,
@@ -192,11 +196,11 @@ class Telling:
         return list(self._client("events").put_events(Entries=entries)["Entries"])
 
 
-class Partly(Exception):
+class PartialBatchFailure(Exception):
     """AWS rejected some records of a request. They will be sent again."""
 
 
-def _read(cursor: Path) -> int:
+def _read_cursor(cursor: Path) -> int:
     """Return the sequence number in the cursor file, or 0 if the file is missing or corrupt."""
     try:
         return max(0, int(cursor.read_text()))

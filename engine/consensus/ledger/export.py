@@ -12,14 +12,14 @@ from typing import NamedTuple, TypeVar
 
 import msgspec
 
-from engine.consensus.cluster.genesis import Genesis, objection_to
+from engine.consensus.cluster.genesis import Genesis, genesis_rejection_reason
 from engine.consensus.commit_certificate import Seal
 from engine.consensus.committee import Committee
 from engine.consensus.epochs import Epochs
 from engine.core.codec import Malformed, decode, encode
 from engine.core.io.files import replace_file
 from engine.core.signing import Ed25519Verifier
-from engine.core.types import Entry
+from engine.core.types import LedgerEntry
 
 T = TypeVar("T")
 
@@ -31,14 +31,14 @@ class Export(NamedTuple):
     """A complete, unverified ledger in memory."""
 
     genesis: Genesis
-    entries: tuple[Entry, ...]
+    entries: tuple[LedgerEntry, ...]
     seal: Seal | None
 
 
-class Written:
+class LedgerStream:
     """An unverified ledger that is read incrementally, one page at a time."""
 
-    def __init__(self, genesis: Genesis, parts: Callable[[], Iterator[Entry | Seal]]) -> None:
+    def __init__(self, genesis: Genesis, parts: Callable[[], Iterator[LedgerEntry | Seal]]) -> None:
         """Wrap ``parts``, which yields the entries in order and then any seal, from the start on each call."""
         self.genesis = genesis
         self._parts = parts
@@ -47,7 +47,7 @@ class Written:
         self.seal: Seal | None = None
         """The seal, which is available once all entries have been read."""
 
-    def __iter__(self) -> Iterator[Entry]:
+    def __iter__(self) -> Iterator[LedgerEntry]:
         """Yield all entries in order.
 
         Raises:
@@ -70,13 +70,15 @@ class Written:
         return Export(self.genesis, tuple(self), self.seal)
 
 
-def written(export: Export) -> Written:
+def stream_from_export(export: Export) -> LedgerStream:
     """Wrap an in-memory ledger in the incremental interface."""
     seal = () if export.seal is None else (export.seal,)
-    return Written(export.genesis, lambda: iter((*export.entries, *seal)))
+    return LedgerStream(export.genesis, lambda: iter((*export.entries, *seal)))
 
 
-def lines_of(genesis: Genesis, entries: Iterable[Entry], seal: Seal | None) -> Iterator[str]:
+def export_lines(
+    genesis: Genesis, entries: Iterable[LedgerEntry], seal: Seal | None
+) -> Iterator[str]:
     """Yield the lines of the export."""
     yield _genesis_line(genesis)
     epochs = Epochs(Committee(genesis, Ed25519Verifier()))
@@ -90,7 +92,7 @@ def _genesis_line(genesis: Genesis) -> str:
     return _line({"genesis": _text(encode(genesis)), "cluster": genesis.cluster.hex()})
 
 
-def _entry_line(entry: Entry, epochs: Epochs) -> str:
+def _entry_line(entry: LedgerEntry, epochs: Epochs) -> str:
     """Pass the next entry to ``epochs`` and return its line."""
     epochs.take(entry)
     return _line(
@@ -102,12 +104,14 @@ def _entry_line(entry: Entry, epochs: Epochs) -> str:
     )
 
 
-def write_export(path: Path, genesis: Genesis, entries: Iterable[Entry], seal: Seal | None) -> None:
+def write_export(
+    path: Path, genesis: Genesis, entries: Iterable[LedgerEntry], seal: Seal | None
+) -> None:
     """Atomically write an export of ``entries`` to ``path``."""
-    replace_file(path, (line.encode() for line in lines_of(genesis, entries, seal)))
+    replace_file(path, (line.encode() for line in export_lines(genesis, entries, seal)))
 
 
-def export_to(path: Path, written: Written) -> None:
+def export_to(path: Path, written: LedgerStream) -> None:
     """Atomically write an export of the ledger ``written`` to ``path``.
 
     Raises:
@@ -115,7 +119,7 @@ def export_to(path: Path, written: Written) -> None:
     """
 
     def lines() -> Iterator[bytes]:
-        for line in lines_of(written.genesis, written, None):
+        for line in export_lines(written.genesis, written, None):
             yield line.encode()
         if written.seal is not None:
             yield _line({"seal": _text(encode(written.seal))}).encode()
@@ -132,14 +136,14 @@ def read_export(path: Path) -> Export:
     return open_export(path).whole()
 
 
-def open_export(path: Path) -> Written:
+def open_export(path: Path) -> LedgerStream:
     """Open an exported ledger for reading line by line.
 
     Raises:
         Malformed: The file does not start with a genesis. The message gives the file and the line.
     """
 
-    def parts() -> Iterator[Genesis | Entry | Seal]:
+    def parts() -> Iterator[Genesis | LedgerEntry | Seal]:
         try:
             with path.open(encoding="ascii", newline="") as file:
                 yield from _parts_of(iter(lambda: file.readline(MAX_LINE + 1), ""))
@@ -160,13 +164,13 @@ def parse_export(text: str) -> Export:
     return _opened(lambda: _parts_of(text.splitlines(keepends=True))).whole()
 
 
-def _opened(parts: Callable[[], Iterator[Genesis | Entry | Seal]]) -> Written:
+def _opened(parts: Callable[[], Iterator[Genesis | LedgerEntry | Seal]]) -> LedgerStream:
     genesis = next(parts())
     assert isinstance(genesis, Genesis), "it comes first"
-    return Written(genesis, lambda: (it for it in parts() if not isinstance(it, Genesis)))
+    return LedgerStream(genesis, lambda: (it for it in parts() if not isinstance(it, Genesis)))
 
 
-def _parts_of(lines: Iterable[str]) -> Iterator[Genesis | Entry | Seal]:
+def _parts_of(lines: Iterable[str]) -> Iterator[Genesis | LedgerEntry | Seal]:
     """Parse the lines of an export, yielding the genesis, the entries and the seal."""
     epochs: Epochs | None = None
     is_sealed = False
@@ -175,15 +179,15 @@ def _parts_of(lines: Iterable[str]) -> Iterator[Genesis | Entry | Seal]:
         if is_sealed:
             raise Malformed(f"{where}: nothing may follow the seal")
         fields = _fields(line, where)
-        part: Genesis | Entry | Seal
+        part: Genesis | LedgerEntry | Seal
         if epochs is None:
             part = _decoded(fields, "genesis", Genesis, where)
-            objection = objection_to(part)
+            objection = genesis_rejection_reason(part)
             if objection:
                 raise Malformed(f"{where}: {objection}")
             epochs, due = Epochs(Committee(part, Ed25519Verifier())), _genesis_line(part)
         elif "entry" in fields:
-            part = _decoded(fields, "entry", Entry, where)
+            part = _decoded(fields, "entry", LedgerEntry, where)
             if not 1 <= part.sequence_number < 1 << 62:
                 raise Malformed(f"{where}: no entry has number {part.sequence_number}")
             due = _entry_line(part, epochs)

@@ -9,23 +9,23 @@ from typing import NamedTuple
 
 import structlog
 
-from engine.consensus.announce import Announced, LedgerFetch
+from engine.consensus.announce import EntryAnnouncement, LedgerFetch
 from engine.consensus.cluster.genesis import Genesis
-from engine.consensus.commit_certificate import Seal, Unproven, check_entry, seal_from
-from engine.consensus.committee import Committee, OtherEpoch, Refused
+from engine.consensus.commit_certificate import InvalidProof, Seal, check_entry, seal_from
+from engine.consensus.committee import Committee, FrameRejected, OtherEpoch
 from engine.consensus.epochs import Epochs
 from engine.consensus.ledger.gaps import Gap
 from engine.consensus.ledger.sqlite import SqliteLedger
-from engine.consensus.messages import Status, Vote, decode_packet
+from engine.consensus.messages import ReplicaStatusMessage, Vote, decode_packet
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, decode, encode
 from engine.core.interfaces import Bus
 from engine.core.signing import Verifier
-from engine.core.types import AgentId, AuthorId, Entry
+from engine.core.types import AgentId, AuthorId, LedgerEntry
 
-MOST_AHEAD = 64
+MAX_OUT_OF_ORDER = 64
 """Maximum number of entries that are buffered because they arrived out of order."""
-LOOK_EVERY_S = 0.25
+POLL_INTERVAL_S = 0.25
 FETCH_ENTRIES = 64
 MAX_UNSAVED_BYTES = 64 << 20
 """Memory limit for verified entries while the ledger cannot be written: about 50,000 with five agents."""
@@ -34,23 +34,23 @@ MAX_ENTRIES_PER_TURN = 256
 ALARM_AFTER_TURNS = 60
 """How long writes may fail, or missing entries may not arrive, before operators are paged: 15 s.
 
-It is counted in loop iterations of ``LOOK_EVERY_S``, so that a process that was paused does not page.
+It is counted in loop iterations of ``POLL_INTERVAL_S``, so that a process that was paused does not page.
 """
 _NOTICE, _FIX = "ledger: ", ". Fix: "
-_STAMP = 8
+_TIMESTAMP_BYTES = 8
 """Size of the prefix of each Status on the bus: the sender's timestamp."""
 
 log = structlog.get_logger()
 
 
-class Follower:
+class FollowerCore:
     """Verifies entries, puts them in order and builds the seal of the head. No I/O."""
 
     def __init__(self, epochs: Epochs) -> None:
         """Start after the head of ``epochs``, which this follower then owns and updates."""
         self._epochs = epochs
-        self._ahead: dict[int, Entry] = {}
-        self._statuses: dict[int, tuple[Status, bytes]] = {}
+        self._ahead: dict[int, LedgerEntry] = {}
+        self._statuses: dict[int, tuple[ReplicaStatusMessage, bytes]] = {}
         self.refused = 0
         """Number of entries and status messages that failed verification."""
         self._further: set[AgentId] = set()
@@ -66,17 +66,17 @@ class Follower:
         """The epoch configuration that applies to the next entry."""
         return self._epochs.constitution
 
-    def offer(self, entry: Entry) -> Sequence[Entry]:
+    def offer(self, entry: LedgerEntry) -> Sequence[LedgerEntry]:
         """Verify ``entry``, and return the entries that can now be appended in order."""
         number = entry.sequence_number
         if number <= self.head[0] or number in self._ahead:
             return ()
         last = self._epochs.boundary
-        if number > self.head[0] + MOST_AHEAD or (last is not None and number > last):
+        if number > self.head[0] + MAX_OUT_OF_ORDER or (last is not None and number > last):
             return ()
         try:
             check_entry(entry, self._epochs.committee)
-        except Unproven:
+        except InvalidProof:
             self.refused += 1
             return ()
         self._ahead[number] = entry
@@ -101,10 +101,10 @@ class Follower:
             if error.epoch > committee.epoch and committee.place_of(agent) is not None:
                 self._further.add(agent)
             return
-        except Refused:
+        except FrameRejected:
             self.refused += 1
             return
-        if isinstance(status, Status):
+        if isinstance(status, ReplicaStatusMessage):
             self._statuses[status.replica] = (status, frame)
 
     def seal(self) -> Seal | None:
@@ -112,7 +112,7 @@ class Follower:
         frames = (frame for status, frame in self._statuses.values() if self._is_at_head(status))
         return seal_from(frames, *self.head, self._epochs.committee)
 
-    def _is_at_head(self, status: Status) -> bool:
+    def _is_at_head(self, status: ReplicaStatusMessage) -> bool:
         return (status.executed, status.chain) == self.head
 
     def ahead(self) -> Sequence[AgentId]:
@@ -158,12 +158,12 @@ def fault_in(notices: Iterable[str]) -> LedgerFault | None:
 class _Receipt(NamedTuple):
     """A verified entry, and when it was first received."""
 
-    entry: Entry
+    entry: LedgerEntry
     received_ns: int
     received_ms: int
 
 
-def _size_of(entry: Entry) -> int:
+def _size_of(entry: LedgerEntry) -> int:
     return sum(map(len, entry.batch)) + sum(map(len, entry.commits))
 
 
@@ -182,7 +182,7 @@ class LedgerFollower:
         verifier: Verifier,
         store: SqliteLedger,
         clock: Clock,
-        on_entry: Callable[[Entry, int], None],
+        on_entry: Callable[[LedgerEntry, int], None],
         *,
         name: str = "engine",
     ) -> None:
@@ -194,7 +194,7 @@ class LedgerFollower:
         self._on_entry = on_entry
         self._name = name
         self._agents = committee.ids
-        self._core = Follower(Epochs(committee, head=store.head, kept=store.epochs.kept()))
+        self._core = FollowerCore(Epochs(committee, head=store.head, kept=store.epochs.kept()))
         self._sealed = store.seal.sequence_number if store.seal is not None else -1
         self._asked = 0
         self._unsaved: deque[_Receipt] = deque()
@@ -251,7 +251,7 @@ class LedgerFollower:
             log.warning("ledger_gap_found", first=self._gap.first, last=self._gap.last)
         seen = self._core.head[0]
         while True:
-            await asyncio.sleep(LOOK_EVERY_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
             self._save()
             self._reattach()
             self._check_progress()
@@ -284,7 +284,7 @@ class LedgerFollower:
             if row is None or row.number != due or self._is_full:
                 break
             with suppress(Malformed):
-                self._take(decode(row.entry, Entry))
+                self._take(decode(row.entry, LedgerEntry))
             if self._core.head[0] < due:
                 self._gap = Gap(due, due)  # The stored copy is damaged: an agent has to send it.
                 return
@@ -300,13 +300,13 @@ class LedgerFollower:
 
     def _announced(self, _subject: str, payload: bytes) -> None:
         try:
-            announced = decode(payload, Announced)
+            announced = decode(payload, EntryAnnouncement)
         except Malformed:
             self._core.refused += 1
             return
         self._take(announced.entry)
 
-    def _take(self, offered: Entry) -> None:
+    def _take(self, offered: LedgerEntry) -> None:
         if self._is_full:
             return  # The entry is fetched again once the ledger can be written.
         now = (self._clock.monotonic_ns(), self._clock.unix_ms())
@@ -325,7 +325,7 @@ class LedgerFollower:
             self._on_entry(entry, received_ns)
         self._keep_seal()
 
-    def _first_received(self, entry: Entry, now: tuple[int, int]) -> tuple[int, int]:
+    def _first_received(self, entry: LedgerEntry, now: tuple[int, int]) -> tuple[int, int]:
         """Return the receipt times of ``entry``. An entry in a gap is no newer than the entry after the gap."""
         try:
             row = self._store.next_detached(entry.sequence_number)
@@ -363,7 +363,7 @@ class LedgerFollower:
 
     def _said(self, subject: str, payload: bytes) -> None:
         try:
-            packet = decode_packet(payload[_STAMP:])
+            packet = decode_packet(payload[_TIMESTAMP_BYTES:])
         except Malformed:
             self._core.refused += 1
             return

@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from engine.consensus.epochs import Epochs
-from engine.consensus.ledger.archives import Row, Shelf, looking_at
+from engine.consensus.ledger.archives import LedgerRowReader, StoredEntryRow, open_ledger_readonly
 from engine.core.codec import Malformed, decode, encode
-from engine.core.types import Entry
+from engine.core.types import LedgerEntry
 
 _COLUMNS = "sequence_number, entry, chain, received_ns, received_ms"
 _SCHEMA = """
@@ -46,11 +46,11 @@ def find_gap(path: Path) -> Gap | None:
     Raises:
         sqlite3.Error, Malformed: the file is not a readable ledger.
     """
-    with looking_at(path) as (_, shelf):
+    with open_ledger_readonly(path) as (_, shelf):
         return first_gap(shelf)
 
 
-def first_gap(shelf: Shelf) -> Gap | None:
+def first_gap(shelf: LedgerRowReader) -> Gap | None:
     """Return the first gap after the archives. Detached entries count as present."""
     query = "SELECT sequence_number FROM entries"
     if has_detached(shelf.database):
@@ -69,7 +69,7 @@ def missing_archives(path: Path) -> list[tuple[Gap, Path]]:
     Raises:
         sqlite3.Error: the file is not a readable ledger.
     """
-    with looking_at(path) as (database, shelf):
+    with open_ledger_readonly(path) as (database, shelf):
         if not shelf.archived:
             return []
         listed = database.execute("SELECT first, last, file FROM archives ORDER BY first")
@@ -77,12 +77,12 @@ def missing_archives(path: Path) -> list[tuple[Gap, Path]]:
     return [(gap, file) for gap, file in files if not file.is_file()]
 
 
-def _last_before_table(shelf: Shelf) -> int:
+def _last_before_table(shelf: LedgerRowReader) -> int:
     row = shelf.database.execute("SELECT value FROM meta WHERE name = 'begins'").fetchone()
     return max(shelf.archived, 0 if row is None else decode(row[0], tuple[int, bytes])[0])
 
 
-def all_entries(shelf: Shelf, epochs: Epochs) -> Iterator[Entry]:
+def all_entries(shelf: LedgerRowReader, epochs: Epochs) -> Iterator[LedgerEntry]:
     """Yield every entry of a ledger, and check that none is missing. ``epochs`` must be at the genesis.
 
     Raises:
@@ -93,7 +93,9 @@ def all_entries(shelf: Shelf, epochs: Epochs) -> Iterator[Entry]:
         raise Malformed(str(first_gap(shelf) or "the engine is still filling a gap"))
 
 
-def _chained_entries(shelf: Shelf, epochs: Epochs, last: int | None = None) -> Iterator[Entry]:
+def _chained_entries(
+    shelf: LedgerRowReader, epochs: Epochs, last: int | None = None
+) -> Iterator[LedgerEntry]:
     """Yield the entries after the head of ``epochs``, up to ``last``, and check their numbers and chain digests."""
     for row in shelf.pages(epochs.head[0] + 1):
         if last is not None and row.number > last:
@@ -103,7 +105,7 @@ def _chained_entries(shelf: Shelf, epochs: Epochs, last: int | None = None) -> I
             raise Malformed(str(Gap(number, row.number - 1)))
         if type(row.entry) is not bytes:
             raise Malformed(f"entry {number} is not stored as bytes")
-        entry = decode(row.entry, Entry)
+        entry = decode(row.entry, LedgerEntry)
         if entry.sequence_number != number:
             raise Malformed(f"entry {entry.sequence_number} stands where {number} is due")
         epochs.take(entry)
@@ -112,7 +114,7 @@ def _chained_entries(shelf: Shelf, epochs: Epochs, last: int | None = None) -> I
         yield entry
 
 
-def detach(shelf: Shelf, gap: Gap, epochs: Epochs) -> None:
+def detach(shelf: LedgerRowReader, gap: Gap, epochs: Epochs) -> None:
     """End the ledger before ``gap``, in one transaction. ``epochs`` must be at the genesis.
 
     Raises:
@@ -144,13 +146,13 @@ def has_detached(database: sqlite3.Connection) -> bool:
     return database.execute(query).fetchone() is not None
 
 
-def next_detached(database: sqlite3.Connection, first: int) -> Row | None:
+def next_detached(database: sqlite3.Connection, first: int) -> StoredEntryRow | None:
     """Return the first detached entry whose number is at least ``first``."""
     row = database.execute(
         f"SELECT {_COLUMNS} FROM detached WHERE sequence_number >= ? ORDER BY 1 LIMIT 1",  # noqa: S608
         (first,),
     ).fetchone()
-    return None if row is None else Row._make(row)
+    return None if row is None else StoredEntryRow._make(row)
 
 
 def release(database: sqlite3.Connection, head: int) -> bool:

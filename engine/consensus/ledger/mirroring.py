@@ -17,20 +17,20 @@ from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.commit_certificate import Seal
 from engine.consensus.ledger.export import Export
 from engine.core.codec import Malformed, decode, encode
-from engine.core.types import Entry
+from engine.core.types import LedgerEntry
 
-MOST_ENTRIES = 99
+MAX_TRANSACTION_ENTRIES = 99
 """A transaction has at most 100 items (DynamoDB quotas), and the head is one of them."""
-MOST_BYTES = 3 << 20
+MAX_TRANSACTION_BYTES = 3 << 20
 """A transaction has at most 4 MB, including attribute names and numbers."""
-MOST_ITEM_BYTES = 390_000
+MAX_ITEM_BYTES = 390_000
 """An item has at most 400 KB, including attribute names and numbers."""
 
 Item = Mapping[str, Any]
 """An item in DynamoDB's attribute-value format: ``{"name": {"B": ...}}``."""
 
 
-class Row(NamedTuple):
+class MirrorRow(NamedTuple):
     """An entry as it is written to the mirror."""
 
     number: int
@@ -40,14 +40,14 @@ class Row(NamedTuple):
     received_ms: int
 
 
-class Head(msgspec.Struct, frozen=True):
+class MirrorHead(msgspec.Struct, frozen=True):
     """The number and chain digest of the mirror's last entry."""
 
     number: int
     chain: bytes
 
 
-class Refusal(NamedTuple):
+class DynamoDbWriteFailure(NamedTuple):
     """The reason why DynamoDB rejected a write."""
 
     was_first: bool
@@ -56,7 +56,7 @@ class Refusal(NamedTuple):
     """DynamoDB's error code and cancellation reasons."""
 
 
-class Diverged(Exception):
+class MirrorDiverged(Exception):
     """The mirror's history differs from this ledger's. An operator must investigate."""
 
 
@@ -87,27 +87,27 @@ def first_transaction(table: str, genesis: Genesis) -> list[dict[str, Any]]:
     ]
 
 
-def chunk(rows: Sequence[Row], head: Head) -> list[Row]:
+def chunk(rows: Sequence[MirrorRow], head: MirrorHead) -> list[MirrorRow]:
     """Return as many of ``rows`` as fit in one transaction.
 
     Raises:
-        Diverged: The rows do not directly follow ``head``.
+        MirrorDiverged: The rows do not directly follow ``head``.
     """
-    taken: list[Row] = []
+    taken: list[MirrorRow] = []
     size = items = 0
     for expected, row in enumerate(rows, head.number + 1):
         if row.number != expected:
-            raise Diverged(f"entry {row.number} stands where {expected} is due")
+            raise MirrorDiverged(f"entry {row.number} stands where {expected} is due")
         parts = len(_parts(row.entry))
         size, items = size + len(row.entry) + 200 * parts, items + parts
-        if taken and (size > MOST_BYTES or items > MOST_ENTRIES):
+        if taken and (size > MAX_TRANSACTION_BYTES or items > MAX_TRANSACTION_ENTRIES):
             break
         taken.append(row)
     return taken
 
 
 def append_transaction(
-    table: str, cluster: bytes, head: Head, rows: Sequence[Row]
+    table: str, cluster: bytes, head: MirrorHead, rows: Sequence[MirrorRow]
 ) -> list[dict[str, Any]]:
     """Return the transaction that appends ``rows``, on condition that the mirror's head is ``head``."""
     pk = partition(cluster)
@@ -134,7 +134,7 @@ def append_transaction(
     return [{"Update": move}, *puts]
 
 
-def _items(row: Row) -> Iterator[dict[str, Any]]:
+def _items(row: MirrorRow) -> Iterator[dict[str, Any]]:
     for place, part in enumerate(_parts(row.entry)):
         yield {
             "sk": {"S": entry_key(row.number, place)},
@@ -145,10 +145,10 @@ def _items(row: Row) -> Iterator[dict[str, Any]]:
 
 
 def _parts(entry: bytes) -> list[bytes]:
-    return [entry[at : at + MOST_ITEM_BYTES] for at in range(0, len(entry), MOST_ITEM_BYTES)]
+    return [entry[at : at + MAX_ITEM_BYTES] for at in range(0, len(entry), MAX_ITEM_BYTES)]
 
 
-def refusal_in(answer: Mapping[str, Any]) -> Refusal:
+def parse_write_failure(answer: Mapping[str, Any]) -> DynamoDbWriteFailure:
     """Classify a DynamoDB error response.
 
     A transaction can be cancelled by a failed condition, by throttling or by a conflicting
@@ -158,13 +158,13 @@ def refusal_in(answer: Mapping[str, Any]) -> Refusal:
     reasons = [str(reason.get("Code")) for reason in answer.get("CancellationReasons") or ()]
     reasons = sorted({reason for reason in reasons if reason != "None"})
     was_first = code == _CONDITION + "Exception" or _CONDITION in reasons
-    return Refusal(was_first, f"{code}: {', '.join(reasons)}" if reasons else code)
+    return DynamoDbWriteFailure(was_first, f"{code}: {', '.join(reasons)}" if reasons else code)
 
 
 _CONDITION = "ConditionalCheckFailed"
 
 
-def head_in(item: Item | None) -> Head | None:
+def head_in(item: Item | None) -> MirrorHead | None:
     """Parse the head item. Return None if there is no mirror yet.
 
     Raises:
@@ -173,7 +173,7 @@ def head_in(item: Item | None) -> Head | None:
     if item is None:
         return None
     try:
-        return Head(int(item["number"]["N"]), bytes(item["chain"]["B"]))
+        return MirrorHead(int(item["number"]["N"]), bytes(item["chain"]["B"]))
     except (KeyError, TypeError, ValueError):
         raise Malformed("the mirror's head is damaged; move the table away") from None
 
@@ -202,4 +202,4 @@ def export_in(items: Iterator[Item]) -> Export:
         raise Malformed(f"an item of the mirror has no {error}") from None
     if genesis is None:
         raise Malformed("the mirror has no genesis")
-    return Export(genesis, tuple(decode(entry, Entry) for entry in entries.values()), seal)
+    return Export(genesis, tuple(decode(entry, LedgerEntry) for entry in entries.values()), seal)

@@ -9,19 +9,19 @@ from typing import TypeVar
 
 import msgspec
 
-from engine.consensus.cluster.genesis import Genesis, objection_to
+from engine.consensus.cluster.genesis import Genesis, genesis_rejection_reason
 from engine.consensus.commit_certificate import Seal
 from engine.consensus.committee import Committee
 from engine.consensus.epochs import Epochs
-from engine.consensus.evidence import Evidence
-from engine.consensus.ledger.archives import looking_at
-from engine.consensus.ledger.export import Export, Written, open_export
+from engine.consensus.evidence import ByzantineEvidence
+from engine.consensus.ledger.archives import open_ledger_readonly
+from engine.consensus.ledger.export import Export, LedgerStream, open_export
 from engine.consensus.ledger.gaps import all_entries
 from engine.core.codec import Malformed, decode
-from engine.core.io.bounded_files import bytes_in
+from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.io.files import replace_file
 from engine.core.signing import Ed25519Verifier
-from engine.core.types import Certificate, Entry
+from engine.core.types import Certificate, LedgerEntry
 
 T = TypeVar("T")
 
@@ -32,17 +32,17 @@ MAX_KEYS_BYTES = 4 << 20
 """Size limit for a file of trusted keys: enough for a thousand geneses with five agents each."""
 
 
-def read_any(path: Path) -> Export | Certificate | Evidence:
+def read_any(path: Path) -> Export | Certificate | ByzantineEvidence:
     """Read a ledger (SQLite or exported), a certificate or evidence from ``path``.
 
     Raises:
         Malformed: The file is missing or is none of these. The message gives the file.
     """
     found = open_any(path)
-    return found.whole() if isinstance(found, Written) else found
+    return found.whole() if isinstance(found, LedgerStream) else found
 
 
-def open_any(path: Path) -> Written | Certificate | Evidence:
+def open_any(path: Path) -> LedgerStream | Certificate | ByzantineEvidence:
     """Open a ledger for incremental reading, or read a certificate or evidence, from ``path``.
 
     Raises:
@@ -69,34 +69,34 @@ def read_database(path: Path) -> Export:
     return open_database(path).whole()
 
 
-def open_database(path: Path) -> Written:
+def open_database(path: Path) -> LedgerStream:
     """Open a SQLite ledger for reading page by page.
 
     Raises:
         Malformed: The file is not a ledger. The message gives the file.
     """
-    with _naming(path), looking_at(path) as (database, _):
-        begins = _kept(database, "begins", tuple[int, bytes])
+    with _errors_with_path(path), open_ledger_readonly(path) as (database, _):
+        begins = _read_meta(database, "begins", tuple[int, bytes])
         if begins is not None:
             raise Malformed(
                 f"it begins after entry {begins[0]}, as an agent's may; the engine's has them all"
             )
-        genesis = _kept(database, "genesis", Genesis)
+        genesis = _read_meta(database, "genesis", Genesis)
         if genesis is None:
             raise Malformed("it has no genesis")
 
-    def parts() -> Iterator[Entry | Seal]:
-        with _naming(path), looking_at(path) as (database, shelf):
+    def parts() -> Iterator[LedgerEntry | Seal]:
+        with _errors_with_path(path), open_ledger_readonly(path) as (database, shelf):
             yield from all_entries(shelf, Epochs(Committee(genesis, Ed25519Verifier())))
-            seal = _kept(database, "seal", Seal)
+            seal = _read_meta(database, "seal", Seal)
             if seal is not None:
                 yield seal
 
-    return Written(genesis, parts)
+    return LedgerStream(genesis, parts)
 
 
 @contextmanager
-def _naming(path: Path) -> Generator[None]:
+def _errors_with_path(path: Path) -> Generator[None]:
     """Re-raise errors from reading the ledger as ``Malformed``, with the file's path in the message."""
     try:
         yield
@@ -104,7 +104,7 @@ def _naming(path: Path) -> Generator[None]:
         raise Malformed(f"{path}: this is no whole ledger: {error}; take another copy") from None
 
 
-def _kept(database: sqlite3.Connection, name: str, kind: type[T]) -> T | None:
+def _read_meta(database: sqlite3.Connection, name: str, kind: type[T]) -> T | None:
     """Return the value ``name`` from the ledger's ``meta`` table, or None."""
     row = database.execute("SELECT value FROM meta WHERE name = ?", (name,)).fetchone()
     return None if row is None else decode(_blob(row[0]), kind)
@@ -116,9 +116,9 @@ def _blob(value: object) -> bytes:
     return value
 
 
-def _read_proof(path: Path) -> Certificate | Evidence:
-    data = bytes_in(path, MAX_PROOF_BYTES, "no certificate is, and no ledger starts so")
-    kinds: tuple[type[Certificate], type[Evidence]] = (Certificate, Evidence)
+def _read_proof(path: Path) -> Certificate | ByzantineEvidence:
+    data = read_bounded_bytes(path, MAX_PROOF_BYTES, "no certificate is, and no ledger starts so")
+    kinds: tuple[type[Certificate], type[ByzantineEvidence]] = (Certificate, ByzantineEvidence)
     for kind in kinds:
         for decoded in (_from_json, decode):
             try:
@@ -135,7 +135,7 @@ def _from_json(data: bytes, kind: type[T]) -> T:
         raise Malformed(str(error)) from None
 
 
-def write_proof(proof: Certificate | Evidence, path: Path) -> None:
+def write_proof(proof: Certificate | ByzantineEvidence, path: Path) -> None:
     """Atomically write a certificate or evidence as indented JSON, with bytes in base64."""
     replace_file(path, json.dumps(json.loads(msgspec.json.encode(proof)), indent=2) + "\n")
 
@@ -147,7 +147,7 @@ def read_keys(path: Path) -> list[Genesis]:
         Malformed: The file is missing or invalid. The message gives the file and the fix.
     """
     try:
-        data = bytes_in(path, MAX_KEYS_BYTES, "give the genesis.json of one run")
+        data = read_bounded_bytes(path, MAX_KEYS_BYTES, "give the genesis.json of one run")
         found = msgspec.json.decode(data, type=Genesis | list[Genesis])
     except OSError as error:
         raise Malformed(f"{path}: cannot read the trusted keys: {error.strerror}") from None
@@ -157,7 +157,7 @@ def read_keys(path: Path) -> list[Genesis]:
         ) from None
     geneses = [found] if isinstance(found, Genesis) else found
     for genesis in geneses:
-        objection = objection_to(genesis)
+        objection = genesis_rejection_reason(genesis)
         if objection:
             raise Malformed(f"{path}: {objection}; restore the file from the cluster")
     return geneses

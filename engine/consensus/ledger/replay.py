@@ -5,46 +5,52 @@ from typing import Any, NamedTuple, cast
 import msgspec
 
 from engine.consensus.clients import ClientTable, submission_in
-from engine.consensus.cluster.epoch_changes import Charter
+from engine.consensus.cluster.epoch_changes import EpochConfig
 from engine.consensus.committee import Committee
-from engine.consensus.epochs import Epochs, Kept
-from engine.consensus.state_machine import Council, Happening
-from engine.consensus.state_machine import state_digests as summing
-from engine.consensus.state_machine.contradiction import Memory
-from engine.consensus.state_machine.packing import Packer, unpacker_of
+from engine.consensus.epochs import Epochs, SavedEpochState
+from engine.consensus.state_machine import IncidentStateMachine, StateEvent, state_digests
+from engine.consensus.state_machine.contradiction import AssessmentHistory
+from engine.consensus.state_machine.packing import Packer, make_unpacker
 from engine.core.codec import Malformed, encode
-from engine.core.types import AgentId, AuthorId, Convicted, Entry, Submission, Summed
+from engine.core.types import (
+    AgentId,
+    AuthorId,
+    EquivocationProven,
+    LedgerEntry,
+    StateDigestReported,
+    Submission,
+)
 
-SHAPE = 1
+STATE_VERSION = 1
 """Version of the ``Replay.state`` encoding. Increment it when existing parts change their meaning."""
 
 
-class Sum(NamedTuple):
+class SignedStateDigest(NamedTuple):
     """An agent's digest of the state after an entry, with the signed submission that carried it."""
 
     epoch: int
-    summed: Summed
+    summed: StateDigestReported
     signed: bytes
 
 
 class Replay:
     """Feeds ledger entries to the state machine in order. Duplicate submissions are applied once."""
 
-    def __init__(self, council: Council) -> None:
+    def __init__(self, council: IncidentStateMachine) -> None:
         """Start before the first entry. ``council`` must be at the genesis."""
         self.council = council
         self.epochs = Epochs(Committee(council.genesis, council.verifier))
         """The epochs so far, which determine the valid keys."""
-        self.proofs: dict[AgentId, Convicted] = {}
+        self.proofs: dict[AgentId, EquivocationProven] = {}
         """The first evidence against each agent that the log proves to be Byzantine."""
-        self.sums: dict[AgentId, Sum] = {}
+        self.sums: dict[AgentId, SignedStateDigest] = {}
         """Each agent's newest state digest among the entries applied by this object."""
         self._clients = ClientTable()
-        self._memory = Memory()
+        self._memory = AssessmentHistory()
 
-    def apply(self, entry: Entry) -> list[Happening]:
+    def apply(self, entry: LedgerEntry) -> list[StateEvent]:
         """Apply the next entry and return the resulting events."""
-        happenings: list[Happening] = []
+        happenings: list[StateEvent] = []
         agents = self.council.genesis.agent_keys()
         for submission, frame in self._clients.fresh_frames(entry):
             followed = self.council.apply(entry.sequence_number, submission, frame)
@@ -52,7 +58,9 @@ class Replay:
             if submission.author in agents:
                 self._note(self._memory.hear(submission, frame))
             for happening in followed:
-                if happening.kind == "convicted" and isinstance(happening.operation, Convicted):
+                if happening.kind == "convicted" and isinstance(
+                    happening.operation, EquivocationProven
+                ):
                     self._note(happening.operation)
                 elif happening.kind == "summed":
                     self._keep_sum(submission, frame)
@@ -60,10 +68,10 @@ class Replay:
             happenings += self._begin()
         return happenings
 
-    def _begin(self) -> list[Happening]:
+    def _begin(self) -> list[StateEvent]:
         """Start the epoch that the log has just reached in the state machine."""
         before, charter = self.council.genesis.agent_keys(), self.epochs.constitution
-        assert isinstance(charter, Charter), "every epoch but the first has a charter"
+        assert isinstance(charter, EpochConfig), "every epoch but the first has a charter"
         happenings = self.council.begin(charter)
         for agent, key in charter.agent_keys().items():
             if before[agent] != key:
@@ -71,13 +79,13 @@ class Replay:
                 self.proofs.pop(agent, None)
         return happenings
 
-    def _note(self, proof: Convicted | None) -> None:
+    def _note(self, proof: EquivocationProven | None) -> None:
         if proof is not None:
             self.proofs.setdefault(proof.culprit, proof)
 
     def _keep_sum(self, submission: Submission, frame: bytes) -> None:
         agent = AgentId(submission.author)
-        self.sums[agent] = Sum(submission.epoch, self.council.sums[agent], frame)
+        self.sums[agent] = SignedStateDigest(submission.epoch, self.council.sums[agent], frame)
 
     def newest_counter(self, author: AuthorId) -> int:
         """Return the highest counter of ``author`` in the log so far, or 0 if there is none."""
@@ -102,10 +110,10 @@ class Replay:
             "clients": self._clients.kept(),
             "memory": self._memory.kept(),
             "proofs": self.proofs,
-            "council": summing.standing_of(self.council),
+            "council": state_digests.export_state(self.council),
         }
         packed = packer.pack(parts)
-        return encode((SHAPE, list(packer.kinds.items()), packed))
+        return encode((STATE_VERSION, list(packer.kinds.items()), packed))
 
     def resume(self, state: bytes) -> None:
         """Restore a serialized ``state``, so that replay continues after it instead of at the first entry.
@@ -113,7 +121,7 @@ class Replay:
         Raises:
             Malformed: The state is invalid or from an incompatible release. Nothing was changed.
         """
-        parts = _parts_of(state)
+        parts = _decode_state(state)
         kept = parts["epochs"]
         committee = self.epochs.committees[0]
         epochs = Epochs(committee, head=parts["head"], kept=kept)
@@ -121,27 +129,27 @@ class Replay:
             agent: [(submission_in(frame), frame) for frame in frames]
             for agent, frames in parts["memory"].items()
         }
-        summing.resume(self.council, parts["council"], kept.charters)
+        state_digests.restore_state(self.council, parts["council"], kept.charters)
         self.epochs, self.proofs = epochs, parts["proofs"]
         self._clients = ClientTable.knowing(parts["clients"])
         self._memory.resume(heard)
 
 
-def beginning_of(state: bytes) -> tuple[tuple[int, bytes], Kept]:
+def snapshot_head_and_epochs(state: bytes) -> tuple[tuple[int, bytes], SavedEpochState]:
     """Return the head and the epochs in a serialized ``state``, for a ledger that starts from it.
 
     Raises:
         Malformed: The state is invalid or from an incompatible release.
     """
-    parts = _parts_of(state)
+    parts = _decode_state(state)
     return parts["head"], parts["epochs"]
 
 
-def _parts_of(state: bytes) -> dict[str, Any]:
+def _decode_state(state: bytes) -> dict[str, Any]:
     try:
         shape, kinds, packed = msgspec.msgpack.decode(state)
-        if shape != SHAPE:
-            raise Malformed(f"it has shape {shape}, and this release makes {SHAPE}")
-        return cast("dict[str, Any]", unpacker_of(dict(kinds))(packed))
+        if shape != STATE_VERSION:
+            raise Malformed(f"it has shape {shape}, and this release makes {STATE_VERSION}")
+        return cast("dict[str, Any]", make_unpacker(dict(kinds))(packed))
     except (msgspec.MsgspecError, TypeError, ValueError, LookupError, RecursionError) as error:
         raise Malformed(str(error)) from None

@@ -10,15 +10,15 @@ from pathlib import Path
 import msgspec
 
 from engine.consensus.clients import submission_in
-from engine.consensus.committee import Committee, Refused
-from engine.consensus.ledger.compressed import STATE_BYTES, unpacked
+from engine.consensus.committee import Committee, FrameRejected
+from engine.consensus.ledger.compressed import MAX_STATE_BYTES, decompress_bounded
 from engine.core.codec import Malformed, digest_of
-from engine.core.io.bounded_files import bytes_in
+from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.io.files import PRIVATE, replace_file
-from engine.core.types import AgentId, Digest, Summed
+from engine.core.types import AgentId, Digest, StateDigestReported
 
 
-class Snapshot(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+class SignedSnapshot(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """A serialized state with the quorum's signatures that prove it."""
 
     number: int
@@ -33,11 +33,11 @@ class Snapshot(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fiel
 
 MAX_BYTES = 64 << 20
 """Maximum file size: two compressed states and the signatures of a hundred agents."""
-_decoder = msgspec.msgpack.Decoder(Snapshot)
+_decoder = msgspec.msgpack.Decoder(SignedSnapshot)
 
 
 def digest_of_state(state: bytes) -> Digest:
-    """Return the state digest that agents sign in ``Summed``."""
+    """Return the state digest that agents sign in ``StateDigestReported``."""
     return digest_of("fold", state)
 
 
@@ -46,33 +46,33 @@ def snapshot_path(ledger: Path) -> Path:
     return ledger.with_suffix(".snapshot")
 
 
-def write_snapshot(path: Path, snapshot: Snapshot) -> None:
+def write_snapshot(path: Path, snapshot: SignedSnapshot) -> None:
     """Write a snapshot atomically and durably."""
     replace_file(path, msgspec.msgpack.encode(snapshot), mode=PRIVATE, durable=True)
 
 
-def read_snapshot(path: Path) -> Snapshot | None:
+def read_snapshot(path: Path) -> SignedSnapshot | None:
     """Read a snapshot without verifying it. Return None if the file does not exist.
 
     Raises:
         Malformed: The file is not a snapshot.
     """
     try:
-        return _decoder.decode(bytes_in(path, MAX_BYTES, "remove it"))
+        return _decoder.decode(read_bounded_bytes(path, MAX_BYTES, "remove it"))
     except FileNotFoundError:
         return None
     except (OSError, msgspec.DecodeError) as error:
         raise Malformed(str(error)) from None
 
 
-def proved_state(snapshot: Snapshot, committees: Sequence[Committee]) -> bytes:
+def verify_snapshot(snapshot: SignedSnapshot, committees: Sequence[Committee]) -> bytes:
     """Return the snapshot's state after checking that a quorum of one epoch in ``committees`` signed it.
 
     Raises:
         Malformed: The snapshot is corrupt, or no quorum signed it.
     """
-    state = unpacked(snapshot.state, STATE_BYTES)
-    due = Summed(snapshot.number, digest_of_state(state))
+    state = decompress_bounded(snapshot.state, MAX_STATE_BYTES)
+    due = StateDigestReported(snapshot.number, digest_of_state(state))
     voices: dict[int, set[AgentId]] = {}
     for frame in snapshot.sums:
         submission = submission_in(frame)
@@ -81,7 +81,7 @@ def proved_state(snapshot: Snapshot, committees: Sequence[Committee]) -> bytes:
         committee = committees[submission.epoch]
         try:
             committee.open_submission(frame)
-        except Refused as error:
+        except FrameRejected as error:
             raise Malformed(str(error)) from None
         if due in submission.operations and submission.author in committee.genesis.agent_keys():
             voices.setdefault(submission.epoch, set()).add(AgentId(submission.author))

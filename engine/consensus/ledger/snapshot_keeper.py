@@ -1,7 +1,7 @@
 """Periodic snapshots of the state machine. The next start resumes from the newest confirmed one.
 
 Every process that applies the log captures its state at the same entries. Agents submit the digest
-of that state to the log (``Summed``). Once a quorum agrees on a digest that matches this process's
+of that state to the log (``StateDigestReported``). Once a quorum agrees on a digest that matches this process's
 own, the state is written to disk with their signatures.
 """
 
@@ -15,35 +15,35 @@ import structlog
 
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.committee import Committee
-from engine.consensus.ledger.compressed import STATE_BYTES, packed, unpacked
-from engine.consensus.ledger.replay import Replay, Sum, beginning_of
+from engine.consensus.ledger.compressed import MAX_STATE_BYTES, compress_bytes, decompress_bounded
+from engine.consensus.ledger.replay import Replay, SignedStateDigest, snapshot_head_and_epochs
 from engine.consensus.ledger.snapshot import (
-    Snapshot,
+    SignedSnapshot,
     digest_of_state,
-    proved_state,
     read_snapshot,
     snapshot_path,
+    verify_snapshot,
     write_snapshot,
 )
 from engine.consensus.ledger.sqlite import LedgerDamaged, SqliteLedger
-from engine.consensus.state_machine.state_digests import is_settled
+from engine.consensus.state_machine.state_digests import has_digest_quorum
 from engine.core.codec import Malformed
 from engine.core.signing import Ed25519Verifier
-from engine.core.types import AgentId, Summed
+from engine.core.types import AgentId, StateDigestReported
 
-PERIOD = 1024
+SNAPSHOT_PERIOD = 1024
 """Number of entries between snapshots.
 
 The digests of five agents add at most five entries, so an idle log becomes idle again. Replaying
 one period at startup takes about a second.
 """
-SUMMED_FROM_FOLD = 2
-"""The first format with snapshots. Clusters of format 1 do not accept the ``Summed`` operation."""
+MIN_SNAPSHOT_FORMAT = 2
+"""The first format with snapshots. Clusters of format 1 do not accept the ``StateDigestReported`` operation."""
 
 log = structlog.get_logger()
 
 
-class Beside(Protocol):
+class SnapshotExtension(Protocol):
     """Additional state that a process derives from the log and stores with its snapshots."""
 
     def state(self) -> bytes:
@@ -59,10 +59,10 @@ class Beside(Protocol):
         ...
 
 
-class Held(NamedTuple):
+class UnconfirmedSnapshot(NamedTuple):
     """A captured state that a quorum has not confirmed yet."""
 
-    summed: Summed
+    summed: StateDigestReported
     state: bytes
     beside: bytes
 
@@ -74,10 +74,10 @@ class SnapshotKeeper:
         self,
         replay: Replay,
         store: SqliteLedger,
-        beside: Beside | None = None,
+        beside: SnapshotExtension | None = None,
         *,
         archives: int | None = None,
-        period: int = PERIOD,
+        period: int = SNAPSHOT_PERIOD,
     ) -> None:
         """Keep snapshots of ``replay`` next to the ledger ``store``.
 
@@ -95,8 +95,8 @@ class SnapshotKeeper:
         self._store = store
         self._beside = beside
         self._path = snapshot_path(store.path)
-        self._held: Held | None = None
-        self._proved: Snapshot | None = None
+        self._held: UnconfirmedSnapshot | None = None
+        self._proved: SignedSnapshot | None = None
         self._said = 0
         self._from = store.head[0] - 2 * period
         """No snapshots are taken up to this entry, because they would already be obsolete."""
@@ -131,16 +131,16 @@ class SnapshotKeeper:
             )
         return self.kept + 1
 
-    def _resume(self, snapshot: Snapshot) -> None:
-        state = proved_state(snapshot, self._store.epochs.committees)
-        number, chain = beginning_of(state)[0]
+    def _resume(self, snapshot: SignedSnapshot) -> None:
+        state = verify_snapshot(snapshot, self._store.epochs.committees)
+        number, chain = snapshot_head_and_epochs(state)[0]
         if number != snapshot.number or self._store.chain_at(number) != chain:
             raise Malformed(f"the ledger has another entry {snapshot.number}, or none")
         if self._beside is None:
             self._replay.resume(state)
             return
         before = self._beside.state()
-        self._beside.resume(unpacked(snapshot.beside, STATE_BYTES))
+        self._beside.resume(decompress_bounded(snapshot.beside, MAX_STATE_BYTES))
         try:
             self._replay.resume(state)
         except Malformed:
@@ -155,15 +155,17 @@ class SnapshotKeeper:
             self._prove(self._held)
         if number % self._period or number <= self._from:
             return
-        if self._replay.council.law.fold >= SUMMED_FROM_FOLD:
+        if self._replay.council.law.fold >= MIN_SNAPSHOT_FORMAT:
             state = self._replay.state()
             beside = self._beside.state() if self._beside is not None else b""
-            if max(len(state), len(beside)) > STATE_BYTES:
+            if max(len(state), len(beside)) > MAX_STATE_BYTES:
                 log.warning("state_too_long", entry=number, remedy="none needed: all entries stay")
                 return
-            self._held = Held(Summed(number, digest_of_state(state)), state, beside)
+            self._held = UnconfirmedSnapshot(
+                StateDigestReported(number, digest_of_state(state)), state, beside
+            )
 
-    def _prove(self, held: Held) -> None:
+    def _prove(self, held: UnconfirmedSnapshot) -> None:
         """Confirm the captured state if a quorum has signed the same digest."""
         said = [it for it in self._replay.sums.values() if it.summed.number == held.summed.number]
         for one in said:
@@ -179,7 +181,7 @@ class SnapshotKeeper:
                 log.warning("state_differs_from_quorum", entry=held.summed.number)
             return
 
-    def due(self, agent: AgentId) -> Summed | None:
+    def due(self, agent: AgentId) -> StateDigestReported | None:
         """Return the state digest that ``agent`` should submit, or None if it or a quorum already has."""
         held, council = self._held, self._replay.council
         if held is None or held.summed.number <= self._said:
@@ -187,9 +189,9 @@ class SnapshotKeeper:
         said = council.sums.get(agent)
         if said is not None and said.number >= held.summed.number:
             return None
-        return None if is_settled(council, held.summed.number) else held.summed
+        return None if has_digest_quorum(council, held.summed.number) else held.summed
 
-    def said(self, summed: Summed) -> None:
+    def said(self, summed: StateDigestReported) -> None:
         """Record that the digest ``summed`` has been submitted."""
         self._said = summed.number
 
@@ -207,7 +209,7 @@ class SnapshotKeeper:
             )
             self._proved, self._moves = None, False
 
-    def _keep(self, snapshot: Snapshot) -> None:
+    def _keep(self, snapshot: SignedSnapshot) -> None:
         # Sync first: a snapshot is useless if a power failure loses the entries that it covers.
         self._store.sync()
         write_snapshot(self._path, snapshot)
@@ -229,13 +231,15 @@ class SnapshotKeeper:
 _REMEDY = "none needed: the whole ledger is folded, and the next snapshot takes its place"
 
 
-def _snapshot_of(held: Held, sums: list[Sum]) -> Snapshot:
-    beside = packed(held.beside) if held.beside else b""
+def _snapshot_of(held: UnconfirmedSnapshot, sums: list[SignedStateDigest]) -> SignedSnapshot:
+    beside = compress_bytes(held.beside) if held.beside else b""
     signed = tuple(it.signed for it in sums)
-    return Snapshot(held.summed.number, packed(held.state), signed, beside)
+    return SignedSnapshot(held.summed.number, compress_bytes(held.state), signed, beside)
 
 
-def begin_from(source: Path, store: SqliteLedger, constitutions: Sequence[Genesis]) -> None:
+def start_ledger_from_snapshot(
+    source: Path, store: SqliteLedger, constitutions: Sequence[Genesis]
+) -> None:
     """Start the empty ledger ``store`` from the snapshot of the ledger ``source``, if a quorum signed it.
 
     ``constitutions`` are the cluster's verified epoch configurations. If the snapshot is unusable,
@@ -248,7 +252,7 @@ def begin_from(source: Path, store: SqliteLedger, constitutions: Sequence[Genesi
         snapshot = read_snapshot(snapshot_path(source))
         if snapshot is None:
             return
-        head, kept = beginning_of(proved_state(snapshot, committees))
+        head, kept = snapshot_head_and_epochs(verify_snapshot(snapshot, committees))
     except Malformed as error:
         log.warning("snapshot_not_used", path=str(source), why=str(error))
         return

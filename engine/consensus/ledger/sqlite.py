@@ -13,15 +13,14 @@ from pathlib import Path
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.commit_certificate import Seal
 from engine.consensus.committee import Committee
-from engine.consensus.epochs import Epochs, Kept
-from engine.consensus.ledger import archives, gaps
-from engine.consensus.ledger import archiving as shelving
-from engine.consensus.ledger.archives import Row, Shelf, looking_at
+from engine.consensus.epochs import Epochs, SavedEpochState
+from engine.consensus.ledger import archives, archiving, gaps
+from engine.consensus.ledger.archives import LedgerRowReader, StoredEntryRow, open_ledger_readonly
 from engine.core.clock import Clock, SystemClock
 from engine.core.codec import Malformed, decode, encode
-from engine.core.io.sqlite_files import bound, disk_error_message, is_disk_error
+from engine.core.io.sqlite_files import apply_sqlite_limits, disk_error_message, is_disk_error
 from engine.core.signing import Ed25519Verifier, Verifier
-from engine.core.types import Entry
+from engine.core.types import LedgerEntry
 
 _SCHEMA = (
     """
@@ -76,12 +75,12 @@ class SqliteLedger:
             with ExitStack() as on_failure:
                 self._database = sqlite3.connect(path, isolation_level=None)
                 on_failure.callback(self._database.close)
-                bound(self._database, archives.ROW_BYTES)
+                apply_sqlite_limits(self._database, archives.MAX_ROW_BYTES)
                 self._database.execute("PRAGMA journal_mode=WAL")
                 self._database.execute("PRAGMA synchronous=NORMAL")
                 self._database.executescript(_SCHEMA)
                 self._check_genesis()
-                self._shelf = Shelf(path, self._database)
+                self._shelf = LedgerRowReader(path, self._database)
                 if detach_after_gap:
                     self._detach()
                 self._epochs = self._check_head()
@@ -138,23 +137,23 @@ class SqliteLedger:
             raise self._damaged(f"entry {last} does not fit the chain")
         return epochs
 
-    def _kept(self) -> Kept:
+    def _kept(self) -> SavedEpochState:
         row = self._database.execute("SELECT value FROM meta WHERE name='epochs'").fetchone()
         try:
-            return Kept() if row is None else decode(row[0], Kept)
+            return SavedEpochState() if row is None else decode(row[0], SavedEpochState)
         except Malformed as error:
             raise self._damaged(f"its epochs: {error}") from None
 
-    def _decode(self, blob: bytes) -> Entry:
+    def _decode(self, blob: bytes) -> LedgerEntry:
         try:
-            return decode(blob, Entry)
+            return decode(blob, LedgerEntry)
         except Malformed as error:
             raise self._damaged(str(error)) from None
 
     # --- EntryStore ----------------------------------------------------------------------------
 
     def append(
-        self, entries: Sequence[Entry], received_ns: int, received_ms: int | None = None
+        self, entries: Sequence[LedgerEntry], received_ns: int, received_ms: int | None = None
     ) -> None:
         """Append the next entries in one transaction. ``received_ms`` is Unix time and defaults to now.
 
@@ -202,7 +201,7 @@ class SqliteLedger:
         finally:
             self._database.execute("PRAGMA synchronous=NORMAL")
 
-    def read(self, first: int, limit: int) -> Sequence[Entry]:
+    def read(self, first: int, limit: int) -> Sequence[LedgerEntry]:
         """Return up to ``limit`` entries, starting at sequence number ``first``.
 
         Raises:
@@ -219,7 +218,7 @@ class SqliteLedger:
         rows = self._rows(first, limit)
         return [(row.number, row.entry, row.chain, row.received_ms) for row in rows]
 
-    def _rows(self, first: int, limit: int) -> list[Row]:
+    def _rows(self, first: int, limit: int) -> list[StoredEntryRow]:
         try:
             return self._shelf.rows(first, limit)
         except Malformed as error:
@@ -239,7 +238,7 @@ class SqliteLedger:
         row = self._database.execute("SELECT value FROM meta WHERE name='begins'").fetchone()
         return (0, self._genesis.cluster) if row is None else decode(row[0], tuple[int, bytes])
 
-    def begin_after(self, head: tuple[int, bytes], kept: Kept) -> None:
+    def begin_after(self, head: tuple[int, bytes], kept: SavedEpochState) -> None:
         """Make this empty ledger start after ``head``, with the epoch state ``kept``.
 
         Raises:
@@ -263,14 +262,14 @@ class SqliteLedger:
         Raises:
             OSError, sqlite3.Error: The write failed, and nothing was moved.
         """
-        return shelving.archive(self._shelf, self.begins[0], last)
+        return archiving.archive(self._shelf, self.begins[0], last)
 
     def forget(self, most: int) -> int:
         """Delete all but the newest ``most`` archives. Return the number of entries deleted.
 
         Use this only if the full history is not needed. The ledger then starts after the deleted entries.
         """
-        return shelving.forget(self._shelf, most)
+        return archiving.prune_archives(self._shelf, most)
 
     @property
     def path(self) -> Path:
@@ -294,12 +293,12 @@ class SqliteLedger:
         """The genesis of this ledger's cluster."""
         return self._genesis
 
-    def read_all(self, first: int = 1) -> Iterator[Entry]:
+    def read_all(self, first: int = 1) -> Iterator[LedgerEntry]:
         """Yield all entries in order, starting at entry ``first``."""
         for entry, _ in self.read_stamped(first):
             yield entry
 
-    def read_stamped(self, first: int = 1) -> Iterator[tuple[Entry, int]]:
+    def read_stamped(self, first: int = 1) -> Iterator[tuple[LedgerEntry, int]]:
         """Yield all entries, starting at ``first``, each with its receipt time in Unix milliseconds."""
         # Read in pages, so that the caller may append while iterating.
         while rows := self._rows(first, 256):
@@ -309,7 +308,7 @@ class SqliteLedger:
 
     # --- entries after a gap ---------------------------------------------------------------------
 
-    def next_detached(self, first: int) -> Row | None:
+    def next_detached(self, first: int) -> StoredEntryRow | None:
         """Return the first detached entry whose number is at least ``first``. It is not verified."""
         return gaps.next_detached(self._database, first) if self._has_detached else None
 
@@ -339,7 +338,7 @@ def open_ledger(path: Path, *, detach_after_gap: bool = False) -> SqliteLedger:
     if not path.is_file():
         raise LedgerDamaged(f"{path}: there is no ledger here")
     try:
-        with looking_at(path) as (database, _):
+        with open_ledger_readonly(path) as (database, _):
             row = database.execute("SELECT value FROM meta WHERE name='genesis'").fetchone()
         if row is None:
             raise LedgerDamaged(f"{path}: this ledger has no genesis")
@@ -350,7 +349,7 @@ def open_ledger(path: Path, *, detach_after_gap: bool = False) -> SqliteLedger:
         raise LedgerDamaged(f"{path}: this is no ledger: {error}") from None
 
 
-def read_received(path: Path, first: int, limit: int = 256) -> list[tuple[Entry, int]]:
+def read_received(path: Path, first: int, limit: int = 256) -> list[tuple[LedgerEntry, int]]:
     """Return entries, starting at ``first``, with their receipt times (CLOCK_MONOTONIC, in ns).
 
     The file is opened read-only for this call, so another process may be writing the ledger.
@@ -358,5 +357,7 @@ def read_received(path: Path, first: int, limit: int = 256) -> list[tuple[Entry,
     Raises:
         sqlite3.Error: The ledger does not exist yet or cannot be read.
     """
-    with looking_at(path) as (_, shelf):
-        return [(decode(row.entry, Entry), row.received_ns) for row in shelf.rows(first, limit)]
+    with open_ledger_readonly(path) as (_, shelf):
+        return [
+            (decode(row.entry, LedgerEntry), row.received_ns) for row in shelf.rows(first, limit)
+        ]

@@ -6,14 +6,14 @@ import msgspec
 
 from engine.consensus.clients import ClientTable
 from engine.consensus.cluster.genesis import Genesis
-from engine.consensus.commit_certificate import Seal, Unproven, check_entry, verify_seal
-from engine.consensus.committee import Committee, Refused
+from engine.consensus.commit_certificate import InvalidProof, Seal, check_entry, verify_seal
+from engine.consensus.committee import Committee, FrameRejected
 from engine.consensus.epochs import Epochs
 from engine.core.signing import Verifier
-from engine.core.types import AuthorId, Entry, Submission
+from engine.core.types import AuthorId, LedgerEntry, Submission
 
 
-class Report(msgspec.Struct, frozen=True):
+class LedgerVerificationReport(msgspec.Struct, frozen=True):
     """The result of a successful verification. A failed one raises an exception instead."""
 
     cluster: bytes
@@ -31,20 +31,22 @@ def verify_genesis(genesis: Genesis, trusted_keys: Mapping[AuthorId, bytes]) -> 
     """Check that every member of ``genesis`` has its trusted key.
 
     Raises:
-        Unproven: A key is untrusted or shared, or the number of agents is wrong.
+        InvalidProof: A key is untrusted or shared, or the number of agents is wrong.
     """
     for author, key in genesis.author_keys().items():
         if author not in trusted_keys:
-            raise Unproven(f"genesis: the key of {author} is not among the trusted ones")
+            raise InvalidProof(f"genesis: the key of {author} is not among the trusted ones")
         if trusted_keys[author] != key:
-            raise Unproven(f"genesis: {author} has another key than the trusted one")
+            raise InvalidProof(f"genesis: {author} has another key than the trusted one")
     if len(genesis.agents) != genesis.n:
-        raise Unproven(f"genesis: n is {genesis.n}, but {len(genesis.agents)} agents are listed")
+        raise InvalidProof(
+            f"genesis: n is {genesis.n}, but {len(genesis.agents)} agents are listed"
+        )
     if len({member.public_key for member in genesis.agents}) != genesis.n:
-        raise Unproven("genesis: two agents share a key, so one of them could vote twice")
+        raise InvalidProof("genesis: two agents share a key, so one of them could vote twice")
 
 
-class Verification:
+class LedgerVerifier:
     """Verifies a ledger one entry at a time, so that it need not fit in memory."""
 
     def __init__(
@@ -53,7 +55,7 @@ class Verification:
         """Start at ``genesis``.
 
         Raises:
-            Unproven: A member of the genesis does not have its trusted key.
+            InvalidProof: A member of the genesis does not have its trusted key.
         """
         verify_genesis(genesis, trusted_keys)
         self._cluster = genesis.cluster
@@ -62,57 +64,59 @@ class Verification:
         self.epochs = Epochs(Committee(genesis, verifier))
         """The epochs so far, which determine the valid keys."""
 
-    def take(self, entry: Entry) -> Sequence[Submission]:
+    def take(self, entry: LedgerEntry) -> Sequence[Submission]:
         """Verify the next entry and return its submissions, without duplicates.
 
         Raises:
-            Unproven: A check failed. The message gives the entry and the reason.
+            InvalidProof: A check failed. The message gives the entry and the reason.
         """
         number, committee = self.epochs.head[0] + 1, self.epochs.committee
         if entry.sequence_number != number:
-            raise Unproven(f"entry {entry.sequence_number} stands where {number} is due")
+            raise InvalidProof(f"entry {entry.sequence_number} stands where {number} is due")
         check_entry(entry, committee)
         try:
             for frame in entry.batch:
                 committee.open_submission(frame)
-        except Refused as error:
-            raise Unproven(f"entry {number}: {error}") from None
+        except FrameRejected as error:
+            raise InvalidProof(f"entry {number}: {error}") from None
         self.epochs.take(entry)
         return self._clients.fresh(entry)
 
-    def end(self, seal: Seal | None, *, require_seal: bool = True) -> Report:
+    def end(self, seal: Seal | None, *, require_seal: bool = True) -> LedgerVerificationReport:
         """Verify that the ledger ends here, and return a report without the submissions.
 
         Raises:
-            Unproven: The seal is missing or invalid, so the ledger may be truncated.
+            InvalidProof: The seal is missing or invalid, so the ledger may be truncated.
         """
         number, chain = self.epochs.head
         if seal is None and require_seal:
-            raise Unproven(f"no seal at {number}: entries may be missing at the end")
+            raise InvalidProof(f"no seal at {number}: entries may be missing at the end")
         if seal is not None:
             _verify_seal(seal, self.epochs, self._verifier)
         constitutions = tuple(self.epochs.constitutions)
-        return Report(self._cluster, number, chain, (), seal is not None, constitutions)
+        return LedgerVerificationReport(
+            self._cluster, number, chain, (), seal is not None, constitutions
+        )
 
 
 def verify_ledger(
     genesis: Genesis,
-    entries: Iterable[Entry],
+    entries: Iterable[LedgerEntry],
     seal: Seal | None,
     trusted_keys: Mapping[AuthorId, bytes],
     verifier: Verifier,
     *,
     require_seal: bool = True,
-) -> Report:
+) -> LedgerVerificationReport:
     """Verify a whole ledger: genesis, numbering, commit certificates, signatures, chain and seal.
 
     Without a seal, the ledger may be truncated. That is accepted only if ``require_seal`` is False,
     and the report then shows it.
 
     Raises:
-        Unproven: A check failed. The message gives the entry and the reason.
+        InvalidProof: A check failed. The message gives the entry and the reason.
     """
-    checked = Verification(genesis, trusted_keys, verifier)
+    checked = LedgerVerifier(genesis, trusted_keys, verifier)
     found = [(entry.sequence_number, it) for entry in entries for it in checked.take(entry)]
     report = checked.end(seal, require_seal=require_seal)
     return msgspec.structs.replace(report, submissions=tuple(found))
@@ -125,7 +129,7 @@ def _verify_seal(seal: Seal, epochs: Epochs, verifier: Verifier) -> None:
     if older and newest.base[0] == number:
         try:
             verify_seal(seal, number, chain, older[-1], verifier)
-        except Unproven:
+        except InvalidProof:
             pass
         else:
             return

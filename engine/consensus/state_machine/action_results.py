@@ -2,51 +2,51 @@
 
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.consensus.cluster.genesis import ACTUATOR
-from engine.consensus.state_machine.closing import hand_over, next_attempt
-from engine.consensus.state_machine.machine_state import Docket, Ignored
-from engine.consensus.state_machine.service_lifecycle import is_first_hand
-from engine.consensus.state_machine.state import Attempt, Incident, IncidentStatus
+from engine.consensus.state_machine.closing import escalate_incident, next_attempt
+from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
+from engine.consensus.state_machine.service_lifecycle import is_executor_of
+from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState, IncidentStatus
 from engine.core.types import (
-    Acted,
     Certificate,
     Digest,
-    Explained,
+    IncidentWorsened,
     OutcomeKind,
-    Undone,
+    StepExecuted,
+    StepFailureExplained,
     UndoRequested,
-    Worse,
+    UndoStepExecuted,
 )
 
 _UNDOABLE = frozenset({IncidentStatus.ACTED, IncidentStatus.HANDED_OVER, IncidentStatus.TAKEN_OVER})
 """Statuses in which an operator may request an undo: an action has run and none is in progress."""
 
 
-def explained(docket: Docket, operation: Explained) -> None:
+def apply_explanation(docket: MachineState, operation: StepFailureExplained) -> None:
     """Record why a step failed, for the result that follows and for operators."""
-    _, attempt, certificate = _certified_as(docket, operation.certificate)
+    _, attempt, certificate = _find_by_certificate(docket, operation.certificate)
     steps = certificate.plan.undo if operation.undo else certificate.plan.actions
     if not 0 <= operation.step < len(steps):
-        raise Ignored("no such step in the plan")
+        raise OperationIgnored("no such step in the plan")
     if attempt.why_not == operation.why:
-        raise Ignored("the actuator has said so")
+        raise OperationIgnored("the actuator has said so")
     attempt.why_not = operation.why
 
 
-def acted(docket: Docket, operation: Acted) -> None:
+def apply_action_result(docket: MachineState, operation: StepExecuted) -> None:
     """Record the result of one step. Recovery is verified only once every step has succeeded."""
-    incident, attempt, certificate = _certified_as(docket, operation.certificate)
+    incident, attempt, certificate = _find_by_certificate(docket, operation.certificate)
     steps = len(certificate.plan.actions)
     if operation.step in attempt.outcomes:
-        raise Ignored("this step was reported before")
+        raise OperationIgnored("this step was reported before")
     if not 0 <= operation.step < steps:
-        raise Ignored("no such step in the plan")
+        raise OperationIgnored("no such step in the plan")
     attempt.outcomes[operation.step] = operation.outcome
     if operation.generation is not None:
         attempt.generations[operation.step] = operation.generation
     if attempt is not incident.attempt or incident.status is not IncidentStatus.CERTIFIED:
         return
     if operation.outcome is not OutcomeKind.DONE:
-        next_attempt(docket, incident, _in_words("the action", operation.outcome, attempt))
+        next_attempt(docket, incident, _describe_outcome("the action", operation.outcome, attempt))
     elif len(attempt.outcomes) == steps:
         if attempt.recovered and docket.law.fold > 2:
             docket.case(incident).eased.setdefault(attempt.number, set()).update(attempt.recovered)
@@ -56,19 +56,21 @@ def acted(docket: Docket, operation: Acted) -> None:
         docket.tell("acted on", incident.key)
 
 
-def undone(docket: Docket, operation: Undone) -> None:
+def apply_undo_result(docket: MachineState, operation: UndoStepExecuted) -> None:
     """Record the result of one step of an undo."""
-    incident, attempt, certificate = _certified_as(docket, operation.certificate)
+    incident, attempt, certificate = _find_by_certificate(docket, operation.certificate)
     steps = len(certificate.plan.undo)
     if operation.step in attempt.undo_outcomes:
-        raise Ignored("this step was reported before")
+        raise OperationIgnored("this step was reported before")
     if not 0 <= operation.step < steps:
-        raise Ignored("no such step in the undo")
+        raise OperationIgnored("no such step in the undo")
     attempt.undo_outcomes[operation.step] = operation.outcome
     if attempt is not incident.attempt or incident.status is not IncidentStatus.UNDOING:
         return
     if operation.outcome is not OutcomeKind.DONE:
-        hand_over(docket, incident, _in_words("the undo", operation.outcome, attempt))
+        escalate_incident(
+            docket, incident, _describe_outcome("the undo", operation.outcome, attempt)
+        )
     elif len(attempt.undo_outcomes) < steps:
         return
     elif attempt.undo_from is None or attempt.undo_from.is_automatic:
@@ -79,34 +81,34 @@ def undone(docket: Docket, operation: Undone) -> None:
         docket.tell(str(attempt.undo_from), incident.key, note="undone")
 
 
-def worse(docket: Docket, operation: Worse) -> None:
+def apply_worse_report(docket: MachineState, operation: IncidentWorsened) -> None:
     """Count an agent's report that the action made things worse. f+1 reports trigger the undo."""
     incident, attempt = docket.current(operation.incident, operation.attempt)
     if incident.status is not IncidentStatus.ACTED:
-        raise Ignored("nothing was done that could have made it worse")
+        raise OperationIgnored("nothing was done that could have made it worse")
     if docket.author in attempt.undo_orders:
-        raise Ignored("this agent has spoken")
+        raise OperationIgnored("this agent has spoken")
     attempt.undo_orders[docket.author] = docket.signed
     if docket.says_enough(attempt.undo_orders):
         _fire_undo(docket, incident, "worse, and it has no undo")
 
 
-def undo_requested(docket: Docket, operation: UndoRequested) -> None:
+def apply_undo_request(docket: MachineState, operation: UndoRequested) -> None:
     """Apply an operator's request to undo the actions of the current attempt."""
     incident = docket.seen(operation.incident, operation.version)
     attempt = incident.attempt
     certificate = attempt.certificate
     if certificate is None or certificate.body.plan != operation.plan:
-        raise Ignored("this plan was not certified in the attempt under way")
+        raise OperationIgnored("this plan was not certified in the attempt under way")
     if incident.status not in _UNDOABLE or not attempt.outcomes or attempt.undo_outcomes:
-        raise Ignored("nothing was done, or it is being undone")
+        raise OperationIgnored("nothing was done, or it is being undone")
     if not certificate.plan.undo:
-        raise Ignored("the catalogue declares that this plan has no undo")
+        raise OperationIgnored("the catalogue declares that this plan has no undo")
     attempt.undo_orders[docket.author] = docket.signed
     _fire_undo(docket, incident, "")
 
 
-def _fire_undo(docket: Docket, incident: Incident, why_not: str) -> None:
+def _fire_undo(docket: MachineState, incident: IncidentLifecycleState, why_not: str) -> None:
     attempt = incident.attempt
     if attempt.certificate is None or not attempt.certificate.plan.undo:
         next_attempt(docket, incident, why_not)
@@ -116,11 +118,13 @@ def _fire_undo(docket: Docket, incident: Incident, why_not: str) -> None:
     docket.tell("undoing", incident.key)
 
 
-def _in_words(what: str, outcome: OutcomeKind, attempt: Attempt) -> str:
+def _describe_outcome(what: str, outcome: OutcomeKind, attempt: Attempt) -> str:
     return f"{what} is {outcome}{f': {attempt.why_not}' if attempt.why_not else ''}"
 
 
-def _certified_as(docket: Docket, name: Digest) -> tuple[Incident, Attempt, Certificate]:
+def _find_by_certificate(
+    docket: MachineState, name: Digest
+) -> tuple[IncidentLifecycleState, Attempt, Certificate]:
     """Return the incident, attempt and complete certificate with the digest ``name``."""
     for incident in docket.incidents.values():
         for attempt in incident.attempts:
@@ -128,8 +132,10 @@ def _certified_as(docket: Docket, name: Digest) -> tuple[Incident, Attempt, Cert
             if complete is None or certificate_digest(complete.body) != name:
                 continue
             if docket.author != ACTUATOR and not all(
-                is_first_hand(docket, action.service) for action in complete.plan.actions
+                is_executor_of(docket, action.service) for action in complete.plan.actions
             ):
-                raise Ignored("it acts on a service that is not at the place of these hands")
+                raise OperationIgnored(
+                    "it acts on a service that is not at the place of these hands"
+                )
             return incident, attempt, complete
-    raise Ignored("no complete certificate has this name")
+    raise OperationIgnored("no complete certificate has this name")

@@ -5,30 +5,30 @@ every threshold tolerates f. Evidence against more than f agents violates the fa
 replicas halt at that entry, and an operator must investigate.
 """
 
-from engine.consensus.state_machine.machine_state import Docket, Ignored
+from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.consensus.state_machine.vote_and_approval import try_to_decide
-from engine.core.types import AgentId, Convicted
+from engine.core.types import AgentId, EquivocationProven
 
 
-def convicted(docket: Docket, operation: Convicted) -> None:
+def apply_evidence(docket: MachineState, operation: EquivocationProven) -> None:
     """Verify the evidence in the operation and quarantine the culprit."""
     if operation.culprit not in docket.genesis.agent_keys():
-        raise Ignored("no such agent")
+        raise OperationIgnored("no such agent")
     if operation.culprit in docket.proven:
-        raise Ignored("convicted before")
+        raise OperationIgnored("convicted before")
     if not docket.convict(operation, docket.constitutions):
-        raise Ignored("the two messages prove nothing")
-    _silence(docket, operation.culprit)
+        raise OperationIgnored("the two messages prove nothing")
+    _exclude_agent(docket, operation.culprit)
 
 
-def convict(docket: Docket, culprit: AgentId, why: str) -> None:
+def quarantine_agent(docket: MachineState, culprit: AgentId, why: str) -> None:
     """Quarantine an agent whose two contradicting signed operations are both in the log."""
     if culprit not in docket.proven:
         docket.tell("convicted", note=f"{culprit}: {why}")
-        _silence(docket, culprit)
+        _exclude_agent(docket, culprit)
 
 
-def _silence(docket: Docket, culprit: AgentId) -> None:
+def _exclude_agent(docket: MachineState, culprit: AgentId) -> None:
     if len(docket.convicted) >= docket.genesis.f:
         docket.excess.add(culprit)
         docket.tell("violated", note=f"more than f agents lied, {culprit} too: people must look")

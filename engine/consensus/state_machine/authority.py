@@ -8,69 +8,69 @@ from enum import Enum, auto
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.genesis import ACTUATOR, PROBE, Genesis
 from engine.core.types import (
-    Accepted,
-    Acknowledged,
-    Acted,
-    ActedAlone,
-    Altered,
-    Appointed,
-    Approved,
-    Arranged,
-    Assessed,
+    ActedWhilePartitioned,
+    AgentKeyReplaced,
+    AgentRole,
     AuthorId,
-    Certified,
-    Cited,
-    Cleared,
-    Configured,
-    Convicted,
-    Corroborated,
-    Diagnosed,
-    Dismissed,
-    Duty,
-    Eased,
-    Edited,
-    Elapsed,
-    Ended,
-    Enrolled,
+    AutomationFrozen,
+    AutomationUnfrozen,
+    CatalogueUpgraded,
+    CertificateSigned,
+    CommandExpired,
+    EnrolledRole,
     EntryTimes,
-    Expired,
-    Explained,
-    Frozen,
-    Invited,
+    EquivocationProven,
+    ExternalNoteAdded,
+    FactsRecorded,
+    FleetEdited,
+    FleetReplaced,
+    ForecastWarning,
+    IncidentAcknowledged,
+    IncidentClosedManually,
+    IncidentCorroborated,
+    IncidentDiagnosed,
+    IncidentOpened,
+    IncidentRecovered,
+    IncidentStep,
+    IncidentTakenOver,
+    IncidentWorsened,
+    InvitationAccepted,
+    InvitationExpired,
     JoinTokenCreated,
-    Lapsed,
-    Moved,
+    KeyRevoked,
+    MaintenanceEnded,
+    MaintenanceStarted,
+    MemberEnrolled,
+    MemberMoved,
     NodeJoined,
-    Noted,
-    Opened,
+    NoteAdded,
     Operation,
-    Outdated,
-    Paused,
-    Post,
-    Probed,
+    OperatorInvited,
+    OperatorRole,
+    PlanApproved,
+    PlanAssessed,
+    PlanOutdated,
+    PlanProposed,
+    PlanRejected,
+    PolicyChanged,
     ProbeSummary,
-    Proposed,
-    Recovered,
-    Refused,
-    Remarked,
-    Replaced,
-    Resumed,
-    Role,
-    Sighted,
-    Step,
-    Summed,
-    TakenOver,
-    Thawed,
-    Told,
-    Undone,
+    RecoveryPrecededAction,
+    RoleGranted,
+    ServiceChangeObserved,
+    ServiceDiscovered,
+    SloProbeReported,
+    StateDigestReported,
+    StepExecuted,
+    StepFailureExplained,
+    StepTimedOut,
+    SymptomSourcesCited,
+    SymptomSourcesCleared,
     UndoRequested,
-    Upgraded,
-    Warned,
-    Worse,
+    UndoStepExecuted,
 )
 
 
-class Office(Enum):
+class AuthorKind(Enum):
     """The kinds of author that can sign submissions."""
 
     AGENT = auto()
@@ -89,137 +89,161 @@ class Office(Enum):
     """A reusable key that can only add new nodes."""
 
 
-OFFICE_OF: dict[type[Operation], Office] = {
-    Opened: Office.AGENT,
-    Corroborated: Office.AGENT,
-    Diagnosed: Office.AGENT,
-    Warned: Office.AGENT,
-    Proposed: Office.AGENT,
-    Assessed: Office.AGENT,
-    Certified: Office.AGENT,
-    Worse: Office.AGENT,
-    Recovered: Office.AGENT,
-    Elapsed: Office.AGENT,
-    Convicted: Office.AGENT,
-    Approved: Office.OPERATOR,
-    Refused: Office.OPERATOR,
-    Frozen: Office.OPERATOR,
-    Thawed: Office.OPERATOR,
-    TakenOver: Office.OPERATOR,
-    Noted: Office.OPERATOR,
-    UndoRequested: Office.OPERATOR,
-    Replaced: Office.OPERATOR,
-    Configured: Office.OPERATOR,
-    Probed: Office.PROBE,
-    Acted: Office.ACTUATOR,
-    Undone: Office.ACTUATOR,
-    Explained: Office.ACTUATOR,
-    Sighted: Office.AGENT,
-    Lapsed: Office.AGENT,
-    Summed: Office.AGENT,
-    Acknowledged: Office.OPERATOR,
-    Remarked: Office.OPERATOR,
-    Ended: Office.OPERATOR,
-    Paused: Office.OPERATOR,
-    Resumed: Office.OPERATOR,
-    Arranged: Office.OPERATOR,
-    Appointed: Office.OPERATOR,
-    Dismissed: Office.OPERATOR,
-    Upgraded: Office.OPERATOR,
-    Cited: Office.AGENT,
-    Cleared: Office.AGENT,
-    Eased: Office.AGENT,
-    Outdated: Office.AGENT,
-    Altered: Office.AGENT,
-    Expired: Office.AGENT,
-    Told: Office.AGENT,
-    EntryTimes: Office.AGENT,
-    ProbeSummary: Office.AGENT,
-    ActedAlone: Office.HANDS,
-    Edited: Office.OPERATOR,
-    Enrolled: Office.OPERATOR,
-    Moved: Office.OPERATOR,
-    Invited: Office.OPERATOR,
-    JoinTokenCreated: Office.OPERATOR,
-    NodeJoined: Office.JOIN_TOKEN,
-    Accepted: Office.GUEST,
+AUTHOR_KIND_OF: dict[type[Operation], AuthorKind] = {
+    IncidentOpened: AuthorKind.AGENT,
+    IncidentCorroborated: AuthorKind.AGENT,
+    IncidentDiagnosed: AuthorKind.AGENT,
+    ForecastWarning: AuthorKind.AGENT,
+    PlanProposed: AuthorKind.AGENT,
+    PlanAssessed: AuthorKind.AGENT,
+    CertificateSigned: AuthorKind.AGENT,
+    IncidentWorsened: AuthorKind.AGENT,
+    IncidentRecovered: AuthorKind.AGENT,
+    StepTimedOut: AuthorKind.AGENT,
+    EquivocationProven: AuthorKind.AGENT,
+    PlanApproved: AuthorKind.OPERATOR,
+    PlanRejected: AuthorKind.OPERATOR,
+    AutomationFrozen: AuthorKind.OPERATOR,
+    AutomationUnfrozen: AuthorKind.OPERATOR,
+    IncidentTakenOver: AuthorKind.OPERATOR,
+    NoteAdded: AuthorKind.OPERATOR,
+    UndoRequested: AuthorKind.OPERATOR,
+    AgentKeyReplaced: AuthorKind.OPERATOR,
+    PolicyChanged: AuthorKind.OPERATOR,
+    SloProbeReported: AuthorKind.PROBE,
+    StepExecuted: AuthorKind.ACTUATOR,
+    UndoStepExecuted: AuthorKind.ACTUATOR,
+    StepFailureExplained: AuthorKind.ACTUATOR,
+    ServiceDiscovered: AuthorKind.AGENT,
+    CommandExpired: AuthorKind.AGENT,
+    StateDigestReported: AuthorKind.AGENT,
+    IncidentAcknowledged: AuthorKind.OPERATOR,
+    ExternalNoteAdded: AuthorKind.OPERATOR,
+    IncidentClosedManually: AuthorKind.OPERATOR,
+    MaintenanceStarted: AuthorKind.OPERATOR,
+    MaintenanceEnded: AuthorKind.OPERATOR,
+    FleetReplaced: AuthorKind.OPERATOR,
+    RoleGranted: AuthorKind.OPERATOR,
+    KeyRevoked: AuthorKind.OPERATOR,
+    CatalogueUpgraded: AuthorKind.OPERATOR,
+    SymptomSourcesCited: AuthorKind.AGENT,
+    SymptomSourcesCleared: AuthorKind.AGENT,
+    RecoveryPrecededAction: AuthorKind.AGENT,
+    PlanOutdated: AuthorKind.AGENT,
+    ServiceChangeObserved: AuthorKind.AGENT,
+    InvitationExpired: AuthorKind.AGENT,
+    FactsRecorded: AuthorKind.AGENT,
+    EntryTimes: AuthorKind.AGENT,
+    ProbeSummary: AuthorKind.AGENT,
+    ActedWhilePartitioned: AuthorKind.HANDS,
+    FleetEdited: AuthorKind.OPERATOR,
+    MemberEnrolled: AuthorKind.OPERATOR,
+    MemberMoved: AuthorKind.OPERATOR,
+    OperatorInvited: AuthorKind.OPERATOR,
+    JoinTokenCreated: AuthorKind.OPERATOR,
+    NodeJoined: AuthorKind.JOIN_TOKEN,
+    InvitationAccepted: AuthorKind.GUEST,
 }
-SPOKEN: frozenset[type[Operation]] = frozenset({Acknowledged, Remarked})
+RELAYED_OPERATIONS: frozenset[type[Operation]] = frozenset(
+    {IncidentAcknowledged, ExternalNoteAdded}
+)
 """The operator operations that a notifier may also sign on behalf of a named user."""
-ALSO: dict[Office, frozenset[type[Operation]]] = {
-    Office.SPEAKER: SPOKEN | {Told},
-    Office.HANDS: frozenset({Acted, Undone, Explained, Altered, Told}),
-    Office.WATCHER: frozenset({Probed, Told}),
-    Office.OPERATOR: frozenset({Told}),
-    Office.ACTUATOR: frozenset({Told}),
-    Office.PROBE: frozenset({Told}),
+EXTRA_OPERATIONS: dict[AuthorKind, frozenset[type[Operation]]] = {
+    AuthorKind.SPEAKER: RELAYED_OPERATIONS | {FactsRecorded},
+    AuthorKind.HANDS: frozenset(
+        {StepExecuted, UndoStepExecuted, StepFailureExplained, ServiceChangeObserved, FactsRecorded}
+    ),
+    AuthorKind.WATCHER: frozenset({SloProbeReported, FactsRecorded}),
+    AuthorKind.OPERATOR: frozenset({FactsRecorded}),
+    AuthorKind.ACTUATOR: frozenset({FactsRecorded}),
+    AuthorKind.PROBE: frozenset({FactsRecorded}),
 }
 """The operations that each kind of author may sign in addition to its own."""
 
-_OFFICE_AT = {Post.HANDS: Office.HANDS, Post.WATCHER: Office.WATCHER}
-_ANSWERS = (Acknowledged, Remarked, Noted, Ended)
-_RESPONSES = (Approved, Refused, UndoRequested, TakenOver, Frozen, Thawed, Paused, Resumed)
+_AUTHOR_KIND_BY_POST = {
+    EnrolledRole.HANDS: AuthorKind.HANDS,
+    EnrolledRole.WATCHER: AuthorKind.WATCHER,
+}
+_OBSERVER_OPERATIONS = (IncidentAcknowledged, ExternalNoteAdded, NoteAdded, IncidentClosedManually)
+_RESPONDER_OPERATIONS = (
+    PlanApproved,
+    PlanRejected,
+    UndoRequested,
+    IncidentTakenOver,
+    AutomationFrozen,
+    AutomationUnfrozen,
+    MaintenanceStarted,
+    MaintenanceEnded,
+)
 
-DUTY_OF: dict[type[Operation], tuple[Role, Step | None]] = {
-    Opened: (Role.DETECTION, None),
-    Diagnosed: (Role.DIAGNOSIS, Step.DIAGNOSE),
-    Warned: (Role.PREDICTION, None),
-    Proposed: (Role.RESOLUTION, Step.PROPOSE),
+AGENT_ROLE_OF: dict[type[Operation], tuple[AgentRole, IncidentStep | None]] = {
+    IncidentOpened: (AgentRole.DETECTION, None),
+    IncidentDiagnosed: (AgentRole.DIAGNOSIS, IncidentStep.DIAGNOSE),
+    ForecastWarning: (AgentRole.PREDICTION, None),
+    PlanProposed: (AgentRole.RESOLUTION, IncidentStep.PROPOSE),
 }
 """For operations that belong to an agent role: that role, and the step after which any agent may act.
 
-``Opened`` and ``Warned`` have no preceding step that could time out, so any agent may submit them
+``IncidentOpened`` and ``ForecastWarning`` have no preceding step that could time out, so any agent may submit them
 at once. A single report is harmless, because an incident needs f+1 agents.
 """
 
 
-def office_of(author: AuthorId, genesis: Genesis) -> Office | None:
+def author_kind_of(author: AuthorId, genesis: Genesis) -> AuthorKind | None:
     """Return the kind of ``author``, or None if the author is unknown."""
     if author == ACTUATOR:
-        return Office.ACTUATOR
+        return AuthorKind.ACTUATOR
     if author == PROBE:
-        return Office.PROBE if genesis.probe else None
+        return AuthorKind.PROBE if genesis.probe else None
     amendments = amendments_of(genesis)
     if author in amendments.speakers:
-        return Office.SPEAKER
+        return AuthorKind.SPEAKER
     if author in amendments.posts:
-        return _OFFICE_AT[amendments.posts[author].post]
+        return _AUTHOR_KIND_BY_POST[amendments.posts[author].post]
     if author in amendments.invitations:
-        return Office.GUEST
+        return AuthorKind.GUEST
     if author in amendments.join_tokens:
-        return Office.JOIN_TOKEN
+        return AuthorKind.JOIN_TOKEN
     if author in genesis.operators:
-        return Office.OPERATOR
+        return AuthorKind.OPERATOR
     if any(member.id == author for member in genesis.agents):
-        return Office.AGENT
+        return AuthorKind.AGENT
     return None
 
 
-def role_of(author: AuthorId, genesis: Genesis) -> Role | None:
+def role_of(author: AuthorId, genesis: Genesis) -> AgentRole | None:
     """Return the role of an agent, or None if ``author`` is not an agent."""
     return next((member.role for member in genesis.agents if member.id == author), None)
 
 
 def may_sign(operation: Operation, author: AuthorId, genesis: Genesis) -> bool:
     """Check whether ``author`` is authorized to sign ``operation``."""
-    office = office_of(author, genesis)
+    office = author_kind_of(author, genesis)
     if office is None:
         return False
-    return office is OFFICE_OF[type(operation)] or type(operation) in ALSO.get(office, ())
+    return office is AUTHOR_KIND_OF[type(operation)] or type(operation) in EXTRA_OPERATIONS.get(
+        office, ()
+    )
 
 
-def duty_of(operation: Operation) -> Duty | None:
+def required_operator_role(operation: Operation) -> OperatorRole | None:
     """Return the operator role that ``operation`` requires, or None if it is not an operator command."""
-    if OFFICE_OF[type(operation)] is not Office.OPERATOR:
+    if AUTHOR_KIND_OF[type(operation)] is not AuthorKind.OPERATOR:
         return None
-    if isinstance(operation, _ANSWERS):
-        return Duty.ANSWER
-    return Duty.RESPOND if isinstance(operation, _RESPONSES) else Duty.GOVERN
+    if isinstance(operation, _OBSERVER_OPERATIONS):
+        return OperatorRole.ANSWER
+    return (
+        OperatorRole.RESPOND
+        if isinstance(operation, _RESPONDER_OPERATIONS)
+        else OperatorRole.GOVERN
+    )
 
 
-def needs_deputy(operation: Operation, author: AuthorId, genesis: Genesis) -> Step | None:
+def step_before_takeover(
+    operation: Operation, author: AuthorId, genesis: Genesis
+) -> IncidentStep | None:
     """Return the step that must time out before ``author`` may sign, or None if it need not wait."""
-    duty = DUTY_OF.get(type(operation))
+    duty = AGENT_ROLE_OF.get(type(operation))
     if duty is None or role_of(author, genesis) is duty[0]:
         return None
     return duty[1]

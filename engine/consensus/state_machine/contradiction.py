@@ -6,10 +6,10 @@ predicate that needs only the two signed submissions, so the proof is publicly v
 
 from collections.abc import Mapping, Sequence
 
-from engine.core.types import AgentId, Assessed, Convicted, Submission
+from engine.core.types import AgentId, EquivocationProven, PlanAssessed, Submission
 
 DOUBLE_ASSESSMENT = "double-assessment"
-MOST_REMEMBERED = 256
+MAX_SUBMISSIONS_PER_AGENT = 256
 """Number of submissions with assessments that are kept per agent: enough for about fifty incidents."""
 
 
@@ -24,11 +24,11 @@ def contradiction(first: Submission, second: Submission) -> str:
     return ""
 
 
-def _assessments(submission: Submission) -> list[Assessed]:
-    return [it for it in submission.operations if isinstance(it, Assessed)]
+def _assessments(submission: Submission) -> list[PlanAssessed]:
+    return [it for it in submission.operations if isinstance(it, PlanAssessed)]
 
 
-class Memory:
+class AssessmentHistory:
     """Each agent's most recent signed assessments, kept for comparison with later ones."""
 
     def __init__(self) -> None:
@@ -46,7 +46,7 @@ class Memory:
         """Discard the submissions of an agent whose key was replaced."""
         self._heard.pop(agent, None)
 
-    def hear(self, submission: Submission, signed: bytes) -> Convicted | None:
+    def hear(self, submission: Submission, signed: bytes) -> EquivocationProven | None:
         """Store ``submission``, or return evidence if it contradicts itself or an earlier one by its author."""
         if not _assessments(submission):
             return None
@@ -55,8 +55,8 @@ class Memory:
         for frame, earlier in [*kept.items(), (signed, submission)]:
             kind = contradiction(earlier, submission)
             if kind:
-                return Convicted(agent, kind, *sorted((frame, signed)))
+                return EquivocationProven(agent, kind, *sorted((frame, signed)))
         kept[signed] = submission
-        if len(kept) > MOST_REMEMBERED:
+        if len(kept) > MAX_SUBMISSIONS_PER_AGENT:
             del kept[next(iter(kept))]
         return None

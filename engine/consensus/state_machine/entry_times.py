@@ -14,7 +14,14 @@ from typing import NamedTuple, TypeVar
 from engine.consensus.clients import submission_in
 from engine.consensus.cluster.genesis import Genesis
 from engine.core.codec import Malformed
-from engine.core.types import MAX_ITEMS, Entry, EntryTime, EntryTimes, ProbeSummary, Summed
+from engine.core.types import (
+    MAX_ITEMS,
+    EntryTime,
+    EntryTimes,
+    LedgerEntry,
+    ProbeSummary,
+    StateDigestReported,
+)
 
 HORIZON = 256
 """Maximum distance, in entries, between an entry and a report of its time. Agents report within a second."""
@@ -25,7 +32,7 @@ RECEIPT_NOTE = (
     "(formats 1 to 3 have none); they are wrong if the engine was down, fetched the ledger again "
     "or had a wrong clock"
 )
-BOOKKEEPING = (EntryTimes, ProbeSummary, Summed)
+BOOKKEEPING = (EntryTimes, ProbeSummary, StateDigestReported)
 """An entry with only these operations gets no time reports, or reports would trigger reports forever."""
 _TAG = str(EntryTimes.__struct_config__.tag).encode()
 
@@ -46,7 +53,7 @@ Reports = dict[int, dict[str, EntryTime]]
 """By sequence number and agent, the first time that the agent recorded."""
 
 
-def collect(reports: Reports, entry: Entry, genesis: Genesis) -> list[int]:
+def collect(reports: Reports, entry: LedgerEntry, genesis: Genesis) -> list[int]:
     """Add the time reports in ``entry`` to ``reports``. Return the sorted numbers of the entries they date."""
     gained = set[int]()
     number = entry.sequence_number
@@ -59,7 +66,7 @@ def collect(reports: Reports, entry: Entry, genesis: Genesis) -> list[int]:
     return sorted(gained)
 
 
-def _times_in(entry: Entry, genesis: Genesis) -> Iterator[tuple[str, EntryTime]]:
+def _times_in(entry: LedgerEntry, genesis: Genesis) -> Iterator[tuple[str, EntryTime]]:
     for frame in entry.batch:
         if _TAG not in frame:
             continue
@@ -71,7 +78,7 @@ def _times_in(entry: Entry, genesis: Genesis) -> Iterator[tuple[str, EntryTime]]
                         yield from ((submission.author, it) for it in operation.times[:MAX_ITEMS])
 
 
-def _is_bookkeeping(entry: Entry) -> bool:
+def _is_bookkeeping(entry: LedgerEntry) -> bool:
     try:
         operations = [it for frame in entry.batch for it in submission_in(frame).operations]
     except Malformed:
@@ -79,7 +86,7 @@ def _is_bookkeeping(entry: Entry) -> bool:
     return all(isinstance(it, BOOKKEEPING) for it in operations)
 
 
-def agreed(times: Mapping[str, EntryTime], genesis: Genesis) -> Timestamp | None:
+def agreed_timestamp(times: Mapping[str, EntryTime], genesis: Genesis) -> Timestamp | None:
     """Return the median of the agents' times for one entry, or None if too few recorded one."""
     if len(times) <= 2 * genesis.f:
         return None
@@ -90,9 +97,9 @@ def agreed(times: Mapping[str, EntryTime], genesis: Genesis) -> Timestamp | None
     )
 
 
-def dated(
-    stored: Iterable[tuple[Entry, int, T]], genesis: Genesis
-) -> Iterator[tuple[Entry, Timestamp, T]]:
+def with_timestamps(
+    stored: Iterable[tuple[LedgerEntry, int, T]], genesis: Genesis
+) -> Iterator[tuple[LedgerEntry, Timestamp, T]]:
     """Yield consecutive entries with their times, reading ``HORIZON`` entries ahead.
 
     ``stored`` has each entry with its time of receipt and a value that is passed through. An entry
@@ -100,13 +107,13 @@ def dated(
     uses that entry's time instead.
     """
     reports: Reports = {}
-    waiting: deque[tuple[Entry, int, T]] = deque()
+    waiting: deque[tuple[LedgerEntry, int, T]] = deque()
     previous = Timestamp(0)
 
-    def take() -> tuple[Entry, Timestamp, T]:
+    def take() -> tuple[LedgerEntry, Timestamp, T]:
         nonlocal previous
         entry, received_ms, value = waiting.popleft()
-        time = agreed(reports.pop(entry.sequence_number, {}), genesis)
+        time = agreed_timestamp(reports.pop(entry.sequence_number, {}), genesis)
         if time is None and previous.is_observed and _is_bookkeeping(entry):
             time = previous._replace(step_ms=0)
         previous = time or Timestamp(received_ms)

@@ -1,27 +1,27 @@
 """State transitions for acknowledging an incident, commenting on it and closing it manually."""
 
-from engine.consensus.state_machine.closing import UNDER_WAY, close
-from engine.consensus.state_machine.machine_state import Docket, Ignored
-from engine.consensus.state_machine.state import IncidentStatus, Timed
-from engine.core.types import Acknowledged, Ended, Remarked
+from engine.consensus.state_machine.closing import ACTION_IN_PROGRESS, close
+from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
+from engine.consensus.state_machine.state import IncidentStatus, TimedCommand
+from engine.core.types import ExternalNoteAdded, IncidentAcknowledged, IncidentClosedManually
 
 
-def acknowledged(docket: Docket, operation: Acknowledged) -> None:
+def apply_acknowledgement(docket: MachineState, operation: IncidentAcknowledged) -> None:
     """Record an acknowledgement of the incident. It replaces any earlier one."""
     incident = docket.incident(operation.incident)
-    incident.acknowledged = Timed(docket.author, operation)
+    incident.acknowledged = TimedCommand(docket.author, operation)
 
 
-def remarked(docket: Docket, operation: Remarked) -> None:
+def apply_remark(docket: MachineState, operation: ExternalNoteAdded) -> None:
     """Check that the comment's incident exists. The comment stays in the log and changes no state."""
     if operation.incident not in docket.incidents:
-        raise Ignored("no such incident")
+        raise OperationIgnored("no such incident")
 
 
-def ended(docket: Docket, operation: Ended) -> None:
+def apply_manual_close(docket: MachineState, operation: IncidentClosedManually) -> None:
     """Close an incident on an operator's command, unless an action may be in progress."""
     incident = docket.seen(operation.incident, operation.version)
-    if incident.status in UNDER_WAY:
-        raise Ignored("an action is under way")
+    if incident.status in ACTION_IN_PROGRESS:
+        raise OperationIgnored("an action is under way")
     incident.ended = operation
     close(docket, incident, IncidentStatus.ENDED)

@@ -8,18 +8,18 @@ from collections.abc import Collection, Iterable
 
 from engine.consensus.cluster.action_catalogue import tag_of
 from engine.consensus.state_machine.state import (
-    Incident,
+    ActionTrackRecord,
+    IncidentLifecycleState,
+    IncidentSignature,
     IncidentStatus,
-    Record,
-    Remembered,
     record_key,
 )
 from engine.core.types import (
-    Evidence,
+    HypothesisEvidence,
     IncidentKey,
     OutcomeKind,
     ServiceName,
-    Signal,
+    SignalId,
     SignalKind,
 )
 
@@ -28,34 +28,38 @@ MAX_SIGNALS = 8
 _KEY = re.compile(r"[^/\s]+/[^#\s]+#\d+")
 
 
-def signals_of(incident: Incident) -> tuple[tuple[ServiceName, SignalKind], ...]:
+def signals_of(incident: IncidentLifecycleState) -> tuple[tuple[ServiceName, SignalKind], ...]:
     """Return the distinct (service, signal kind) pairs that were anomalous when ``incident`` opened."""
     found = dict.fromkeys((it.signal.service, it.signal.kind) for it in incident.anomalies)
     return tuple(found)[:MAX_SIGNALS]
 
 
-def evidence_of(incident: IncidentKey, suspect: ServiceName, weight_permille: int) -> Evidence:
+def evidence_of(
+    incident: IncidentKey, suspect: ServiceName, weight_permille: int
+) -> HypothesisEvidence:
     """Return evidence that cites an earlier incident against ``suspect``.
 
     It uses the signal kind of orchestrator events, which agents do not try to find in the logs.
     """
-    return Evidence(Signal(suspect, SignalKind.EVENTS), weight_permille, incident)
+    return HypothesisEvidence(SignalId(suspect, SignalKind.EVENTS), weight_permille, incident)
 
 
-def incident_in(evidence: Evidence) -> str:
+def incident_in(evidence: HypothesisEvidence) -> str:
     """Return the key of the earlier incident that ``evidence`` cites, or an empty string."""
     named = evidence.signal.kind is SignalKind.EVENTS and _KEY.fullmatch(evidence.template)
     return evidence.template if named else ""
 
 
-def signature_of(incident: Incident, at: int, eased: Collection[int] = ()) -> Remembered:
+def signature_of(
+    incident: IncidentLifecycleState, at: int, eased: Collection[int] = ()
+) -> IncidentSignature:
     """Return the signature of ``incident``, which was closed at entry ``at``.
 
     The attempts in ``eased`` are excluded: the service was already recovering before their action ran.
     """
     diagnosis = incident.last_diagnosis
     first = diagnosis.hypotheses[0] if diagnosis is not None and diagnosis.hypotheses else None
-    return Remembered(
+    return IncidentSignature(
         incident=incident.key,
         closed_at=at,
         status=incident.status,
@@ -66,7 +70,9 @@ def signature_of(incident: Incident, at: int, eased: Collection[int] = ()) -> Re
     )
 
 
-def _repairs_of(incident: Incident, eased: Collection[int]) -> list[tuple[ServiceName, str, bool]]:
+def _repairs_of(
+    incident: IncidentLifecycleState, eased: Collection[int]
+) -> list[tuple[ServiceName, str, bool]]:
     """Return each executed action with its service and whether it resolved the incident."""
     found = []
     for attempt in incident.attempts:
@@ -80,7 +86,7 @@ def _repairs_of(incident: Incident, eased: Collection[int]) -> list[tuple[Servic
     return found
 
 
-def newest_results(memory: Iterable[Remembered], most: int) -> dict[str, tuple[bool, ...]]:
+def newest_results(memory: Iterable[IncidentSignature], most: int) -> dict[str, tuple[bool, ...]]:
     """Return, by service and action, whether each of the last ``most`` executions helped, oldest first."""
     found: dict[str, tuple[bool, ...]] = {}
     for it in memory:
@@ -90,11 +96,11 @@ def newest_results(memory: Iterable[Remembered], most: int) -> dict[str, tuple[b
     return found
 
 
-def remember(
-    incident: Incident,
+def record_closed_incident(
+    incident: IncidentLifecycleState,
     at: int,
-    memory: list[Remembered],
-    records: dict[str, Record],
+    memory: list[IncidentSignature],
+    records: dict[str, ActionTrackRecord],
     eased: Collection[int] = (),
 ) -> None:
     """Add a closed incident to ``memory``, and the results of its actions to ``records``."""
@@ -102,7 +108,7 @@ def remember(
     memory.append(signature)
     del memory[:-MAX_REMEMBERED]
     for service, repair, helped in signature.repairs:
-        record = records.setdefault(record_key(service, repair), Record())
+        record = records.setdefault(record_key(service, repair), ActionTrackRecord())
         if helped:
             record.helped += 1
         else:

@@ -2,9 +2,9 @@
 
 from collections.abc import Sequence
 
-from engine.consensus.state_machine.machine_state import Docket, Ignored
-from engine.consensus.state_machine.state import Attempt, Incident, IncidentStatus
-from engine.core.types import Corroborated, IncidentKey, Opened, Warned
+from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
+from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState, IncidentStatus
+from engine.core.types import ForecastWarning, IncidentCorroborated, IncidentKey, IncidentOpened
 
 MAX_OPEN_INCIDENTS = 16
 """Maximum number of open incidents. Further failures are added to the newest, so none goes unreported."""
@@ -13,29 +13,29 @@ MAX_CLAIMS_PER_AGENT = 2
 """Maximum unconfirmed reports per agent, so that a Byzantine agent cannot fill all incident slots."""
 
 
-def opened(docket: Docket, operation: Opened) -> None:
+def apply_incident_report(docket: MachineState, operation: IncidentOpened) -> None:
     """Record a report of a new incident, or count it as confirmation if that incident already exists."""
     if not operation.anomalies:
-        raise Ignored("names no anomaly")
+        raise OperationIgnored("names no anomaly")
     existing = docket.incidents.get(operation.incident)
     if existing is not None:
-        witness(docket, existing, operation)
+        add_witness(docket, existing, operation)
         return
     subject = subject_of(docket, operation.incident)
     if subject in docket.planned:
-        raise Ignored("people work on it")
+        raise OperationIgnored("people work on it")
     waiting = docket.open_incidents
     if len(waiting) >= MAX_OPEN_INCIDENTS and docket.law.fold < 3:
-        raise Ignored(f"{MAX_OPEN_INCIDENTS} incidents are open")
+        raise OperationIgnored(f"{MAX_OPEN_INCIDENTS} incidents are open")
     if any(incident.subject == subject for incident in waiting):
-        raise Ignored("an incident about this subject is open")
+        raise OperationIgnored("an incident about this subject is open")
     if len(waiting) >= MAX_OPEN_INCIDENTS:
-        _join(docket, waiting, subject)
+        _join_newest_incident(docket, waiting, subject)
         return
     if sum(_is_lone_claim(docket, incident) for incident in waiting) >= MAX_CLAIMS_PER_AGENT:
-        raise Ignored("this agent's earlier claims wait for a second witness")
+        raise OperationIgnored("this agent's earlier claims wait for a second witness")
     docket.opened += 1
-    docket.incidents[operation.incident] = Incident(
+    docket.incidents[operation.incident] = IncidentLifecycleState(
         key=operation.incident,
         subject=subject,
         status=IncidentStatus.CLAIMED,
@@ -50,7 +50,7 @@ def opened(docket: Docket, operation: Opened) -> None:
     }
 
 
-def stands_for(docket: Docket, subject: str) -> Incident | None:
+def incident_covering(docket: MachineState, subject: str) -> IncidentLifecycleState | None:
     """Return the open incident that ``subject`` was added to because too many were open, or None."""
     for incident in docket.open_incidents:
         case = docket.cases.get(incident.key)
@@ -59,34 +59,40 @@ def stands_for(docket: Docket, subject: str) -> Incident | None:
     return None
 
 
-def _join(docket: Docket, waiting: Sequence[Incident], subject: str) -> None:
+def _join_newest_incident(
+    docket: MachineState, waiting: Sequence[IncidentLifecycleState], subject: str
+) -> None:
     """Count an agent's report of a failure at ``subject``. With f+1, the newest incident covers it."""
-    if stands_for(docket, subject) is not None:
-        raise Ignored("an open incident stands for it")
+    if incident_covering(docket, subject) is not None:
+        raise OperationIgnored("an open incident stands for it")
     seen = [it for it in waiting if it.status is not IncidentStatus.CLAIMED]
     crowd = (seen or waiting)[-1]
     joined = docket.case(crowd).joined
     if docket.author in joined.get(subject, ()):
-        raise Ignored("this agent has spoken")
+        raise OperationIgnored("this agent has spoken")
     if subject not in joined and len(joined) >= MAX_JOINED:
-        raise Ignored(f"{MAX_JOINED} subjects have joined it")
+        raise OperationIgnored(f"{MAX_JOINED} subjects have joined it")
     joined.setdefault(subject, set()).add(docket.author)
     if docket.says_enough(joined[subject]):
         crowd.version += 1
         docket.tell("joined", crowd.key, note=subject)
 
 
-def corroborated(docket: Docket, operation: Corroborated) -> None:
+def apply_corroboration(docket: MachineState, operation: IncidentCorroborated) -> None:
     """Count an agent that confirms the incident from its own telemetry."""
     if not operation.anomalies:
-        raise Ignored("names no anomaly")
-    witness(docket, docket.incident(operation.incident), operation)
+        raise OperationIgnored("names no anomaly")
+    add_witness(docket, docket.incident(operation.incident), operation)
 
 
-def witness(docket: Docket, incident: Incident, operation: Opened | Corroborated) -> None:
+def add_witness(
+    docket: MachineState,
+    incident: IncidentLifecycleState,
+    operation: IncidentOpened | IncidentCorroborated,
+) -> None:
     """Count an agent that sees the failure. With f+1 agents, the report becomes an open incident."""
     if incident.status.is_closed or docket.author in incident.witnesses:
-        raise Ignored("this agent has spoken, or the incident is closed")
+        raise OperationIgnored("this agent has spoken, or the incident is closed")
     incident.witnesses[docket.author] = operation.anomalies
     if incident.status is IncidentStatus.CLAIMED and docket.says_enough(incident.witnesses):
         incident.attempts = [Attempt(1)]
@@ -94,30 +100,30 @@ def witness(docket: Docket, incident: Incident, operation: Opened | Corroborated
         docket.tell("open", incident.key)
 
 
-def warned(docket: Docket, operation: Warned) -> None:
+def apply_forecast(docket: MachineState, operation: ForecastWarning) -> None:
     """Record a forecast for an open incident, or for the incident that would open next."""
     if docket.manifest.spec(operation.signal.service) is None:
-        raise Ignored("warns of a service that is not in the manifest")
+        raise OperationIgnored("warns of a service that is not in the manifest")
     existing = docket.incidents.get(operation.incident)
     if existing is None:
         subject_of(docket, operation.incident)
     elif existing.status.is_closed:
-        raise Ignored("no such open incident")
+        raise OperationIgnored("no such open incident")
     if docket.author in docket.warnings.get(operation.incident, {}):
-        raise Ignored("this agent has warned of it")
+        raise OperationIgnored("this agent has warned of it")
     docket.warnings.setdefault(operation.incident, {})[docket.author] = operation
 
 
-def subject_of(docket: Docket, key: IncidentKey) -> str:
+def subject_of(docket: MachineState, key: IncidentKey) -> str:
     """Return the subject in ``key``, after checking that ``key`` is valid for the next incident."""
     subject = key.removeprefix(f"{docket.manifest.name}/").rpartition("#")[0]
     if key != docket.next_key(subject):
-        raise Ignored("not the next running number")
+        raise OperationIgnored("not the next running number")
     if subject != docket.manifest.objective.subject and docket.manifest.spec(subject) is None:
-        raise Ignored("its subject is neither the objective nor a service")
+        raise OperationIgnored("its subject is neither the objective nor a service")
     return subject
 
 
-def _is_lone_claim(docket: Docket, incident: Incident) -> bool:
+def _is_lone_claim(docket: MachineState, incident: IncidentLifecycleState) -> bool:
     """Check whether ``incident`` is unconfirmed and was reported by the current operation's author."""
     return incident.status is IncidentStatus.CLAIMED and docket.author in incident.witnesses

@@ -8,113 +8,118 @@ incident, a decided plan, a complete certificate or a finished attempt.
 from collections.abc import Sequence
 
 from engine.consensus.cluster.catalogues import NEWEST
-from engine.consensus.cluster.epoch_changes import Charter
+from engine.consensus.cluster.epoch_changes import EpochConfig
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
-from engine.consensus.state_machine import action_results as acting
-from engine.consensus.state_machine import agent_quarantine as convicting
 from engine.consensus.state_machine import (
+    action_results,
+    agent_quarantine,
     authority,
     closing,
     epochs,
+    incident_commands,
+    incident_opening,
+    maintenance_windows,
     observations,
     operation_sizes,
+    operator_commands,
     planning,
+    service_lifecycle,
     sources,
+    state_digests,
+    step_timeouts,
     vote_and_approval,
 )
-from engine.consensus.state_machine import incident_commands as people
-from engine.consensus.state_machine import incident_opening as seeing
-from engine.consensus.state_machine import maintenance_windows as planned_work
-from engine.consensus.state_machine import operator_commands as commanding
-from engine.consensus.state_machine import service_lifecycle as lives
-from engine.consensus.state_machine import state_digests as summing
-from engine.consensus.state_machine import step_timeouts as elapsing
-from engine.consensus.state_machine.machine_state import Contradicted, Convict, Docket, Ignored
-from engine.consensus.state_machine.state import Happening
+from engine.consensus.state_machine.machine_state import (
+    EvidenceChecker,
+    MachineState,
+    OperationContradicted,
+    OperationIgnored,
+)
+from engine.consensus.state_machine.state import StateEvent
 from engine.core.signing import Verifier
 from engine.core.types import (
-    Accepted,
-    Acknowledged,
-    Acted,
-    ActedAlone,
+    ActedWhilePartitioned,
     AgentId,
-    Altered,
-    Appointed,
-    Approved,
-    Arranged,
-    Assessed,
-    Certified,
-    Cited,
-    Cleared,
-    Configured,
-    Convicted,
-    Corroborated,
-    Diagnosed,
-    Dismissed,
-    Eased,
-    Edited,
-    Elapsed,
-    Ended,
-    Enrolled,
+    AgentKeyReplaced,
+    AutomationFrozen,
+    AutomationUnfrozen,
+    CatalogueUpgraded,
+    CertificateSigned,
+    CommandExpired,
     EntryTimes,
-    Expired,
-    Explained,
-    Frozen,
-    Invited,
+    EquivocationProven,
+    ExternalNoteAdded,
+    FactsRecorded,
+    FleetEdited,
+    FleetReplaced,
+    ForecastWarning,
+    IncidentAcknowledged,
+    IncidentClosedManually,
+    IncidentCorroborated,
+    IncidentDiagnosed,
+    IncidentOpened,
+    IncidentRecovered,
+    IncidentTakenOver,
+    IncidentWorsened,
+    InvitationAccepted,
+    InvitationExpired,
     JoinTokenCreated,
-    Lapsed,
-    Moved,
+    KeyRevoked,
+    MaintenanceEnded,
+    MaintenanceStarted,
+    MemberEnrolled,
+    MemberMoved,
     NodeJoined,
-    Noted,
-    Opened,
+    NoteAdded,
     Operation,
-    Outdated,
-    Paused,
-    Probed,
+    OperatorInvited,
+    PlanApproved,
+    PlanAssessed,
+    PlanOutdated,
+    PlanProposed,
+    PlanRejected,
+    PolicyChanged,
     ProbeSummary,
-    Proposed,
-    Recovered,
-    Refused,
-    Remarked,
-    Replaced,
-    Resumed,
-    Sighted,
+    RecoveryPrecededAction,
+    RoleGranted,
+    ServiceChangeObserved,
+    ServiceDiscovered,
+    SloProbeReported,
+    StateDigestReported,
+    StepExecuted,
+    StepFailureExplained,
+    StepTimedOut,
     Submission,
-    Summed,
-    TakenOver,
-    Thawed,
-    Told,
-    Undone,
+    SymptomSourcesCited,
+    SymptomSourcesCleared,
     UndoRequested,
-    Upgraded,
-    Warned,
-    Worse,
+    UndoStepExecuted,
 )
 
 Command = (
-    Approved
-    | Refused
-    | Frozen
-    | Thawed
-    | TakenOver
-    | Noted
+    PlanApproved
+    | PlanRejected
+    | AutomationFrozen
+    | AutomationUnfrozen
+    | IncidentTakenOver
+    | NoteAdded
     | UndoRequested
-    | Acknowledged
-    | Remarked
-    | Ended
-    | Paused
-    | Resumed
+    | IncidentAcknowledged
+    | ExternalNoteAdded
+    | IncidentClosedManually
+    | MaintenanceStarted
+    | MaintenanceEnded
 )
 """The operator commands that take effect immediately rather than in the next epoch."""
 
 
-def _convict_nobody(_: Convicted, _constitutions: Sequence[Genesis]) -> bool:
+def _reject_all_evidence(_: EquivocationProven, _constitutions: Sequence[Genesis]) -> bool:
     return False
 
 
-class Council(Docket):
+class IncidentStateMachine(MachineState):
     """The replicated state machine: validates each ordered operation and applies it to the state."""
 
     def __init__(
@@ -123,7 +128,7 @@ class Council(Docket):
         rules: Rules,
         manifest: Manifest,
         verifier: Verifier,
-        convict: Convict = _convict_nobody,
+        convict: EvidenceChecker = _reject_all_evidence,
         period: int | None = None,
     ) -> None:
         """Start at the genesis, with the policy rules and the manifest that it pins.
@@ -132,7 +137,9 @@ class Council(Docket):
         """
         super().__init__(genesis, rules, manifest, verifier, convict, period)
 
-    def apply(self, sequence_number: int, submission: Submission, signed: bytes) -> list[Happening]:
+    def apply(
+        self, sequence_number: int, submission: Submission, signed: bytes
+    ) -> list[StateEvent]:
         """Apply one ordered submission, already verified by consensus, and return the resulting events.
 
         ``signed`` is its encoded ``Signed`` form, which is kept if the actuator needs it as proof.
@@ -140,139 +147,155 @@ class Council(Docket):
         """
         self.sequence_number = sequence_number
         self.author, self.signed = submission.author, signed
-        happenings: list[Happening] = []
+        happenings: list[StateEvent] = []
         for operation in submission.operations:
             happenings += self._apply_one(operation, submission)
         return happenings
 
-    def begin(self, charter: Charter) -> list[Happening]:
+    def begin(self, charter: EpochConfig) -> list[StateEvent]:
         """Start the epoch of ``charter``. The previous epoch's last entry must already be applied."""
         epochs.begin(self, charter)
         return self.told()
 
-    def _apply_one(self, operation: Operation, submission: Submission) -> list[Happening]:
+    def _apply_one(self, operation: Operation, submission: Submission) -> list[StateEvent]:
         key = getattr(operation, "incident", None)
         try:
             self._require_standing(operation, submission)
             self._count(operation, submission)
-        except Ignored as ignored:
+        except OperationIgnored as ignored:
             self.tell("ignored", key, operation, str(ignored))
-            if isinstance(ignored, Contradicted):
-                convicting.convict(self, AgentId(submission.author), str(ignored))
+            if isinstance(ignored, OperationContradicted):
+                agent_quarantine.quarantine_agent(self, AgentId(submission.author), str(ignored))
             return self.told()
         consequences = self.told()
         self.tell(str(operation.__struct_config__.tag), key, operation)
         return [*self.told(), *consequences]
 
     def _require_standing(self, operation: Operation, submission: Submission) -> None:
-        """Raise ``Ignored`` for an operation that is for another cluster or epoch, unauthorized or too large."""
+        """Raise ``OperationIgnored`` for an operation that is for another cluster or epoch, unauthorized or too large."""
         genesis = self.genesis
         if (submission.cluster, submission.epoch) != (self.cluster, genesis.epoch):
-            raise Ignored("of another cluster or epoch")
+            raise OperationIgnored("of another cluster or epoch")
         if not authority.may_sign(operation, submission.author, genesis):
-            raise Ignored("its author has no authority for it")
-        if self.law.fold < NEWEST.fold and operation_sizes.is_later(operation, self.law.fold):
-            raise Ignored("of a later format than this cluster's")
-        duty = authority.duty_of(operation)
+            raise OperationIgnored("its author has no authority for it")
+        if self.law.fold < NEWEST.fold and operation_sizes.needs_newer_format(
+            operation, self.law.fold
+        ):
+            raise OperationIgnored("of a later format than this cluster's")
+        duty = authority.required_operator_role(operation)
         if duty is not None and not self.law.lets(submission.author, duty):
-            raise Ignored("it takes another duty than this operator has")
+            raise OperationIgnored("it takes another duty than this operator has")
         if submission.author in self.convicted:
-            raise Ignored("its author is convicted")
-        objection = operation_sizes.objection_to(operation)
+            raise OperationIgnored("its author is convicted")
+        objection = operation_sizes.size_rejection_reason(operation)
         if objection:
-            raise Ignored(objection)
+            raise OperationIgnored(objection)
 
     def _count(self, operation: Operation, submission: Submission) -> None:  # noqa: C901 -- the authority table, row by row
         match operation:
-            case Opened():
-                seeing.opened(self, operation)
-            case Corroborated():
-                seeing.corroborated(self, operation)
-            case Warned():
-                seeing.warned(self, operation)
-            case Diagnosed():
-                planning.diagnosed(self, operation)
-            case Proposed():
-                planning.proposed(self, operation)
-            case Assessed():
-                vote_and_approval.assessed(self, operation)
-            case Certified():
-                vote_and_approval.certified(self, operation)
-            case Acted():
-                acting.acted(self, operation)
-            case Undone():
-                acting.undone(self, operation)
-            case Explained():
-                acting.explained(self, operation)
-            case Worse():
-                acting.worse(self, operation)
-            case Recovered():
-                closing.recovered(self, operation)
-            case Probed():
-                closing.probed(self, operation)
-            case Elapsed():
-                elapsing.elapsed(self, operation)
-            case Convicted():
-                convicting.convicted(self, operation)
-            case Replaced() | Configured() | Arranged() | Appointed() | Dismissed() | Upgraded():
-                epochs.changed(self, operation, submission.epoch)
-            case Edited() | Enrolled() | Moved() | Invited() | Accepted() | Expired():
-                epochs.changed(self, operation, submission.epoch)
+            case IncidentOpened():
+                incident_opening.apply_incident_report(self, operation)
+            case IncidentCorroborated():
+                incident_opening.apply_corroboration(self, operation)
+            case ForecastWarning():
+                incident_opening.apply_forecast(self, operation)
+            case IncidentDiagnosed():
+                planning.apply_diagnosis(self, operation)
+            case PlanProposed():
+                planning.apply_proposal(self, operation)
+            case PlanAssessed():
+                vote_and_approval.apply_assessment(self, operation)
+            case CertificateSigned():
+                vote_and_approval.apply_certificate_signature(self, operation)
+            case StepExecuted():
+                action_results.apply_action_result(self, operation)
+            case UndoStepExecuted():
+                action_results.apply_undo_result(self, operation)
+            case StepFailureExplained():
+                action_results.apply_explanation(self, operation)
+            case IncidentWorsened():
+                action_results.apply_worse_report(self, operation)
+            case IncidentRecovered():
+                closing.apply_recovery_report(self, operation)
+            case SloProbeReported():
+                closing.apply_probe_result(self, operation)
+            case StepTimedOut():
+                step_timeouts.apply_timeout_report(self, operation)
+            case EquivocationProven():
+                agent_quarantine.apply_evidence(self, operation)
+            case (
+                AgentKeyReplaced()
+                | PolicyChanged()
+                | FleetReplaced()
+                | RoleGranted()
+                | KeyRevoked()
+                | CatalogueUpgraded()
+            ):
+                epochs.apply_config_change(self, operation, submission.epoch)
+            case (
+                FleetEdited()
+                | MemberEnrolled()
+                | MemberMoved()
+                | OperatorInvited()
+                | InvitationAccepted()
+                | InvitationExpired()
+            ):
+                epochs.apply_config_change(self, operation, submission.epoch)
             case JoinTokenCreated() | NodeJoined():
-                epochs.changed(self, operation, submission.epoch)
-            case Sighted():
+                epochs.apply_config_change(self, operation, submission.epoch)
+            case ServiceDiscovered():
                 if self.manifest.spec(operation.service) is not None:
-                    raise Ignored("it is in the fleet")
-                epochs.changed(self, operation, submission.epoch)
-            case Lapsed():
-                planned_work.lapsed(self, operation)
-            case Summed():
-                summing.summed(self, operation)
-            case Cited():
-                sources.cited(self, operation)
-            case Cleared():
-                closing.try_to_close(self, sources.cleared(self, operation))
-            case Eased():
-                sources.eased(self, operation)
-            case Outdated():
-                planning.outdated(self, operation)
-            case Altered():
-                lives.altered(self, operation)
-            case ActedAlone():
-                lives.acted_alone(self, operation)
+                    raise OperationIgnored("it is in the fleet")
+                epochs.apply_config_change(self, operation, submission.epoch)
+            case CommandExpired():
+                maintenance_windows.apply_expiry_report(self, operation)
+            case StateDigestReported():
+                state_digests.apply_state_digest(self, operation)
+            case SymptomSourcesCited():
+                sources.apply_failing_sources(self, operation)
+            case SymptomSourcesCleared():
+                closing.try_to_close(self, sources.apply_cleared_sources(self, operation))
+            case RecoveryPrecededAction():
+                sources.apply_early_recovery(self, operation)
+            case PlanOutdated():
+                planning.apply_outdated_report(self, operation)
+            case ServiceChangeObserved():
+                service_lifecycle.apply_lifecycle_report(self, operation)
+            case ActedWhilePartitioned():
+                service_lifecycle.apply_offline_action(self, operation)
             case EntryTimes():
                 observations.check_entry_times(self, operation)
             case ProbeSummary():
                 observations.check_probe_summary(self, operation)
-            case Told():
+            case FactsRecorded():
                 pass  # It is recorded in the log but changes no state.
             case _:
-                commanding.once(self, operation.command)
+                operator_commands.deduplicate_command(self, operation.command)
                 self._obey(operation)
 
     def _obey(self, command: Command) -> None:  # noqa: C901 -- the same for people's commands
         match command:
-            case Approved():
-                vote_and_approval.approved(self, command)
-            case Refused():
-                vote_and_approval.refused(self, command)
+            case PlanApproved():
+                vote_and_approval.apply_approval(self, command)
+            case PlanRejected():
+                vote_and_approval.apply_rejection(self, command)
             case UndoRequested():
-                acting.undo_requested(self, command)
-            case Frozen():
-                commanding.frozen(self, command)
-            case Thawed():
-                commanding.thawed(self, command)
-            case TakenOver():
-                commanding.taken_over(self, command)
-            case Noted():
-                commanding.noted(self, command)
-            case Acknowledged():
-                people.acknowledged(self, command)
-            case Remarked():
-                people.remarked(self, command)
-            case Ended():
-                people.ended(self, command)
-            case Paused():
-                planned_work.paused(self, command)
-            case Resumed():
-                planned_work.resumed(self, command)
+                action_results.apply_undo_request(self, command)
+            case AutomationFrozen():
+                operator_commands.apply_freeze(self, command)
+            case AutomationUnfrozen():
+                operator_commands.apply_unfreeze(self, command)
+            case IncidentTakenOver():
+                operator_commands.apply_takeover(self, command)
+            case NoteAdded():
+                operator_commands.apply_note(self, command)
+            case IncidentAcknowledged():
+                incident_commands.apply_acknowledgement(self, command)
+            case ExternalNoteAdded():
+                incident_commands.apply_remark(self, command)
+            case IncidentClosedManually():
+                incident_commands.apply_manual_close(self, command)
+            case MaintenanceStarted():
+                maintenance_windows.start_maintenance(self, command)
+            case MaintenanceEnded():
+                maintenance_windows.end_maintenance(self, command)

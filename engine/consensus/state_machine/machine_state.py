@@ -1,61 +1,61 @@
 """The state of the replicated state machine, with queries and lookups.
 
-Each stage of an incident is a module of plain functions over a ``Docket``. Such a function first
-validates everything, raising ``Ignored`` on failure, and only then changes the state. An ignored
+Each stage of an incident is a module of plain functions over a ``MachineState``. Such a function first
+validates everything, raising ``OperationIgnored`` on failure, and only then changes the state. An ignored
 operation therefore leaves no trace, except for the ID of an operator's command.
 """
 
 from collections.abc import Callable, Iterable, Sequence
 
-from engine.consensus.cluster.effective_policy import founding_law
-from engine.consensus.cluster.epoch_changes import Changes
-from engine.consensus.cluster.epoch_config import are_enough, period_of
+from engine.consensus.cluster.effective_policy import initial_effective_policy
+from engine.consensus.cluster.epoch_changes import EpochChanges
+from engine.consensus.cluster.epoch_config import cluster_checkpoint_period, has_weak_quorum
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
 from engine.consensus.state_machine.earned_trust import has_earned_trust
 from engine.consensus.state_machine.state import (
+    ActionTrackRecord,
     Attempt,
-    Case,
-    Happening,
-    Incident,
+    IncidentExtension,
+    IncidentLifecycleState,
+    IncidentSignature,
     ProbeState,
-    Record,
-    Remembered,
-    Timed,
-    in_order,
+    StateEvent,
+    TimedCommand,
+    to_canonical_form,
 )
 from engine.core.codec import digest_of, encode
 from engine.core.signing import Verifier
 from engine.core.types import (
     AgentId,
-    Altered,
     AuthorId,
     CommandId,
-    Convicted,
     Digest,
+    EquivocationProven,
+    ForecastWarning,
     IncidentKey,
     Operation,
-    Plan,
     Policy,
+    RemediationPlan,
+    ServiceChangeObserved,
     ServiceName,
-    Summed,
-    Warned,
+    StateDigestReported,
 )
 
-Convict = Callable[[Convicted, Sequence[Genesis]], bool]
-"""Consensus's check of the evidence in a ``Convicted`` operation, given all epoch configurations."""
+EvidenceChecker = Callable[[EquivocationProven, Sequence[Genesis]], bool]
+"""Consensus's check of the evidence in a ``EquivocationProven`` operation, given all epoch configurations."""
 
 
-class Ignored(Exception):
+class OperationIgnored(Exception):
     """The operation has no effect, for the reason in the message. Such operations are normal in the log."""
 
 
-class Contradicted(Ignored):
+class OperationContradicted(OperationIgnored):
     """The operation is ignored, and proves that its author signed two conflicting votes."""
 
 
-class Docket:
+class MachineState:
     """All state that the state machine derives from the log."""
 
     def __init__(
@@ -64,7 +64,7 @@ class Docket:
         rules: Rules,
         manifest: Manifest,
         verifier: Verifier,
-        convict: Convict,
+        convict: EvidenceChecker,
         period: int | None = None,
     ) -> None:
         """Start at the genesis, with the policy rules and the manifest that it pins.
@@ -75,8 +75,8 @@ class Docket:
         """The cluster ID, which is the same in all epochs."""
         self.constitutions: list[Genesis] = [genesis]
         """The genesis and all later epoch configurations, in order."""
-        self.changes = Changes(genesis, verifier, period or period_of(genesis))
-        self.founding = founding_law(genesis, rules, manifest)
+        self.changes = EpochChanges(genesis, verifier, period or cluster_checkpoint_period(genesis))
+        self.founding = initial_effective_policy(genesis, rules, manifest)
         self.law = self.founding
         """The effective policy of the current epoch."""
         self.verifier = verifier
@@ -84,38 +84,38 @@ class Docket:
         self.sequence_number = 0
         """The sequence number of the batch that is being applied or was applied last."""
         self.frozen = False
-        self.incidents: dict[IncidentKey, Incident] = {}
+        self.incidents: dict[IncidentKey, IncidentLifecycleState] = {}
         self.closed = 0
         """Total number of closed incidents, including evicted ones."""
         self.opened = 0
         """Total number of reported incidents, which is also the number of the newest one."""
         self.probes: dict[str, ProbeState] = {}
-        self.warnings: dict[IncidentKey, dict[AuthorId, Warned]] = {}
+        self.warnings: dict[IncidentKey, dict[AuthorId, ForecastWarning]] = {}
         """Forecasts for open incidents and for those that may open next, by incident and agent."""
         self.convicted: set[AgentId] = set()
         self.excess: set[AgentId] = set()
         """Proven Byzantine agents beyond the first f. If there are any, the replicas halt."""
         self.commands: dict[AuthorId, dict[CommandId, None]] = {}
         """Each operator's most recent command IDs, oldest first."""
-        self.sums: dict[AgentId, Summed] = {}
+        self.sums: dict[AgentId, StateDigestReported] = {}
         """Each agent's newest digest of this state."""
-        self.planned: dict[ServiceName, Timed] = {}
+        self.planned: dict[ServiceName, TimedCommand] = {}
         """The active maintenance windows, by service."""
-        self.memory: list[Remembered] = []
+        self.memory: list[IncidentSignature] = []
         """Signatures of closed incidents, oldest first."""
-        self.records: dict[str, Record] = {}
+        self.records: dict[str, ActionTrackRecord] = {}
         """Success and failure counts, by service and action."""
-        self.cases: dict[IncidentKey, Case] = {}
+        self.cases: dict[IncidentKey, IncidentExtension] = {}
         """Additional state for each incident, in format 3 and later."""
-        self.lives: dict[ServiceName, list[Altered]] = {}
+        self.lives: dict[ServiceName, list[ServiceChangeObserved]] = {}
         """Each service's recent lifecycle events, newest last, in format 3 and later."""
-        self.altering: dict[Altered, set[AuthorId]] = {}
+        self.altering: dict[ServiceChangeObserved, set[AuthorId]] = {}
         """Lifecycle events that too few agents have reported so far, oldest first."""
         self.author = AuthorId("")
         """The author of the operation that is being applied."""
         self.signed = b""
         """The encoded ``Signed`` submission that contains the operation being applied."""
-        self._happenings: list[Happening] = []
+        self._happenings: list[StateEvent] = []
 
     # --- queries ----------------------------------------------------------------------------------
 
@@ -135,7 +135,7 @@ class Docket:
         return self.constitutions[-1]
 
     @property
-    def open_incidents(self) -> list[Incident]:
+    def open_incidents(self) -> list[IncidentLifecycleState]:
         """Incidents that are not closed, oldest first."""
         return [incident for incident in self.incidents.values() if not incident.status.is_closed]
 
@@ -144,7 +144,7 @@ class Docket:
         """All agents that the log proves to be Byzantine."""
         return frozenset(self.convicted | self.excess)
 
-    def mode(self, plan: Plan) -> Policy:
+    def mode(self, plan: RemediationPlan) -> Policy:
         """Return the automation mode that applies to ``plan`` now.
 
         If the fleet grants autonomy service by service, an action that has never fixed that service
@@ -168,7 +168,7 @@ class Docket:
             encode((self.genesis.epoch, self.changes.first, self.rules.digest)),
             self.manifest.digest,
             *(
-                encode(in_order(part))
+                encode(to_canonical_form(part))
                 for part in (
                     self.incidents,
                     self.probes,
@@ -186,7 +186,7 @@ class Docket:
             ),
         )
 
-    def worked_on(self, incident: Incident) -> ServiceName | None:
+    def worked_on(self, incident: IncidentLifecycleState) -> ServiceName | None:
         """Return the incident's subject or top suspect if it is in a maintenance window, or else None."""
         about = [ServiceName(incident.subject)]
         if incident.last_diagnosis is not None:
@@ -195,33 +195,33 @@ class Docket:
 
     def says_enough(self, voices: Iterable[AuthorId]) -> bool:
         """Check whether ``voices`` has f+1 agents on different nodes, so that at least one is honest."""
-        return are_enough(voices, self.genesis)
+        return has_weak_quorum(voices, self.genesis)
 
-    def case(self, incident: Incident) -> Case:
+    def case(self, incident: IncidentLifecycleState) -> IncidentExtension:
         """Return the additional state of ``incident`` for modification, creating it if needed."""
-        return self.cases.setdefault(incident.key, Case())
+        return self.cases.setdefault(incident.key, IncidentExtension())
 
     # --- lookups that raise Ignored on failure ----------------------------------------------------
 
-    def incident(self, key: IncidentKey) -> Incident:
+    def incident(self, key: IncidentKey) -> IncidentLifecycleState:
         """Return the open incident ``key``."""
         incident = self.incidents.get(key)
         if incident is None or incident.status.is_closed:
-            raise Ignored("no such open incident")
+            raise OperationIgnored("no such open incident")
         return incident
 
-    def seen(self, key: IncidentKey, version: int) -> Incident:
+    def seen(self, key: IncidentKey, version: int) -> IncidentLifecycleState:
         """Return the open incident ``key`` if it is still at the ``version`` that the operator saw."""
         incident = self.incident(key)
         if incident.version != version:
-            raise Ignored(f"the incident is at version {incident.version}, not {version}")
+            raise OperationIgnored(f"the incident is at version {incident.version}, not {version}")
         return incident
 
-    def current(self, key: IncidentKey, attempt: int) -> tuple[Incident, Attempt]:
+    def current(self, key: IncidentKey, attempt: int) -> tuple[IncidentLifecycleState, Attempt]:
         """Return the open incident ``key`` and its current attempt, which must have the number ``attempt``."""
         incident = self.incident(key)
         if incident.attempt.number != attempt:
-            raise Ignored("not about the attempt under way")
+            raise OperationIgnored("not about the attempt under way")
         return incident, incident.attempt
 
     # --- events -----------------------------------------------------------------------------------
@@ -235,10 +235,10 @@ class Docket:
     ) -> None:
         """Emit an event for the operation that is being applied or for one of its consequences."""
         self._happenings.append(
-            Happening(self.sequence_number, kind, self.author, key, operation, note)
+            StateEvent(self.sequence_number, kind, self.author, key, operation, note)
         )
 
-    def told(self) -> list[Happening]:
+    def told(self) -> list[StateEvent]:
         """Return and clear the events emitted since the last call."""
         happenings, self._happenings = self._happenings, []
         return happenings

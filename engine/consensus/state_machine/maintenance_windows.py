@@ -1,42 +1,42 @@
 """Maintenance windows: their services are still monitored, but trigger no remediation and no pages."""
 
-from engine.consensus.state_machine.machine_state import Docket, Ignored
-from engine.consensus.state_machine.state import Timed
+from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
+from engine.consensus.state_machine.state import TimedCommand
 from engine.consensus.state_machine.vote_and_approval import try_to_decide
-from engine.core.types import Lapsed, Paused, Resumed
+from engine.core.types import CommandExpired, MaintenanceEnded, MaintenanceStarted
 
-MAX_PAUSED = 64
+MAX_SERVICES_IN_MAINTENANCE = 64
 """Maximum number of services that can be in a maintenance window at once."""
 
 
-def paused(docket: Docket, operation: Paused) -> None:
+def start_maintenance(docket: MachineState, operation: MaintenanceStarted) -> None:
     """Start a maintenance window. It replaces any earlier window for the same service."""
     unknown = [name for name in operation.services if docket.manifest.spec(name) is None]
     if unknown or not operation.services:
-        raise Ignored(f"no service of the fleet: {', '.join(unknown) or 'none is named'}")
-    if len({*docket.planned, *operation.services}) > MAX_PAUSED:
-        raise Ignored(f"{MAX_PAUSED} services are paused already")
-    work = Timed(docket.author, operation)
+        raise OperationIgnored(f"no service of the fleet: {', '.join(unknown) or 'none is named'}")
+    if len({*docket.planned, *operation.services}) > MAX_SERVICES_IN_MAINTENANCE:
+        raise OperationIgnored(f"{MAX_SERVICES_IN_MAINTENANCE} services are paused already")
+    work = TimedCommand(docket.author, operation)
     docket.planned.update(dict.fromkeys(operation.services, work))
 
 
-def resumed(docket: Docket, operation: Resumed) -> None:
+def end_maintenance(docket: MachineState, operation: MaintenanceEnded) -> None:
     """End a maintenance window early."""
     found = [name for name in operation.services if name in docket.planned]
     if not found:
-        raise Ignored("nothing is paused there")
+        raise OperationIgnored("nothing is paused there")
     for name in found:
         del docket.planned[name]
-    _go_on(docket)
+    _decide_deferred_plans(docket)
 
 
-def lapsed(docket: Docket, operation: Lapsed) -> None:
+def apply_expiry_report(docket: MachineState, operation: CommandExpired) -> None:
     """Count an agent's report that a maintenance window or acknowledgement expired. f+1 reports end it."""
-    timed = next((it for it in timed_orders(docket) if _is_named(it, operation)), None)
+    timed = next((it for it in active_timed_commands(docket) if _is_named(it, operation)), None)
     if timed is None:
-        raise Ignored("nothing stands by this order")
+        raise OperationIgnored("nothing stands by this order")
     if docket.author in timed.over:
-        raise Ignored("this agent has said so")
+        raise OperationIgnored("this agent has said so")
     timed.over.add(docket.author)
     if not docket.says_enough(timed.over):
         return
@@ -44,7 +44,7 @@ def lapsed(docket: Docket, operation: Lapsed) -> None:
     for name in over:
         del docket.planned[name]
     if over:
-        _go_on(docket)
+        _decide_deferred_plans(docket)
         docket.tell("resumed", note=f"{', '.join(over)}: the planned time is over")
     for incident in docket.open_incidents:
         if incident.acknowledged is timed:
@@ -52,17 +52,17 @@ def lapsed(docket: Docket, operation: Lapsed) -> None:
             docket.tell("unacknowledged", incident.key, note="nobody ended it in that time")
 
 
-def _go_on(docket: Docket) -> None:
+def _decide_deferred_plans(docket: MachineState) -> None:
     """Decide on the plans that passed their vote during the maintenance window."""
     for incident in docket.open_incidents:
         try_to_decide(docket, incident)
 
 
-def timed_orders(docket: Docket) -> list[Timed]:
+def active_timed_commands(docket: MachineState) -> list[TimedCommand]:
     """Return all active acknowledgements and maintenance windows, each command once."""
     found = [incident.acknowledged for incident in docket.open_incidents if incident.acknowledged]
     return [*found, *{id(it): it for it in docket.planned.values()}.values()]
 
 
-def _is_named(timed: Timed, operation: Lapsed) -> bool:
+def _is_named(timed: TimedCommand, operation: CommandExpired) -> bool:
     return (timed.operator, timed.order.command) == (operation.operator, operation.command)

@@ -4,22 +4,22 @@ These operations change no state. Readers combine them: ``engine.consensus.state
 ``engine.incidents.postmortem.probe_evidence``.
 """
 
-from engine.consensus.state_machine.machine_state import Docket, Ignored
+from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.core.types import EntryTimes, ProbeSummary
 
 
-def check_entry_times(docket: Docket, operation: EntryTimes) -> None:
+def check_entry_times(docket: MachineState, operation: EntryTimes) -> None:
     """Reject times for entries that have not been ordered yet."""
     if not operation.times:
-        raise Ignored("names no entry")
+        raise OperationIgnored("names no entry")
     if not all(0 < it.entry < docket.sequence_number for it in operation.times):
-        raise Ignored("names an entry that does not precede it")
+        raise OperationIgnored("names an entry that does not precede it")
 
 
-def check_probe_summary(docket: Docket, operation: ProbeSummary) -> None:
+def check_probe_summary(docket: MachineState, operation: ProbeSummary) -> None:
     """Reject a summary that is not about a closed incident, or has an impossible series of probes."""
     incident = docket.incidents.get(operation.incident)
     if incident is None or not incident.status.is_closed:
-        raise Ignored("no such closed incident")
+        raise OperationIgnored("no such closed incident")
     if not all(it.count > 0 and 0 <= it.last_age_ms <= it.first_age_ms for it in operation.runs):
-        raise Ignored("has a run without probes, or one that ends before it begins")
+        raise OperationIgnored("has a run without probes, or one that ends before it begins")

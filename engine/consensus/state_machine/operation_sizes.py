@@ -2,7 +2,7 @@
 
 import msgspec
 
-from engine.core.types import MAX_ITEMS, MAX_TEXT, FaultKind, SignalKind, Upgraded, Value
+from engine.core.types import MAX_ITEMS, MAX_TEXT, CatalogueUpgraded, FaultKind, SignalKind, Value
 
 MAX_BYTES = 1 << 16
 """Maximum length of a byte string. The only long ones are the two messages of an evidence."""
@@ -10,7 +10,7 @@ MAX_DEPTH = 8
 """Maximum nesting. Real operations have five levels: plan, hypothesis, evidence, signal, name."""
 
 
-def objection_to(value: object, depth: int = 0) -> str:
+def size_rejection_reason(value: object, depth: int = 0) -> str:
     """Return why an operation, or a part of one, is too large, or an empty string if it is not."""
     if depth > MAX_DEPTH:
         return f"nests deeper than {MAX_DEPTH}"
@@ -30,7 +30,7 @@ def objection_to(value: object, depth: int = 0) -> str:
     for part in parts:
         # Numbers and other scalars have no size to check.
         if isinstance(part, (str, bytes, tuple, msgspec.Struct)):
-            objection = objection_to(part, depth + 1)
+            objection = size_rejection_reason(part, depth + 1)
             if objection:
                 return objection
     return ""
@@ -47,7 +47,7 @@ _SINCE: dict[object, int] = {
 def format_of(value: object) -> int:
     """Return the oldest format version that can represent an operation or a part of one."""
     match value:
-        case Upgraded():
+        case CatalogueUpgraded():
             return 1
         case FaultKind() | SignalKind():
             return _SINCE.get(value, 1)
@@ -60,6 +60,6 @@ def format_of(value: object) -> int:
             return 1
 
 
-def is_later(value: object, fold: int = 1) -> bool:
+def needs_newer_format(value: object, fold: int = 1) -> bool:
     """Check whether an operation, or a part of one, requires a format newer than ``fold``."""
     return format_of(value) > fold

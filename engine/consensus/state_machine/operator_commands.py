@@ -1,52 +1,52 @@
 """State transitions for the operator commands freeze, unfreeze, take over and note."""
 
-from engine.consensus.state_machine.machine_state import Docket, Ignored
+from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.consensus.state_machine.state import IncidentStatus
 from engine.consensus.state_machine.vote_and_approval import try_to_decide
 from engine.core.types import (
+    AutomationFrozen,
+    AutomationUnfrozen,
     CommandId,
-    Frozen,
-    Noted,
-    TakenOver,
-    Thawed,
+    IncidentTakenOver,
+    NoteAdded,
 )
 
 MAX_COMMANDS_PER_OPERATOR = 1024
 """Number of command IDs kept per operator, enough to cover any that a client may still retry."""
 
 
-def once(docket: Docket, command: CommandId) -> None:
-    """Record the command's ID, and raise ``Ignored`` if the operator has used it before.
+def deduplicate_command(docket: MachineState, command: CommandId) -> None:
+    """Record the command's ID, and raise ``OperationIgnored`` if the operator has used it before.
 
     An ID is used up even if its command is then ignored because the incident has changed. The
     operator must review the incident and submit again with a new ID.
     """
     known = docket.commands.setdefault(docket.author, {})
     if command in known:
-        raise Ignored("this command was ordered before")
+        raise OperationIgnored("this command was ordered before")
     known[command] = None
     if len(known) > MAX_COMMANDS_PER_OPERATOR:
         del known[next(iter(known))]
 
 
-def frozen(docket: Docket, _: Frozen) -> None:
+def apply_freeze(docket: MachineState, _: AutomationFrozen) -> None:
     """Stop deciding on plans. The actuator itself stops plans that are already certified."""
     docket.frozen = True
 
 
-def thawed(docket: Docket, _: Thawed) -> None:
+def apply_unfreeze(docket: MachineState, _: AutomationUnfrozen) -> None:
     """End the freeze, and decide on the plans that passed their vote in the meantime."""
     docket.frozen = False
     for incident in docket.open_incidents:
         try_to_decide(docket, incident)
 
 
-def taken_over(docket: Docket, operation: TakenOver) -> None:
+def apply_takeover(docket: MachineState, operation: IncidentTakenOver) -> None:
     """Give the operator control of the incident. The swarm only monitors it from now on."""
     docket.seen(operation.incident, operation.version).move(IncidentStatus.TAKEN_OVER)
 
 
-def noted(docket: Docket, operation: Noted) -> None:
+def apply_note(docket: MachineState, operation: NoteAdded) -> None:
     """Check that the note's incident exists. The note stays in the log and changes no state."""
     if operation.incident not in docket.incidents:
-        raise Ignored("no such incident")
+        raise OperationIgnored("no such incident")

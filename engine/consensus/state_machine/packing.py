@@ -17,7 +17,7 @@ from engine.core.codec import Malformed
 
 _TUPLE, _LIST, _SET, _DICT, _DEQUE, _ENUM, _VALUE, _STATE, _NAMED = range(9)
 _PLAIN = frozenset({type(None), bool, int, str, bytes, float})
-_HOME = "engine."
+_ALLOWED_MODULE_PREFIX = "engine."
 """Only classes from modules with this prefix may appear in the type table."""
 
 
@@ -69,13 +69,13 @@ class Packer:
         return place
 
 
-def unpacker_of(kinds: dict[str, tuple[str, ...]]) -> Callable[[object], object]:
+def make_unpacker(kinds: dict[str, tuple[str, ...]]) -> Callable[[object], object]:
     """Return a function that restores the values that a ``Packer`` with the type table ``kinds`` packed.
 
     Raises:
         Malformed: This release lacks one of the classes, or its fields differ.
     """
-    known = [_kind_called(name, fields) for name, fields in kinds.items()]
+    known = [_resolve_class(name, fields) for name, fields in kinds.items()]
 
     def unpack(packed: object) -> object:
         if not isinstance(packed, list):
@@ -113,10 +113,14 @@ def _fields_of(kind: type) -> tuple[str, ...]:
     return tuple(getattr(kind, "__struct_fields__", getattr(kind, "_fields", ())))
 
 
-def _kind_called(name: str, fields: tuple[str, ...]) -> type:
+def _resolve_class(name: str, fields: tuple[str, ...]) -> type:
     """Return the already imported class with this qualified name, after checking its fields."""
     module, _, called = current_class_name(name).partition(":")
-    found = getattr(sys.modules.get(module), called, None) if module.startswith(_HOME) else None
+    found = (
+        getattr(sys.modules.get(module), called, None)
+        if module.startswith(_ALLOWED_MODULE_PREFIX)
+        else None
+    )
     if not isinstance(found, type) or not issubclass(found, msgspec.Struct | Enum | tuple):
         raise Malformed(f"this release has no {name}")
     if _fields_of(found) != tuple(fields):

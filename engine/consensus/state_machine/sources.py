@@ -5,14 +5,19 @@ sources opened the incident, so the agent knows what to check first, and no othe
 incident.
 """
 
-from engine.consensus.state_machine.machine_state import Docket, Ignored
-from engine.consensus.state_machine.state import Incident, IncidentStatus
-from engine.core.types import MAX_ITEMS, Cited, Cleared, Eased
+from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
+from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
+from engine.core.types import (
+    MAX_ITEMS,
+    RecoveryPrecededAction,
+    SymptomSourcesCited,
+    SymptomSourcesCleared,
+)
 
 MAX_SOURCES = MAX_ITEMS
 """Maximum number of sources per agent and incident. A source counts once f+1 agents cite it."""
 
-_BEFORE_ANYTHING = frozenset(
+_EARLY_RECOVERY_STATUSES = frozenset(
     {
         IncidentStatus.OPEN,
         IncidentStatus.DIAGNOSED,
@@ -26,7 +31,7 @@ _BEFORE_ANYTHING = frozenset(
 )
 
 
-def cited(docket: Docket, operation: Cited) -> None:
+def apply_failing_sources(docket: MachineState, operation: SymptomSourcesCited) -> None:
     """Record the sources in which an agent sees the failure, including those that are failing again."""
     incident = docket.incident(operation.incident)
     known = docket.cases[incident.key].sources if incident.key in docket.cases else {}
@@ -36,22 +41,24 @@ def cited(docket: Docket, operation: Cited) -> None:
         if docket.author not in known.get(it, ()) and docket.manifest.spec(it.service) is not None
     ]
     if not new:
-        raise Ignored("names nothing of the fleet that this agent has not named")
+        raise OperationIgnored("names nothing of the fleet that this agent has not named")
     if sum(docket.author in who for who in known.values()) + len(new) > MAX_SOURCES:
-        raise Ignored(f"this agent names {MAX_SOURCES} already")
+        raise OperationIgnored(f"this agent names {MAX_SOURCES} already")
     sources = docket.case(incident).sources
     for source in new:
         sources.setdefault(source, set()).add(docket.author)
     incident.attempt.recovered.discard(docket.author)
 
 
-def cleared(docket: Docket, operation: Cleared) -> Incident:
+def apply_cleared_sources(
+    docket: MachineState, operation: SymptomSourcesCleared
+) -> IncidentLifecycleState:
     """Record that sources which an agent cited are healthy again, and return the incident."""
     incident = docket.incident(operation.incident)
     known = docket.cases[incident.key].sources if incident.key in docket.cases else {}
     over = [it for it in operation.sources if docket.author in known.get(it, ())]
     if not over:
-        raise Ignored("names nothing that shows this agent trouble")
+        raise OperationIgnored("names nothing that shows this agent trouble")
     for source in over:
         known[source].discard(docket.author)
         if not known[source]:
@@ -59,24 +66,24 @@ def cleared(docket: Docket, operation: Cleared) -> Incident:
     return incident
 
 
-def eased(docket: Docket, operation: Eased) -> None:
+def apply_early_recovery(docket: MachineState, operation: RecoveryPrecededAction) -> None:
     """Count an agent that saw the service recovering before any action ran."""
     incident, attempt = docket.current(operation.incident, operation.attempt)
-    if incident.status not in _BEFORE_ANYTHING:
-        raise Ignored(f"the incident is {incident.status}")
+    if incident.status not in _EARLY_RECOVERY_STATUSES:
+        raise OperationIgnored(f"the incident is {incident.status}")
     case = docket.cases.get(incident.key)
     if case is not None and docket.author in case.eased.get(attempt.number, ()):
-        raise Ignored("this agent has said so")
+        raise OperationIgnored("this agent has said so")
     docket.case(incident).eased.setdefault(attempt.number, set()).add(docket.author)
 
 
-def stands_by(docket: Docket, incident: Incident) -> bool:
+def author_has_failing_source(docket: MachineState, incident: IncidentLifecycleState) -> bool:
     """Check whether the author of the current operation has cited a source that it has not cleared."""
     case = docket.cases.get(incident.key)
     return case is not None and any(docket.author in who for who in case.sources.values())
 
 
-def is_shown(docket: Docket, incident: Incident) -> bool:
+def has_confirmed_failing_source(docket: MachineState, incident: IncidentLifecycleState) -> bool:
     """Check whether f+1 agents still cite the same source as failing."""
     case = docket.cases.get(incident.key)
     return case is not None and any(docket.says_enough(who) for who in case.sources.values())

@@ -6,30 +6,30 @@ import msgspec
 
 from engine.core.codec import digest_of, encode
 from engine.core.types import (
-    Acknowledged,
     AgentId,
     Anomaly,
-    Approved,
-    Assessed,
+    AssessmentVerdict,
     AuthorId,
     Certificate,
     CertificateBody,
-    Diagnosed,
     Digest,
-    Ended,
     FaultKind,
-    Generation,
+    IncidentAcknowledged,
+    IncidentClosedManually,
+    IncidentDiagnosed,
     IncidentKey,
+    IncidentStep,
+    InstanceId,
+    MaintenanceStarted,
     Operation,
     OutcomeKind,
-    Paused,
-    Plan,
-    Proposed,
+    PlanApproved,
+    PlanAssessed,
+    PlanProposed,
+    RemediationPlan,
     ServiceName,
     SignalKind,
-    Source,
-    Step,
-    Verdict,
+    SymptomSource,
 )
 
 
@@ -71,7 +71,7 @@ class IncidentStatus(StrEnum):
     @property
     def is_automatic(self) -> bool:
         """Whether the swarm is still working on the incident."""
-        return not self.is_closed and self not in WITH_PEOPLE
+        return not self.is_closed and self not in OPERATOR_OWNED_STATUSES
 
 
 _CLOSED = frozenset(
@@ -83,24 +83,24 @@ _CLOSED = frozenset(
         IncidentStatus.UNAIDED,
     }
 )
-WITH_PEOPLE = frozenset(
+OPERATOR_OWNED_STATUSES = frozenset(
     {IncidentStatus.HANDED_OVER, IncidentStatus.OBSERVED, IncidentStatus.TAKEN_OVER}
 )
 """The open statuses in which only operators can act."""
 
 
-class Proposal(msgspec.Struct):
+class ProposalState(msgspec.Struct):
     """A proposed plan with the agents' assessments of it."""
 
     digest: Digest
     author: AuthorId
     attempt: int
-    plan: Plan
-    assessments: dict[AuthorId, Assessed] = {}
-    approval: Approved | None = None
+    plan: RemediationPlan
+    assessments: dict[AuthorId, PlanAssessed] = {}
+    approval: PlanApproved | None = None
     refused: bool = False
 
-    def count(self, verdict: Verdict) -> int:
+    def count(self, verdict: AssessmentVerdict) -> int:
         """Return the number of agents that gave ``verdict``."""
         return sum(given.verdict is verdict for given in self.assessments.values())
 
@@ -109,26 +109,26 @@ class Attempt(msgspec.Struct):
     """One remediation attempt within an incident, from the diagnosis to the result of the action."""
 
     number: int
-    diagnoses: dict[AuthorId, Diagnosed] = {}
-    proposals: dict[Digest, Proposal] = {}
+    diagnoses: dict[AuthorId, IncidentDiagnosed] = {}
+    proposals: dict[Digest, ProposalState] = {}
     chosen: Digest | None = None
     body: CertificateBody | None = None
     signatures: dict[AgentId, bytes] = {}
     certificate: Certificate | None = None
     outcomes: dict[int, OutcomeKind] = {}
-    generations: dict[int, Generation] = {}
+    generations: dict[int, InstanceId] = {}
     why_not: str = ""
     """The actuator's explanation of why a step failed."""
     undo_outcomes: dict[int, OutcomeKind] = {}
     undo_orders: dict[AuthorId, bytes] = {}
-    """The signed submissions that authorize the undo: f+1 ``Worse`` reports or one operator's request."""
+    """The signed submissions that authorize the undo: f+1 ``IncidentWorsened`` reports or one operator's request."""
     undo_from: IncidentStatus | None = None
     """The incident's status when the undo was triggered."""
     recovered: set[AuthorId] = set()
-    elapsed: dict[Step, set[AuthorId]] = {}
+    elapsed: dict[IncidentStep, set[AuthorId]] = {}
 
     @property
-    def live(self) -> Proposal | None:
+    def live(self) -> ProposalState | None:
         """The chosen proposal, or else the newest one that was not rejected."""
         if self.chosen is not None:
             return self.proposals[self.chosen]
@@ -136,7 +136,7 @@ class Attempt(msgspec.Struct):
         return waiting[-1] if waiting else None
 
 
-class Incident(msgspec.Struct):
+class IncidentLifecycleState(msgspec.Struct):
     """The state of one incident: a group of correlated anomalies, from first report to close."""
 
     key: IncidentKey
@@ -153,9 +153,9 @@ class Incident(msgspec.Struct):
     closed_at: int = 0
     tried: dict[Digest, int] = {}
     """How often each action was certified in this incident, by action digest."""
-    acknowledged: "Timed | None" = None
+    acknowledged: "TimedCommand | None" = None
     """The latest acknowledgement, or None if there is none or it has expired."""
-    ended: Ended | None = None
+    ended: IncidentClosedManually | None = None
     """The operator's command, if the incident was closed manually."""
 
     @property
@@ -164,7 +164,7 @@ class Incident(msgspec.Struct):
         return self.attempts[-1]
 
     @property
-    def last_diagnosis(self) -> Diagnosed | None:
+    def last_diagnosis(self) -> IncidentDiagnosed | None:
         """The newest diagnosis of the newest attempt that has one."""
         for attempt in reversed(self.attempts):
             if attempt.diagnoses:
@@ -172,7 +172,7 @@ class Incident(msgspec.Struct):
         return None
 
     @property
-    def told_diagnosis(self) -> Diagnosed | None:
+    def told_diagnosis(self) -> IncidentDiagnosed | None:
         """The diagnosis to show in reports, which is normally the newest one.
 
         After a manual fix, a new diagnosis finds nothing. For such a closed incident this is the
@@ -185,7 +185,7 @@ class Incident(msgspec.Struct):
             if OutcomeKind.DONE in attempt.outcomes.values():
                 break  # This action ran without ending the incident, so its diagnosis was wrong.
             agreed = (
-                it.count(Verdict.ACCEPT) > it.count(Verdict.REJECT)
+                it.count(AssessmentVerdict.ACCEPT) > it.count(AssessmentVerdict.REJECT)
                 for it in attempt.proposals.values()
             )
             named = [it for it in attempt.diagnoses.values() if it.hypotheses]
@@ -199,10 +199,10 @@ class Incident(msgspec.Struct):
         self.version += 1
 
 
-class Case(msgspec.Struct):
+class IncidentExtension(msgspec.Struct):
     """Incident state added in format 3. It is separate so that the state of older formats is unchanged."""
 
-    sources: dict[Source, set[AuthorId]] = {}
+    sources: dict[SymptomSource, set[AuthorId]] = {}
     """The sources that opened the incident, each with the agents that have not cleared it yet."""
     joined: dict[str, set[AuthorId]] = {}
     """Subjects added to this incident because too many were open, each with the agents that reported it."""
@@ -214,16 +214,16 @@ class Case(msgspec.Struct):
     """Number of attempts that ended because their plan was outdated, without running any action."""
 
 
-class Timed(msgspec.Struct):
+class TimedCommand(msgspec.Struct):
     """An operator command that expires: a maintenance window or an acknowledgement."""
 
     operator: AuthorId
-    order: Paused | Acknowledged
+    order: MaintenanceStarted | IncidentAcknowledged
     over: set[AuthorId] = set()
     """The agents that reported the command as expired."""
 
 
-class Remembered(msgspec.Struct, frozen=True):
+class IncidentSignature(msgspec.Struct, frozen=True):
     """The signature of a closed incident: its symptoms, its diagnosis and the results of its actions."""
 
     incident: IncidentKey
@@ -238,7 +238,7 @@ class Remembered(msgspec.Struct, frozen=True):
     """Each executed action: its service, its name and whether it resolved the incident."""
 
 
-class Record(msgspec.Struct):
+class ActionTrackRecord(msgspec.Struct):
     """How often one action fixed or failed to fix one service. Earned autonomy is based on it."""
 
     helped: int = 0
@@ -258,7 +258,7 @@ class ProbeState(msgspec.Struct):
     held_ms: int
 
 
-class Happening(msgspec.Struct, frozen=True):
+class StateEvent(msgspec.Struct, frozen=True):
     """An event that the state machine emits for an operation. Agents, the UI and the verifier read it."""
 
     sequence_number: int
@@ -274,12 +274,12 @@ class Happening(msgspec.Struct, frozen=True):
     """Why the operation was ignored, or the new status."""
 
 
-def proposal_digest(author: AuthorId, proposed: Proposed) -> Digest:
+def proposal_digest(author: AuthorId, proposed: PlanProposed) -> Digest:
     """Return the ID of a proposal, by which assessments refer to it."""
     return digest_of("proposal", author.encode(), encode(proposed))
 
 
-def in_order(value: object) -> object:
+def to_canonical_form(value: object) -> object:
     """Convert ``value`` to a form whose encoding does not depend on the hash seed.
 
     Sets are sorted. Dicts become lists of pairs, because their log order is part of the state (the
@@ -287,12 +287,12 @@ def in_order(value: object) -> object:
     """
     match value:
         case dict():
-            return [(key, in_order(part)) for key, part in value.items()]
+            return [(key, to_canonical_form(part)) for key, part in value.items()]
         case set():
             return sorted(value)
         case list():
-            return [in_order(part) for part in value]
+            return [to_canonical_form(part) for part in value]
         case msgspec.Struct() if not value.__struct_config__.frozen:
-            return [in_order(getattr(value, name)) for name in value.__struct_fields__]
+            return [to_canonical_form(getattr(value, name)) for name in value.__struct_fields__]
         case _:
             return value

@@ -1,6 +1,6 @@
 """State digests and state export for snapshots. An agent may start from a state that a quorum signed.
 
-``standing_of`` and ``resume`` export and restore all state, except what can be derived from the
+``export_state`` and ``restore_state`` export and restore all state, except what can be derived from the
 bootstrap files and the epoch configurations.
 """
 
@@ -8,39 +8,39 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from engine.consensus.cluster.epoch_changes import Charter, law_of
-from engine.consensus.state_machine.machine_state import Docket, Ignored
+from engine.consensus.cluster.epoch_changes import EpochConfig, effective_policy_of
+from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.core.codec import Malformed
-from engine.core.types import AgentId, Summed
+from engine.core.types import AgentId, StateDigestReported
 
-_FOLLOWS = frozenset(
+_DERIVED_FIELDS = frozenset(
     {"cluster", "constitutions", "changes", "founding", "law", "verifier", "convict"}
 )
 """The fields that are derived from the bootstrap files and the epoch configurations."""
-_LATER = frozenset({"cases", "lives", "altering"})
+_FORMAT_3_FIELDS = frozenset({"cases", "lives", "altering"})
 """The fields that are exported only in format 3 and later, so that older states are unchanged."""
-_PASSING = frozenset({"author", "signed", "_happenings"})
+_TRANSIENT_FIELDS = frozenset({"author", "signed", "_happenings"})
 """The fields that are used only while an operation is being applied."""
 
 
-def summed(docket: Docket, operation: Summed) -> None:
+def apply_state_digest(docket: MachineState, operation: StateDigestReported) -> None:
     """Record an agent's newest state digest."""
     agent = AgentId(docket.author)
     newest = docket.sums.get(agent)
     if newest is not None and operation.number <= newest.number:
-        raise Ignored("older than what this agent said before")
+        raise OperationIgnored("older than what this agent said before")
     if not 0 < operation.number < docket.sequence_number:
-        raise Ignored("not about an entry that was there")
+        raise OperationIgnored("not about an entry that was there")
     docket.sums[agent] = operation
 
 
-def is_settled(docket: Docket, number: int) -> bool:
+def has_digest_quorum(docket: MachineState, number: int) -> bool:
     """Check whether a quorum of agents agrees on the state digest at entry ``number`` or later."""
     counts = Counter(said for said in docket.sums.values() if said.number >= number)
     return max(counts.values(), default=0) >= docket.genesis.quorum
 
 
-def standing_of(docket: Docket) -> dict[str, Any]:
+def export_state(docket: MachineState) -> dict[str, Any]:
     """Return the state by field name. Call this only between submissions."""
     kept = sorted(_names_in(docket, docket.law.fold))
     changes = docket.changes
@@ -48,12 +48,14 @@ def standing_of(docket: Docket) -> dict[str, Any]:
     return {"changes": ordered, **{name: getattr(docket, name) for name in kept}}
 
 
-def _names_in(docket: Docket, fold: int) -> frozenset[str]:
-    later = _LATER if fold < 3 else frozenset[str]()
-    return frozenset(vars(docket)) - _FOLLOWS - _PASSING - later
+def _names_in(docket: MachineState, fold: int) -> frozenset[str]:
+    later = _FORMAT_3_FIELDS if fold < 3 else frozenset[str]()
+    return frozenset(vars(docket)) - _DERIVED_FIELDS - _TRANSIENT_FIELDS - later
 
 
-def resume(docket: Docket, standing: Mapping[str, Any], charters: Iterable[Charter]) -> None:
+def restore_state(
+    docket: MachineState, standing: Mapping[str, Any], charters: Iterable[EpochConfig]
+) -> None:
     """Restore ``standing`` into a fresh ``docket``, in the epoch of the last of ``charters``.
 
     Raises:
@@ -61,7 +63,7 @@ def resume(docket: Docket, standing: Mapping[str, Any], charters: Iterable[Chart
     """
     law, changes, constitutions = docket.law, docket.changes, list(docket.constitutions)
     for charter in charters:
-        law, changes = law_of(charter, docket.founding), changes.following(charter)
+        law, changes = effective_policy_of(charter, docket.founding), changes.following(charter)
         constitutions.append(charter)
     if set(standing) != {"changes", *_names_in(docket, law.fold)}:
         # There is no safe default for a field that the snapshot lacks.

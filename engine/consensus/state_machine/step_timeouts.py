@@ -1,22 +1,22 @@
 """Step timeouts without a clock: a step times out when f+1 agents report that its time has elapsed."""
 
-from engine.consensus.state_machine.closing import close, hand_over, next_attempt
-from engine.consensus.state_machine.machine_state import Docket, Ignored
-from engine.consensus.state_machine.state import Incident, IncidentStatus
+from engine.consensus.state_machine.closing import close, escalate_incident, next_attempt
+from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
+from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
 from engine.consensus.state_machine.vote_and_approval import try_to_decide
-from engine.core.types import Elapsed, Step
+from engine.core.types import IncidentStep, StepTimedOut
 
-AWAITED_IN: dict[Step, frozenset[IncidentStatus]] = {
-    Step.CORROBORATE: frozenset({IncidentStatus.CLAIMED}),
-    Step.DIAGNOSE: frozenset({IncidentStatus.OPEN}),
-    Step.PROPOSE: frozenset({IncidentStatus.OPEN, IncidentStatus.DIAGNOSED}),
-    Step.PLAN: frozenset({IncidentStatus.OPEN, IncidentStatus.DIAGNOSED}),
-    Step.ASSESS: frozenset({IncidentStatus.PROPOSED}),
-    Step.APPROVE: frozenset({IncidentStatus.AWAITING_APPROVAL}),
-    Step.CERTIFY: frozenset({IncidentStatus.DECIDED}),
-    Step.ACT: frozenset({IncidentStatus.CERTIFIED}),
-    Step.UNDO: frozenset({IncidentStatus.UNDOING}),
-    Step.RECOVER: frozenset({IncidentStatus.ACTED}),
+AWAITED_IN: dict[IncidentStep, frozenset[IncidentStatus]] = {
+    IncidentStep.CORROBORATE: frozenset({IncidentStatus.CLAIMED}),
+    IncidentStep.DIAGNOSE: frozenset({IncidentStatus.OPEN}),
+    IncidentStep.PROPOSE: frozenset({IncidentStatus.OPEN, IncidentStatus.DIAGNOSED}),
+    IncidentStep.PLAN: frozenset({IncidentStatus.OPEN, IncidentStatus.DIAGNOSED}),
+    IncidentStep.ASSESS: frozenset({IncidentStatus.PROPOSED}),
+    IncidentStep.APPROVE: frozenset({IncidentStatus.AWAITING_APPROVAL}),
+    IncidentStep.CERTIFY: frozenset({IncidentStatus.DECIDED}),
+    IncidentStep.ACT: frozenset({IncidentStatus.CERTIFIED}),
+    IncidentStep.UNDO: frozenset({IncidentStatus.UNDOING}),
+    IncidentStep.RECOVER: frozenset({IncidentStatus.ACTED}),
 }
 """The incident statuses in which each step can time out.
 
@@ -25,39 +25,41 @@ later step short.
 """
 
 
-def elapsed(docket: Docket, operation: Elapsed) -> None:
+def apply_timeout_report(docket: MachineState, operation: StepTimedOut) -> None:
     """Count an agent's timeout report. With f+1 reports, the step times out."""
     incident, attempt = docket.current(operation.incident, operation.attempt)
     voices = attempt.elapsed.get(operation.step, set())
     if docket.author in voices:
-        raise Ignored("this agent has said so")
+        raise OperationIgnored("this agent has said so")
     if incident.status not in AWAITED_IN[operation.step]:
-        raise Ignored(f"the incident is {incident.status}: this step is not awaited")
+        raise OperationIgnored(f"the incident is {incident.status}: this step is not awaited")
     if docket.worked_on(incident) is not None:
-        raise Ignored("people work on it: it waits for them")
+        raise OperationIgnored("people work on it: it waits for them")
     attempt.elapsed[operation.step] = now = voices | {docket.author}
     if docket.says_enough(now) and not docket.says_enough(voices):
         docket.tell("elapsed", incident.key, note=str(operation.step))
-        _time_is_up(docket, incident, operation.step)
+        _on_step_timeout(docket, incident, operation.step)
 
 
-def _time_is_up(docket: Docket, incident: Incident, step: Step) -> None:
+def _on_step_timeout(
+    docket: MachineState, incident: IncidentLifecycleState, step: IncidentStep
+) -> None:
     match step:
-        case Step.CORROBORATE:
+        case IncidentStep.CORROBORATE:
             close(docket, incident, IncidentStatus.UNFOUNDED)
-        case Step.DIAGNOSE | Step.PROPOSE:
-            pass  # Agents of other roles may now take over: see ``engine.consensus.state_machine.planning.require_duty``.
-        case Step.PLAN:
+        case IncidentStep.DIAGNOSE | IncidentStep.PROPOSE:
+            pass  # Agents of other roles may now take over: see ``engine.consensus.state_machine.planning.require_role``.
+        case IncidentStep.PLAN:
             next_attempt(docket, incident, "nobody has a plan")
-        case Step.ASSESS:
+        case IncidentStep.ASSESS:
             try_to_decide(docket, incident)
-        case Step.APPROVE:
-            hand_over(docket, incident, "nobody approved in time")
-        case Step.CERTIFY:
+        case IncidentStep.APPROVE:
+            escalate_incident(docket, incident, "nobody approved in time")
+        case IncidentStep.CERTIFY:
             next_attempt(docket, incident, "not certified in time")
-        case Step.ACT:
+        case IncidentStep.ACT:
             next_attempt(docket, incident, "not acted in time")
-        case Step.UNDO:
-            hand_over(docket, incident, "not undone in time")
-        case Step.RECOVER:
+        case IncidentStep.UNDO:
+            escalate_incident(docket, incident, "not undone in time")
+        case IncidentStep.RECOVER:
             next_attempt(docket, incident, "not recovered in time")

@@ -7,25 +7,33 @@ from engine.consensus.cluster.certificate import (
     undo_digest,
 )
 from engine.consensus.state_machine import voting
-from engine.consensus.state_machine.closing import next_attempt, only_observe
-from engine.consensus.state_machine.machine_state import Contradicted, Docket, Ignored
+from engine.consensus.state_machine.closing import mark_observe_only, next_attempt
+from engine.consensus.state_machine.machine_state import (
+    MachineState,
+    OperationContradicted,
+    OperationIgnored,
+)
 from engine.consensus.state_machine.planning import action_digest
-from engine.consensus.state_machine.state import Incident, IncidentStatus, Proposal
+from engine.consensus.state_machine.state import (
+    IncidentLifecycleState,
+    IncidentStatus,
+    ProposalState,
+)
 from engine.core.codec import encode
 from engine.core.signing import Domain
 from engine.core.types import (
     AgentId,
-    Approved,
-    Assessed,
     Certificate,
     CertificateBody,
-    Certified,
+    CertificateSigned,
     Digest,
+    PlanApproved,
+    PlanAssessed,
+    PlanRejected,
     Policy,
-    Refused,
 )
 
-BEFORE_COUNCIL = frozenset({IncidentStatus.PROPOSED, IncidentStatus.AWAITING_APPROVAL})
+AWAITING_DECISION = frozenset({IncidentStatus.PROPOSED, IncidentStatus.AWAITING_APPROVAL})
 """The statuses in which a plan is proposed but not decided."""
 _SIGNABLE = frozenset({IncidentStatus.DECIDED, IncidentStatus.CERTIFIED})
 
@@ -33,44 +41,48 @@ _SIGNABLE = frozenset({IncidentStatus.DECIDED, IncidentStatus.CERTIFIED})
 # --- the vote -------------------------------------------------------------------------------------
 
 
-def assessed(docket: Docket, operation: Assessed) -> None:
+def apply_assessment(docket: MachineState, operation: PlanAssessed) -> None:
     """Count an agent's assessment of a proposal. A second, different one quarantines the agent."""
     incident = docket.incident(operation.incident)
     proposal = incident.attempt.proposals.get(operation.proposal)
     if proposal is None:
-        raise Ignored("no such proposal in the attempt under way")
+        raise OperationIgnored("no such proposal in the attempt under way")
     given = proposal.assessments.get(docket.author)
     if given == operation:
-        raise Ignored("this agent has assessed this proposal")
+        raise OperationIgnored("this agent has assessed this proposal")
     if given is not None:
-        raise Contradicted("this agent has assessed this proposal differently")
+        raise OperationContradicted("this agent has assessed this proposal differently")
     if not 0 <= operation.score_permille <= 1000:
-        raise Ignored("a score is 0 to 1000")
+        raise OperationIgnored("a score is 0 to 1000")
     proposal.assessments[docket.author] = operation
     try_to_decide(docket, incident)
 
 
-def try_to_decide(docket: Docket, incident: Incident, why: str = "refused by the council") -> None:
+def try_to_decide(
+    docket: MachineState, incident: IncidentLifecycleState, why: str = "refused by the council"
+) -> None:
     """Reject the proposals that can no longer pass, and decide once all remaining ones have passed.
 
     If one proposal has passed and another still could, the decision waits so that they can be
-    ranked. The wait is bounded, because f+1 ``Elapsed`` reports end the vote.
+    ranked. The wait is bounded, because f+1 ``StepTimedOut`` reports end the vote.
     """
-    if docket.frozen or incident.status not in BEFORE_COUNCIL or docket.worked_on(incident):
+    if docket.frozen or incident.status not in AWAITING_DECISION or docket.worked_on(incident):
         return
     attempt = incident.attempt
     for proposal in attempt.proposals.values():
         silenced = len(docket.convicted - proposal.assessments.keys())
-        if voting.is_lost(proposal, attempt, docket.genesis, silenced):
+        if voting.cannot_pass(proposal, attempt, docket.genesis, silenced):
             proposal.refused = True
     live = [proposal for proposal in attempt.proposals.values() if not proposal.refused]
     if not live:
         next_attempt(docket, incident, why)
-    elif all(voting.is_carried(proposal, docket.genesis) for proposal in live):
+    elif all(voting.has_passed(proposal, docket.genesis) for proposal in live):
         _choose(docket, incident, voting.by_merit(live, docket.genesis))
 
 
-def _choose(docket: Docket, incident: Incident, carried: list[Proposal]) -> None:
+def _choose(
+    docket: MachineState, incident: IncidentLifecycleState, carried: list[ProposalState]
+) -> None:
     """Pick the best of the passed plans, then decide on it, ask for approval or only observe it."""
     approved = [
         proposal
@@ -81,7 +93,7 @@ def _choose(docket: Docket, incident: Incident, carried: list[Proposal]) -> None
     match docket.mode(best.plan):
         case Policy.OBSERVE:
             incident.attempt.chosen = best.digest
-            only_observe(docket, incident)
+            mark_observe_only(docket, incident)
         case Policy.ASK if not approved:
             if incident.status is not IncidentStatus.AWAITING_APPROVAL:
                 incident.move(IncidentStatus.AWAITING_APPROVAL)
@@ -90,7 +102,9 @@ def _choose(docket: Docket, incident: Incident, carried: list[Proposal]) -> None
             _decide(docket, incident, best)
 
 
-def _decide(docket: Docket, incident: Incident, proposal: Proposal) -> None:
+def _decide(
+    docket: MachineState, incident: IncidentLifecycleState, proposal: ProposalState
+) -> None:
     """Create the certificate body that every agent must sign. Each attempt has at most one."""
     attempt = incident.attempt
     assert attempt.body is None, "an attempt is decided once"
@@ -114,62 +128,65 @@ def _decide(docket: Docket, incident: Incident, proposal: Proposal) -> None:
 # --- operator approval ----------------------------------------------------------------------------
 
 
-def approved(docket: Docket, operation: Approved) -> None:
+def apply_approval(docket: MachineState, operation: PlanApproved) -> None:
     """Record an operator's approval of the exact plan that the operator saw."""
     incident = docket.seen(operation.incident, operation.version)
-    proposal = _put_to_operator(incident, operation.plan)
+    proposal = _find_pending_proposal(incident, operation.plan)
     if operation.not_after_ms != proposal.plan.not_after_ms:
-        raise Ignored("its expiry is not the plan's")
+        raise OperationIgnored("its expiry is not the plan's")
     proposal.approval = operation
     try_to_decide(docket, incident)
 
 
-def refused(docket: Docket, operation: Refused) -> None:
+def apply_rejection(docket: MachineState, operation: PlanRejected) -> None:
     """Record an operator's rejection of the exact plan that the operator saw. Another plan may still pass."""
     incident = docket.seen(operation.incident, operation.version)
-    proposal = _put_to_operator(incident, operation.plan)
+    proposal = _find_pending_proposal(incident, operation.plan)
     proposal.refused = True
     incident.move(IncidentStatus.PROPOSED)
     try_to_decide(docket, incident, "refused by an operator")
 
 
-def _put_to_operator(incident: Incident, plan: Digest) -> Proposal:
-    if incident.status not in BEFORE_COUNCIL:
-        raise Ignored(f"the incident is {incident.status}")
+def _find_pending_proposal(incident: IncidentLifecycleState, plan: Digest) -> ProposalState:
+    if incident.status not in AWAITING_DECISION:
+        raise OperationIgnored(f"the incident is {incident.status}")
     for proposal in incident.attempt.proposals.values():
         if plan_digest(proposal.plan) == plan and not proposal.refused:
             return proposal
-    raise Ignored("no live proposal has this plan")
+    raise OperationIgnored("no live proposal has this plan")
 
 
 # --- the certificate ------------------------------------------------------------------------------
 
 
-def certified(docket: Docket, operation: Certified) -> None:
+def apply_certificate_signature(docket: MachineState, operation: CertificateSigned) -> None:
     """Count an agent's signature. The first quorum of signatures in the log forms the certificate."""
     incident = docket.incident(operation.incident)
     attempt, agent = incident.attempt, AgentId(docket.author)
     body = attempt.body
     if body is None or attempt.chosen != operation.proposal:
-        raise Ignored("nothing is decided about this proposal")
+        raise OperationIgnored("nothing is decided about this proposal")
     if incident.status not in _SIGNABLE:
-        raise Ignored(f"the incident is {incident.status}")
+        raise OperationIgnored(f"the incident is {incident.status}")
     if operation.body != certificate_digest(body):
-        raise Ignored("another body than the fold's")
+        raise OperationIgnored("another body than the fold's")
     if agent in attempt.signatures:
-        raise Ignored("this agent has certified this decision")
+        raise OperationIgnored("this agent has certified this decision")
     if body.epoch != docket.genesis.epoch:
-        raise Ignored("it was decided in an older epoch")
+        raise OperationIgnored("it was decided in an older epoch")
     key = docket.genesis.agent_keys()[agent]
     if not docket.verifier.verify(key, Domain.CERTIFICATE, encode(body), operation.signature):
-        raise Ignored("the signature does not verify")
+        raise OperationIgnored("the signature does not verify")
     attempt.signatures[agent] = operation.signature
     if len(attempt.signatures) == docket.genesis.quorum:
         _complete(docket, incident, body, attempt.proposals[operation.proposal])
 
 
 def _complete(
-    docket: Docket, incident: Incident, body: CertificateBody, proposal: Proposal
+    docket: MachineState,
+    incident: IncidentLifecycleState,
+    body: CertificateBody,
+    proposal: ProposalState,
 ) -> None:
     attempt = incident.attempt
     attempt.certificate = Certificate(body, proposal.plan, dict(attempt.signatures))

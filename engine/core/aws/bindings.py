@@ -10,12 +10,12 @@ from typing import Any
 
 import msgspec
 
-from engine.core.types import Generation
+from engine.core.types import InstanceId
 
 ID_DIGITS = 12
 """Number of hex digits of an ID that form the fencing number: 48 bits, below any wire limit."""
 
-NO_GENERATION = Generation(0, 0, "")
+NO_GENERATION = InstanceId(0, 0, "")
 """Placeholder for resources whose instances AWS does not distinguish."""
 
 
@@ -55,12 +55,12 @@ class SsmDocument(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="
 Binding = EcsService | LambdaAlias | AutoScalingGroup | SsmDocument
 
 
-class Run(msgspec.Struct, frozen=True):
+class AwsInstance(msgspec.Struct, frozen=True):
     """One running copy of a service as AWS reports it: a task, an EC2 instance or a Lambda version."""
 
     id: str
     """The task ARN, EC2 instance ID or Lambda function version."""
-    generation: Generation
+    generation: InstanceId
     alive: bool
     """Whether the instance is running and no stop was requested. A stop can take half a minute."""
     is_ending: bool = False
@@ -78,12 +78,12 @@ def fencing_number(identity: str) -> int:
     return int(identity.rpartition("/")[2].rpartition("-")[2][:ID_DIGITS], 16)
 
 
-def newest_task(tasks: list[Mapping[str, Any]]) -> Run | None:
+def newest_task(tasks: list[Mapping[str, Any]]) -> AwsInstance | None:
     """Return the running task, else the one that ran last, or None if there is none.
 
     ``tasks`` comes from ``DescribeTasks``.
     """
-    runs = [_task(task) for task in tasks]
+    runs = [_task_instance(task) for task in tasks]
     return max(runs, key=lambda run: (run.alive, run.generation.started_ms), default=None)
 
 
@@ -97,14 +97,14 @@ def tasks_by_service(tasks: Iterable[Mapping[str, Any]]) -> dict[str, list[Mappi
     return found
 
 
-def _task(task: Mapping[str, Any]) -> Run:
+def _task_instance(task: Mapping[str, Any]) -> AwsInstance:
     started = task.get("startedAt") or task.get("createdAt")
     is_ending = task.get("desiredStatus") == "STOPPED"
-    return Run(
+    return AwsInstance(
         task["taskArn"],
-        Generation(
+        InstanceId(
             fencing_number(task["taskArn"]),
-            millis(started),
+            to_unix_ms(started),
             task["taskDefinitionArn"].rpartition("/")[2],
         ),
         task.get("lastStatus") == "RUNNING" and not is_ending,
@@ -112,14 +112,16 @@ def _task(task: Mapping[str, Any]) -> Run:
     )
 
 
-def newest_instance(group: Mapping[str, Any]) -> Run | None:
+def newest_instance(group: Mapping[str, Any]) -> AwsInstance | None:
     """Return the in-service instance of a group from ``DescribeAutoScalingGroups``."""
     found = []
     for instance in group.get("Instances", ()):
         version = str(instance.get("LaunchTemplate", {}).get("Version", ""))
         number = fencing_number(instance["InstanceId"])
         alive, is_ending = instance.get("LifecycleState") == "InService", _is_ending(instance)
-        found.append(Run(instance["InstanceId"], Generation(number, 0, version), alive, is_ending))
+        found.append(
+            AwsInstance(instance["InstanceId"], InstanceId(number, 0, version), alive, is_ending)
+        )
     return max(found, key=lambda run: (run.alive, not run.is_ending), default=None)
 
 
@@ -140,13 +142,15 @@ def _is_ending(instance: Mapping[str, Any]) -> bool:
     return str(instance.get("LifecycleState", "")).startswith(("Terminat", "Detach"))
 
 
-def version_run(alias: Mapping[str, Any]) -> Run:
+def alias_instance(alias: Mapping[str, Any]) -> AwsInstance:
     """Return the version that a ``GetAlias`` response points to. It always counts as alive."""
     version = str(alias["FunctionVersion"])
     weights = (alias.get("RoutingConfig") or {}).get("AdditionalVersionWeights") or {}
-    return Run(version, Generation(0, 0, version), alive=True, takes_all=not any(weights.values()))
+    return AwsInstance(
+        version, InstanceId(0, 0, version), alive=True, takes_all=not any(weights.values())
+    )
 
 
-def millis(at: datetime | None) -> int:
+def to_unix_ms(at: datetime | None) -> int:
     """Convert ``at`` to Unix milliseconds. Return 0 for None."""
     return 0 if at is None else round(at.timestamp() * 1_000)

@@ -1,7 +1,7 @@
 """Circuit breaker with exponential backoff and jitter. No I/O.
 
 Waits grow exponentially with full jitter (Brooker, "Exponential Backoff And Jitter", AWS
-Architecture Blog, 2015), so that clients do not all retry together. After ``TRIES`` consecutive
+Architecture Blog, 2015), so that clients do not all retry together. After ``FAILURE_THRESHOLD`` consecutive
 failures the circuit opens: work is held back, and one trial request at a time checks whether the
 service has recovered.
 """
@@ -9,12 +9,12 @@ service has recovered.
 from enum import StrEnum
 
 FIRST_WAIT_S = 0.2
-LONGEST_WAIT_S = 20.0
-TRIES = 5
+MAX_WAIT_S = 20.0
+FAILURE_THRESHOLD = 5
 """Number of consecutive failures that open the circuit."""
 
 
-class State(StrEnum):
+class CircuitState(StrEnum):
     """The state of a circuit breaker."""
 
     CLOSED = "closed"
@@ -25,7 +25,7 @@ class State(StrEnum):
     """Half-open: the result of one trial request decides the next state."""
 
 
-class Circuit:
+class CircuitBreaker:
     """Tracks the failures of one remote service and decides when to call it again."""
 
     def __init__(self) -> None:
@@ -39,19 +39,19 @@ class Circuit:
         self._not_before_s = 0.0
         self._probing = False
 
-    def state(self, now_s: float) -> State:
+    def state(self, now_s: float) -> CircuitState:
         """Return the state at ``now_s`` (monotonic seconds)."""
-        if self.failures_on_end < TRIES:
-            return State.CLOSED
+        if self.failures_on_end < FAILURE_THRESHOLD:
+            return CircuitState.CLOSED
         if self._probing:
-            return State.PROBING
-        return State.OPEN if now_s < self._not_before_s else State.PROBING
+            return CircuitState.PROBING
+        return CircuitState.OPEN if now_s < self._not_before_s else CircuitState.PROBING
 
     def may_ask(self, now_s: float) -> bool:
         """Check whether a request may be sent now. If the circuit is open, that request is the one trial."""
         if now_s < self._not_before_s or self._probing:
             return False
-        self._probing = self.failures_on_end >= TRIES
+        self._probing = self.failures_on_end >= FAILURE_THRESHOLD
         return True
 
     def wait_s(self, now_s: float) -> float:
@@ -68,8 +68,8 @@ class Circuit:
         """Record a failed request and back off. ``jitter`` is uniformly distributed between 0 and 1."""
         self.failures += 1
         self.failures_on_end += 1
-        self.opened += self.failures_on_end == TRIES
+        self.opened += self.failures_on_end == FAILURE_THRESHOLD
         self._probing = False
         self.why = why[:200]
-        most = min(LONGEST_WAIT_S, FIRST_WAIT_S * 2 ** min(self.failures_on_end - 1, 16))
+        most = min(MAX_WAIT_S, FIRST_WAIT_S * 2 ** min(self.failures_on_end - 1, 16))
         self._not_before_s = now_s + most * jitter

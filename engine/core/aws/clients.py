@@ -2,7 +2,7 @@
 
 Credentials come only from the default chain (environment, profile, container and instance roles).
 The standard environment variables set the region and endpoint. Clients retry only briefly, because
-each caller has its own ``Circuit`` and decides what must be retried.
+each caller has its own ``CircuitBreaker`` and decides what must be retried.
 """
 
 from typing import Any
@@ -46,7 +46,7 @@ def region_of(profile: str = "") -> str:
         return ""
 
 
-def code_of(error: Exception) -> str:
+def error_code(error: Exception) -> str:
     """Return the AWS error code, such as ``ThrottlingException``, or else the exception's type name."""
     if isinstance(error, ClientError):
         return str(error.response.get("Error", {}).get("Code", "unknown"))

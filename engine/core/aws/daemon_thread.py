@@ -11,12 +11,12 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, TypeVar
 
-__all__ = ["aside"]
+__all__ = ["run_in_daemon_thread"]
 
 Answer = TypeVar("Answer")
 
 
-async def aside(work: Callable[..., Answer], *of: Any, **asked: Any) -> Answer:  # noqa: ANN401 - any call
+async def run_in_daemon_thread(work: Callable[..., Answer], *of: Any, **asked: Any) -> Answer:  # noqa: ANN401 - any call
     """Run ``work`` in a daemon thread and return its result."""
     loop = asyncio.get_running_loop()
     done: asyncio.Future[Answer] = loop.create_future()

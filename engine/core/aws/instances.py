@@ -8,26 +8,26 @@ import msgspec
 from engine.core.aws.bindings import (
     NO_GENERATION,
     AutoScalingGroup,
+    AwsInstance,
     Binding,
     EcsService,
     LambdaAlias,
-    Run,
     SsmDocument,
+    alias_instance,
     newest_instance,
     newest_task,
     tasks_by_service,
-    version_run,
 )
 from engine.core.aws.clients import AWS_ERRORS, Client
 
-MOST_DESCRIBED = 100
+MAX_TASKS_PER_DESCRIBE = 100
 """Maximum number of tasks in one DescribeTasks request (API reference)."""
-MOST_STOPPED = 1_000
+MAX_LISTED_TASKS = 1_000
 """Maximum number of tasks to list.
 
 ECS keeps stopped tasks for an hour, in which a service that cannot start creates hundreds.
 """
-MOST_BY_NAME = 3
+MAX_LOOKUPS_BY_NAME = 3
 """Maximum number of ECS services that one poll looks up by name.
 
 An account allows 20 ListTasks and DescribeTasks calls a second ("Request throttling for the Amazon
@@ -35,23 +35,23 @@ ECS API"), and each process of the swarm polls separately.
 """
 
 
-class Fleet(NamedTuple):
+class AwsFleetStatus(NamedTuple):
     """The result of one poll of all services."""
 
-    runs: dict[str, Run | None]
+    runs: dict[str, AwsInstance | None]
     """By service: its live instance, else its last one, or None if there is none."""
     refused: dict[str, Exception]
     """By service: the error that prevented its lookup."""
 
 
-class Runs:
+class AwsInstanceReader:
     """Finds the live AWS instance for a binding."""
 
     def __init__(self, client: Callable[[str], Client]) -> None:
         """Use ``client`` to create each AWS client on first use."""
         self._make = client
         self._clients: dict[str, Client] = {}
-        self._known: dict[EcsService, Run | None] = {}
+        self._known: dict[EcsService, AwsInstance | None] = {}
         """The newest instance that ``fleet`` found for each service, or None if it never had one."""
         self._turn = 0
 
@@ -61,7 +61,7 @@ class Runs:
             self._clients[service] = self._make(service)
         return self._clients[service]
 
-    def live(self, binding: Binding) -> Run | None:
+    def live(self, binding: Binding) -> AwsInstance | None:
         """Return the live instance, else the last one, or None if there is none.
 
         Raises:
@@ -73,11 +73,11 @@ class Runs:
                 return running or newest_task(self.tasks(binding, "STOPPED"))
             case LambdaAlias(function, alias):
                 found = self.client("lambda").get_alias(FunctionName=function, Name=alias)
-                return version_run(found)
+                return alias_instance(found)
             case AutoScalingGroup():
                 return newest_instance(self.group(binding))
             case SsmDocument():
-                return Run(binding.instance, NO_GENERATION, alive=True)
+                return AwsInstance(binding.instance, NO_GENERATION, alive=True)
             case _:
                 assert_never(binding)
 
@@ -101,7 +101,7 @@ class Runs:
                 cluster=binding.cluster,
                 serviceName=binding.service,
                 desiredStatus=status,
-                PaginationConfig={"MaxItems": MOST_STOPPED},
+                PaginationConfig={"MaxItems": MAX_LISTED_TASKS},
             )
         )
         return [arn for page in pages for arn in page["taskArns"]]
@@ -109,20 +109,20 @@ class Runs:
     def described(self, cluster: str, arns: Sequence[str]) -> list[Mapping[str, Any]]:
         """Describe the tasks ``arns``. Tasks that ECS no longer has are omitted."""
         ecs, found = self.client("ecs"), []
-        for first in range(0, len(arns), MOST_DESCRIBED):
-            part = list(arns[first : first + MOST_DESCRIBED])
+        for first in range(0, len(arns), MAX_TASKS_PER_DESCRIBE):
+            part = list(arns[first : first + MAX_TASKS_PER_DESCRIBE])
             found += ecs.describe_tasks(cluster=cluster, tasks=part)["tasks"]
         return found
 
     # --- polling all services at once -------------------------------------------------------------
 
-    def fleet(self, bindings: Mapping[str, Binding]) -> Fleet:
+    def fleet(self, bindings: Mapping[str, Binding]) -> AwsFleetStatus:
         """Return the live instances of all services. A failed request affects only its own services.
 
         One request covers a hundred ECS services as long as their tasks keep running. A replacement
         is looked up only for a task that has stopped.
         """
-        fleet = Fleet({}, {})
+        fleet = AwsFleetStatus({}, {})
         clusters: dict[str, dict[str, EcsService]] = {}
         for name, binding in bindings.items():
             if isinstance(binding, EcsService):
@@ -139,15 +139,17 @@ class Runs:
                 self._search(cluster, gone, fleet)
         return fleet
 
-    def _is_gone(self, name: str, binding: EcsService, fleet: Fleet) -> bool:
+    def _is_gone(self, name: str, binding: EcsService, fleet: AwsFleetStatus) -> bool:
         run = self._known.get(binding)
         return name not in fleet.refused and (run is None or not run.alive)
 
-    def _follow(self, cluster: str, services: Mapping[str, EcsService], fleet: Fleet) -> None:
+    def _follow(
+        self, cluster: str, services: Mapping[str, EcsService], fleet: AwsFleetStatus
+    ) -> None:
         """Refresh the status of the tasks that are already known."""
         known = [(name, it, run) for name, it in services.items() if (run := self._known.get(it))]
-        for first in range(0, len(known), MOST_DESCRIBED):
-            part = known[first : first + MOST_DESCRIBED]
+        for first in range(0, len(known), MAX_TASKS_PER_DESCRIBE):
+            part = known[first : first + MAX_TASKS_PER_DESCRIBE]
             try:
                 told = self.described(cluster, [run.id for _, _, run in part])
             except AWS_ERRORS as error:
@@ -159,18 +161,18 @@ class Runs:
                 now = newest_task([task]) if task else msgspec.structs.replace(run, alive=False)
                 fleet.runs[name] = self._known[binding] = now
 
-    def _search(self, cluster: str, gone: Mapping[str, EcsService], fleet: Fleet) -> None:
+    def _search(self, cluster: str, gone: Mapping[str, EcsService], fleet: AwsFleetStatus) -> None:
         """Find the tasks that replaced the stopped ones."""
         names, by_service = list(gone), None
         try:
-            if len(names) > MOST_BY_NAME:
+            if len(names) > MAX_LOOKUPS_BY_NAME:
                 by_service = self._all_tasks(cluster)
         except AWS_ERRORS as error:
             fleet.refused.update(dict.fromkeys(names, error))
         else:
             if by_service is None:
-                first, self._turn = self._turn % len(names), self._turn + MOST_BY_NAME
-                names = (names[first:] + names[:first])[:MOST_BY_NAME]
+                first, self._turn = self._turn % len(names), self._turn + MAX_LOOKUPS_BY_NAME
+                names = (names[first:] + names[:first])[:MAX_LOOKUPS_BY_NAME]
             for name in names:
                 self._find(name, gone[name], by_service, fleet)
         for name in fleet.refused:
@@ -189,7 +191,7 @@ class Runs:
         name: str,
         binding: EcsService,
         by_service: Mapping[str, list[Mapping[str, Any]]] | None,
-        fleet: Fleet,
+        fleet: AwsFleetStatus,
     ) -> None:
         try:
             if by_service is None:

@@ -8,9 +8,9 @@ time range is therefore read to its last page, and the next range overlaps it.
 from collections.abc import Mapping
 from typing import Any
 
-__all__ = ["LATE_MS", "MAX_BACK_MS", "MAX_SEEN", "LogReading"]
+__all__ = ["LATE_MS", "MAX_LOOKBACK_MS", "MAX_SEEN", "LogGroupCursor"]
 
-MAX_BACK_MS = 600_000
+MAX_LOOKBACK_MS = 600_000
 """Maximum time range that is requested after an outage."""
 LATE_MS = 60_000
 """How long after its timestamp an event may become visible."""
@@ -18,7 +18,7 @@ MAX_SEEN = 500_000
 """Maximum number of event IDs kept for deduplication: about 50 MB, or a minute at 8,000 lines/s."""
 
 
-class LogReading:
+class LogGroupCursor:
     """The read position in one log group."""
 
     def __init__(self, group: str) -> None:
@@ -39,7 +39,7 @@ class LogReading:
     def question(self, now_ms: int) -> dict[str, Any]:
         """Return the arguments for ``FilterLogEvents``. Pass the response to ``news_in`` to advance."""
         if not self._token:
-            begin_ms = max(self._read_to_ms - LATE_MS, now_ms - MAX_BACK_MS)
+            begin_ms = max(self._read_to_ms - LATE_MS, now_ms - MAX_LOOKBACK_MS)
             self._span_ms = (begin_ms, now_ms)
             self._seen = {event: at_ms for event, at_ms in self._seen.items() if at_ms >= begin_ms}
         begin_ms, end_ms = self._span_ms

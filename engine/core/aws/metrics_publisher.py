@@ -10,8 +10,8 @@ import random
 from collections.abc import Awaitable, Callable, Mapping
 from typing import NamedTuple
 
-from engine.core.aws.circuit import Circuit
-from engine.core.aws.clients import AWS_ERRORS, Client, code_of
+from engine.core.aws.circuit import CircuitBreaker
+from engine.core.aws.clients import AWS_ERRORS, Client, error_code
 from engine.core.clock import Clock
 
 __all__ = [
@@ -21,9 +21,9 @@ __all__ = [
     "HEARTBEAT_KEY",
     "NAMESPACE",
     "QUORUM_MISSING",
-    "Home",
+    "AwsEnvironment",
     "MetricsPublisher",
-    "home_in",
+    "aws_environment_from",
 ]
 
 NAMESPACE = "IncidentCommander"
@@ -41,15 +41,15 @@ CERTIFICATE = "certificate"
 
 It is absent if the engine accepts no remote clients.
 """
-BEAT_EVERY_S = 15.0
+HEARTBEAT_INTERVAL_S = 15.0
 """The health check considers the engine dead after 60 s without a heartbeat."""
-MEASURE_EVERY_S = 60.0
+METRICS_INTERVAL_S = 60.0
 """Alarms are evaluated once a minute."""
-STARTING_S = 300.0
+STARTUP_GRACE_S = 300.0
 """A missing quorum is not reported this long after startup: an alarm would roll back the deployment."""
 
 
-class Home(NamedTuple):
+class AwsEnvironment(NamedTuple):
     """The AWS environment that an engine is deployed in."""
 
     environment: str
@@ -58,12 +58,12 @@ class Home(NamedTuple):
     build: str
 
 
-def home_in(variables: Mapping[str, str]) -> Home | None:
+def aws_environment_from(variables: Mapping[str, str]) -> AwsEnvironment | None:
     """Return the environment that ``variables`` describe, or None outside our ECS tasks."""
     environment, table = variables.get("IC_ENVIRONMENT", ""), variables.get("IC_STATE_TABLE", "")
     if not environment or not table:
         return None
-    return Home(environment, table, variables.get("IC_BUILD", ""))
+    return AwsEnvironment(environment, table, variables.get("IC_BUILD", ""))
 
 
 class MetricsPublisher:
@@ -71,7 +71,7 @@ class MetricsPublisher:
 
     def __init__(
         self,
-        home: Home,
+        home: AwsEnvironment,
         client: Callable[[str], Client],
         quorum: Callable[[], bool | None],
         clock: Clock,
@@ -84,7 +84,7 @@ class MetricsPublisher:
         known yet. ``identity`` returns the attributes that identify this engine: ``CLUSTER`` and
         ``CERTIFICATE``.
         """
-        self.circuits = {"state": Circuit(), "metrics": Circuit()}
+        self.circuits = {"state": CircuitBreaker(), "metrics": CircuitBreaker()}
         self._home = home
         self._make = client
         self._clients: dict[str, Client] = {}
@@ -98,11 +98,13 @@ class MetricsPublisher:
     async def run(self) -> None:
         """Publish the heartbeat and the metrics until cancelled."""
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._again(self.beat, self.circuits["state"], BEAT_EVERY_S))
-            tasks.create_task(self._again(self.measure, self.circuits["metrics"], MEASURE_EVERY_S))
+            tasks.create_task(self._again(self.beat, self.circuits["state"], HEARTBEAT_INTERVAL_S))
+            tasks.create_task(
+                self._again(self.measure, self.circuits["metrics"], METRICS_INTERVAL_S)
+            )
 
     async def _again(
-        self, tell: Callable[[], Awaitable[bool]], circuit: Circuit, every_s: float
+        self, tell: Callable[[], Awaitable[bool]], circuit: CircuitBreaker, every_s: float
     ) -> None:
         while True:
             told = circuit.may_ask(self._now_s()) and await tell()
@@ -123,18 +125,18 @@ class MetricsPublisher:
         values = {HEARTBEAT: 1.0}
         quorum = self._quorum()
         self._has_decided |= quorum is True
-        starts = not self._has_decided and self._now_s() < self._began_s + STARTING_S
+        starts = not self._has_decided and self._now_s() < self._began_s + STARTUP_GRACE_S
         if quorum is not None and not starts:
             values[QUORUM_MISSING] = float(not quorum)
         return await self._tell(self.circuits["metrics"], self._put_metrics, values)
 
     async def _tell(
-        self, circuit: Circuit, work: Callable[..., None], said: Mapping[str, object]
+        self, circuit: CircuitBreaker, work: Callable[..., None], said: Mapping[str, object]
     ) -> bool:
         try:
             await asyncio.to_thread(work, said)
         except AWS_ERRORS as error:
-            circuit.failed(self._now_s(), self._rng.random(), f"{code_of(error)}: {error}")
+            circuit.failed(self._now_s(), self._rng.random(), f"{error_code(error)}: {error}")
             return False
         circuit.answered()
         return True

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from engine.core.io.files import PRIVATE, replace_file, sync_names
+from engine.core.io.files import PRIVATE, fsync_directory, replace_file
 
 
 class AppendFile:
@@ -63,7 +63,7 @@ class AppendFile:
             return
         found = self._path.stat()
         if not os.path.samestat(found, os.fstat(self._descriptor)):
-            sync_names(self._path.parent)
+            fsync_directory(self._path.parent)
             descriptor = os.open(self._path, os.O_WRONLY | os.O_APPEND)
             self.close()
             self._descriptor, self._end = descriptor, found.st_size

@@ -9,12 +9,12 @@ STATE_BYTES = 16 << 20
 """Size limit for the state files that our processes share. The largest of them fits."""
 
 
-def in_words(size: int) -> str:
+def format_size(size: int) -> str:
     """Format a size in bytes as MiB or KiB."""
     return f"{size >> 20} MiB" if size >= 1 << 20 else f"{size >> 10} KiB"
 
 
-def bytes_in(path: Path, most: int, remedy: str) -> bytes:
+def read_bounded_bytes(path: Path, most: int, remedy: str) -> bytes:
     """Read a file of at most ``most`` bytes. Reading stops just past that limit.
 
     Raises:
@@ -24,18 +24,18 @@ def bytes_in(path: Path, most: int, remedy: str) -> bytes:
     with path.open("rb") as file:
         data = file.read(most + 1)
     if len(data) > most:
-        raise Malformed(f"{path}: longer than {in_words(most)}; {remedy}")
+        raise Malformed(f"{path}: longer than {format_size(most)}; {remedy}")
     return data
 
 
-def text_in(path: Path, most: int, remedy: str) -> str:
+def read_bounded_text(path: Path, most: int, remedy: str) -> str:
     """Read a text file of at most ``most`` bytes, in any Unicode encoding, and normalize line endings.
 
     Raises:
         OSError: The file cannot be read.
         Malformed: The file is too large or not Unicode text. The message gives the file and the fix.
     """
-    data = bytes_in(path, most, remedy)
+    data = read_bounded_bytes(path, most, remedy)
     try:
         text = data.decode(encoding_of(data))
     except UnicodeDecodeError as error:

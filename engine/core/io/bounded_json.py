@@ -14,35 +14,35 @@ import msgspec
 
 from engine.core.codec import Malformed
 
-__all__ = ["MOST_DEPTH", "TooMuch", "check", "read", "uncollected"]
+__all__ = ["MAX_DEPTH", "JsonLimitExceeded", "check", "gc_paused", "read"]
 
 T = TypeVar("T")
 
-MOST_DEPTH = 64
+MAX_DEPTH = 64
 """Maximum nesting of arrays and objects. Real documents have about a dozen levels."""
 
 
-class TooMuch(Malformed):
+class JsonLimitExceeded(Malformed):
     """The input exceeds a limit, whether or not it is valid JSON. The message gives the limit."""
 
 
-_OTHER_SIGNS = bytes(set(range(256)) - set(b'[]{},"'))
+_NON_STRUCTURAL_BYTES = bytes(set(range(256)) - set(b'[]{},"'))
 _BRACKETS = bytes.maketrans(b"{}", b"[]")
 
 
-def check(data: bytes, most_values: int, most_depth: int = MOST_DEPTH) -> None:
+def check(data: bytes, most_values: int, most_depth: int = MAX_DEPTH) -> None:
     """Reject ``data`` if it exceeds the limits. The JSON syntax is not checked.
 
     Raises:
-        TooMuch: There are more than ``most_values`` values, or more than ``most_depth`` levels.
+        JsonLimitExceeded: There are more than ``most_values`` values, or more than ``most_depth`` levels.
     """
     begun = data.count(b"[") + data.count(b"{")
     if begun <= most_depth and begun + data.count(b",") <= most_values:
         return
-    signs = _signs(data)
+    signs = _structural_bytes(data)
     values = signs.count(b",") + signs.count(b"[") + signs.count(b"{")
     if values > most_values:
-        raise TooMuch(f"{values:,} values are over the limit of {most_values:,}")
+        raise JsonLimitExceeded(f"{values:,} values are over the limit of {most_values:,}")
     # Each round removes the innermost pairs of brackets, which is one level of nesting.
     brackets = signs.translate(_BRACKETS, b",")
     for _ in range(most_depth):
@@ -50,20 +50,20 @@ def check(data: bytes, most_values: int, most_depth: int = MOST_DEPTH) -> None:
         if b"[]" not in brackets:
             break
     if b"[]" in brackets or len(brackets) > most_depth:
-        raise TooMuch(f"it is nested more than {most_depth} deep")
+        raise JsonLimitExceeded(f"it is nested more than {most_depth} deep")
 
 
-def _signs(data: bytes) -> bytes:
+def _structural_bytes(data: bytes) -> bytes:
     """Return the commas and brackets of ``data`` that are outside strings."""
     if b"\\" in data:
         data = data.replace(b"\\\\", b"").replace(b'\\"', b"")
     # Two adjacent quotes have no comma or bracket between them, so the pair can be dropped.
-    signs = data.translate(None, _OTHER_SIGNS).replace(b'""', b"")
+    signs = data.translate(None, _NON_STRUCTURAL_BYTES).replace(b'""', b"")
     return b"".join(signs.split(b'"')[::2]) if b'"' in signs else signs
 
 
 @contextmanager
-def uncollected() -> Generator[None]:
+def gc_paused() -> Generator[None]:
     """Disable the garbage collector while many objects are created.
 
     Decoded values contain no cycles. Without collection, decoding takes half the time and scales
@@ -78,18 +78,18 @@ def uncollected() -> Generator[None]:
             gc.enable()
 
 
-def read(data: bytes | str, kind: type[T], most_values: int, most_depth: int = MOST_DEPTH) -> T:
+def read(data: bytes | str, kind: type[T], most_values: int, most_depth: int = MAX_DEPTH) -> T:
     """Decode ``data`` as a value of type ``kind``.
 
     Raises:
-        TooMuch: There are more than ``most_values`` values, or more than ``most_depth`` levels.
+        JsonLimitExceeded: There are more than ``most_values`` values, or more than ``most_depth`` levels.
         Malformed: The data is not JSON or does not match ``kind``.
     """
     if isinstance(data, str):
         data = data.encode(errors="replace")
     check(data, most_values, most_depth)
     try:
-        with uncollected():
+        with gc_paused():
             return msgspec.json.decode(data, type=kind)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise Malformed(str(error)) from None

@@ -3,7 +3,7 @@
 import json
 from typing import Any
 
-from engine.core.io.bounded_json import uncollected
+from engine.core.io.bounded_json import gc_paused
 
 MAX_BYTES = 64 << 20
 """Maximum output size: enough for a namespace with a few thousand pods."""
@@ -14,7 +14,7 @@ A few thousand pods have a few hundred thousand, and an empty one takes thirty t
 """
 
 
-def objection_to(text: str) -> str:
+def output_size_error(text: str) -> str:
     """Return an error message if ``text`` has too many objects to parse, or else an empty string."""
     count = text.count("{") + text.count("[")
     if count > MAX_OBJECTS:
@@ -22,8 +22,8 @@ def objection_to(text: str) -> str:
     return ""
 
 
-@uncollected()
-def json_in(text: str | bytes) -> Any:  # noqa: ANN401 -- as other programs print it
+@gc_paused()
+def parse_json_output(text: str | bytes) -> Any:  # noqa: ANN401 -- as other programs print it
     """Parse a command's JSON output.
 
     Raises:
@@ -31,7 +31,7 @@ def json_in(text: str | bytes) -> Any:  # noqa: ANN401 -- as other programs prin
     """
     if isinstance(text, bytes):
         text = text.decode()
-    objection = objection_to(text)
+    objection = output_size_error(text)
     if objection:
         raise ValueError(objection)
     try:

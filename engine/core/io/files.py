@@ -14,9 +14,9 @@ from pathlib import Path
 
 PRIVATE = 0o600
 """File mode that gives access to the owner only."""
-NEW = os.O_WRONLY | os.O_CREAT | os.O_EXCL | getattr(os, "O_BINARY", 0)
+CREATE_EXCLUSIVE = os.O_WRONLY | os.O_CREAT | os.O_EXCL | getattr(os, "O_BINARY", 0)
 """Flags that create a new file in binary mode. Without it, Windows would expand each newline byte."""
-FULL_BYTES = 32 << 20
+MIN_FREE_BYTES = 32 << 20
 """A disk with less free space counts as full.
 
 Agents then stop voting, because a vote must be on disk before it is sent. The margin lets work in
@@ -41,7 +41,7 @@ def replace_file(
         data = data.encode()
     # Each writer uses its own temporary file, even if two machines share the directory.
     scratch = path.with_name(f"{path.name}.{secrets.token_hex(4)}")
-    descriptor = os.open(scratch, NEW, mode)
+    descriptor = os.open(scratch, CREATE_EXCLUSIVE, mode)
     try:
         with os.fdopen(descriptor, "wb") as file:
             if (
@@ -59,7 +59,7 @@ def replace_file(
         scratch.unlink(missing_ok=True)
         raise
     if durable:
-        sync_names(path.parent)
+        fsync_directory(path.parent)
 
 
 def open_to_group(socket: Path) -> None:
@@ -71,7 +71,7 @@ def open_to_group(socket: Path) -> None:
     socket.chmod(0o660 if shared else PRIVATE)
 
 
-def sync_names(folder: Path) -> None:
+def fsync_directory(folder: Path) -> None:
     """Sync the entries of the directory ``folder`` to disk."""
     descriptor = os.open(folder, os.O_RDONLY)
     try:
@@ -81,7 +81,7 @@ def sync_names(folder: Path) -> None:
 
 
 @contextmanager
-def whole_folder(path: Path) -> Generator[Path]:
+def atomic_directory(path: Path) -> Generator[Path]:
     """Yield a temporary directory that is renamed to ``path`` on success and removed on failure.
 
     Only one writer may use it at a time, because leftovers of an earlier writer are removed.
@@ -96,17 +96,19 @@ def whole_folder(path: Path) -> Generator[Path]:
         shutil.rmtree(scratch, ignore_errors=True)
 
 
-def open_or_begin(path: Path, schema: str) -> sqlite3.Connection:
+def open_or_recreate_database(path: Path, schema: str) -> sqlite3.Connection:
     """Open the SQLite file at ``path`` in autocommit mode. Recreate the file if it is unusable."""
     connection = sqlite3.connect(path, isolation_level=None)
     try:
         _prepare(connection, schema)
     except sqlite3.DatabaseError:
-        return begin_anew(connection, path, schema)
+        return recreate_database(connection, path, schema)
     return connection
 
 
-def begin_anew(connection: sqlite3.Connection, path: Path, schema: str) -> sqlite3.Connection:
+def recreate_database(
+    connection: sqlite3.Connection, path: Path, schema: str
+) -> sqlite3.Connection:
     """Close ``connection``, replace its SQLite file with an empty one and return a new connection."""
     connection.close()
     # Delete the WAL too, or SQLite would replay it into the new file.

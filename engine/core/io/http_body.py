@@ -2,10 +2,10 @@
 
 from typing import Protocol
 
-__all__ = ["up_to"]
+__all__ = ["read_up_to"]
 
 
-class Pieces(Protocol):
+class AsyncByteStream(Protocol):
     """A stream that is read in chunks, as in asyncio or aiohttp."""
 
     async def read(self, n: int = -1, /) -> bytes:
@@ -13,7 +13,7 @@ class Pieces(Protocol):
         ...
 
 
-async def up_to(most_bytes: int, pieces: Pieces) -> bytes:
+async def read_up_to(most_bytes: int, pieces: AsyncByteStream) -> bytes:
     """Read the stream to its end, or until ``most_bytes`` bytes have been read."""
     whole = bytearray()
     while len(whole) < most_bytes and (piece := await pieces.read(most_bytes - len(whole))):

@@ -8,7 +8,7 @@ from urllib.parse import quote
 
 
 @contextmanager
-def reading(path: Path, most: int) -> Generator[sqlite3.Connection]:
+def open_sqlite_readonly(path: Path, most: int) -> Generator[sqlite3.Connection]:
     """Open a consistent, read-only view of the file at ``path``. Other processes may keep writing to it.
 
     Raises:
@@ -16,7 +16,7 @@ def reading(path: Path, most: int) -> Generator[sqlite3.Connection]:
     """
     address = f"file:{quote(str(path.absolute()))}?mode=ro"
     with closing(sqlite3.connect(address, uri=True, isolation_level=None)) as database:
-        bound(database, most)
+        apply_sqlite_limits(database, most)
         database.execute("BEGIN")
         yield database
 
@@ -32,7 +32,7 @@ def disk_error_message(path: Path, error: BaseException) -> str:
     return f"{path}: cannot write the file: {error}. Free space on its disk or repair the disk, and keep the file."
 
 
-def bound(database: sqlite3.Connection, most: int) -> None:
+def apply_sqlite_limits(database: sqlite3.Connection, most: int) -> None:
     """Limit rows to ``most`` bytes, and reject a database that has views or triggers.
 
     Raises:

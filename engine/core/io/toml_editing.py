@@ -10,7 +10,7 @@ from tomlkit.exceptions import TOMLKitError
 from tomlkit.items import InlineTable, Item, String, Table
 
 from engine.core.codec import Malformed
-from engine.core.io.toml_files import BOM, parsed, styled_like
+from engine.core.io.toml_files import BOM, parse_toml, styled_like
 
 Row = MutableMapping[str, Any]
 
@@ -29,7 +29,7 @@ class EditableToml:
         """
         self._original = text
         plain = text.removeprefix(BOM).replace("\r\n", "\n")
-        parsed(plain)
+        parse_toml(plain)
         try:
             self.sections = [tomlkit.parse(it) for it in _sections(plain)]
         except TOMLKitError as error:

@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import Any
 
 from engine.core.codec import Malformed
-from engine.core.io.bounded_files import text_in
-from engine.core.io.bounded_json import uncollected
+from engine.core.io.bounded_files import read_bounded_text
+from engine.core.io.bounded_json import gc_paused
 from engine.core.io.files import replace_file
 from engine.core.io.text_encoding import encoding_of
 
@@ -22,14 +22,14 @@ A fleet of 512 services has 40,000, and Python's parser takes about a second at 
 """
 MAX_DOTS = 32
 """Maximum number of dots in one key. Parsing time grows quadratically with it."""
-_SIGNS = "=,[{."
+_SEPARATORS = "=,[{."
 _LONG_KEY = re.compile(
     rf"""(?:^|[\[{{,])[ \t]*+(?:(?:[\w-]++|"[^"\n]*+"|'[^'\n]*+')[ \t]*+\.[ \t]*+){{{MAX_DOTS + 1}}}""",
     re.MULTILINE,
 )
 
 
-def tables_in(path: Path) -> dict[str, Any]:
+def read_toml(path: Path) -> dict[str, Any]:
     """Read and parse a TOML file.
 
     Raises:
@@ -38,7 +38,7 @@ def tables_in(path: Path) -> dict[str, Any]:
     """
     text = toml_text(path)
     try:
-        return parsed(text)
+        return parse_toml(text)
     except Malformed as error:
         raise Malformed(f"{path}: {error}") from None
 
@@ -50,7 +50,7 @@ def toml_text(path: Path) -> str:
         OSError: The file cannot be read.
         Malformed: The file is too large or is not text.
     """
-    return text_in(path, MAX_BYTES, "leave out what is not needed")
+    return read_bounded_text(path, MAX_BYTES, "leave out what is not needed")
 
 
 def replace_toml(path: Path, text: str) -> None:
@@ -77,14 +77,14 @@ def styled_like(text: str, original: str) -> str:
     return BOM * original.startswith(BOM) + (plain.replace("\n", "\r\n") if is_crlf else plain)
 
 
-@uncollected()
-def parsed(text: str) -> dict[str, Any]:
+@gc_paused()
+def parse_toml(text: str) -> dict[str, Any]:
     """Parse ``text`` as TOML.
 
     Raises:
         Malformed: The text has too many elements or is not TOML. The message gives the location.
     """
-    parts = sum(map(text.count, _SIGNS))
+    parts = sum(map(text.count, _SEPARATORS))
     if parts > MAX_PARTS:
         raise Malformed(f"{parts} keys and values; {MAX_PARTS} are read: leave some out")
     if (found := _LONG_KEY.search(text)) is not None:

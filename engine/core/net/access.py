@@ -25,7 +25,7 @@ BEARER = "bearer."
 """Prefix of the WebSocket subprotocol that carries a token, for browsers, which cannot set headers."""
 
 
-class Scope(IntEnum):
+class AccessScope(IntEnum):
     """The access level of a token. Each level includes the lower ones."""
 
     GUEST = 0
@@ -41,7 +41,7 @@ class Scope(IntEnum):
 class Grant(msgspec.Struct, frozen=True, omit_defaults=True):
     """The claims of a token: its scope, holder, expiry time and ID."""
 
-    scope: Scope
+    scope: AccessScope
     name: str = ""
     """The holder's name, for the audit record."""
     expires_ms: int = 0
@@ -50,7 +50,7 @@ class Grant(msgspec.Struct, frozen=True, omit_defaults=True):
     """Unique ID of the token, by which it can be revoked."""
 
 
-class Listen(msgspec.Struct, frozen=True):
+class ListenConfig(msgspec.Struct, frozen=True):
     """The engine's listen address and TLS files, and the allowed host names and origins."""
 
     host: str = "127.0.0.1"
@@ -105,7 +105,7 @@ def sign(root: str, grant: Grant) -> str:
 def check(root: str, shown: str, now_ms: int) -> Grant | None:
     """Verify the token ``shown`` and return its grant, or None if it is invalid or expired."""
     if hmac.compare_digest(shown.encode(errors="replace"), root.encode()):
-        return Grant(Scope.ADMIN)
+        return Grant(AccessScope.ADMIN)
     if len(shown) > MAX_TOKEN or shown.count(".") != 2:
         return None
     version, claims_text, mac_text = shown.split(".")
@@ -122,7 +122,7 @@ def check(root: str, shown: str, now_ms: int) -> Grant | None:
     return None if grant.expires_ms and grant.expires_ms <= now_ms else grant
 
 
-def shown_token(authorization: list[str], offered: list[str]) -> str | None:
+def presented_token(authorization: list[str], offered: list[str]) -> str | None:
     """Return the token from a handshake's header or subprotocols, or None unless there is exactly one."""
     shown = [
         value.partition(" ")[2].strip()

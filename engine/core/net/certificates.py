@@ -11,11 +11,11 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from engine.core.codec import Malformed
-from engine.core.io.bounded_files import text_in
+from engine.core.io.bounded_files import read_bounded_text
 from engine.core.io.files import PRIVATE, replace_file
 
 HOUR = datetime.timedelta(hours=1)
-LASTS = datetime.timedelta(days=20 * 365)
+CERTIFICATE_LIFETIME = datetime.timedelta(days=20 * 365)
 """Validity period of the engine's certificate, which is pinned instead of renewed.
 
 Renewal would add no security, because anyone who has the key can impersonate the engine.
@@ -27,7 +27,7 @@ _END = "-----END CERTIFICATE-----"
 
 def make_certificate(folder: Path) -> tuple[Path, Path]:
     """Create a self-signed one-hour certificate for 127.0.0.1, and return its path and its key's."""
-    return _made(folder / "cert.pem", folder / "key.pem", HOUR)
+    return _generate(folder / "cert.pem", folder / "key.pem", HOUR)
 
 
 def own_certificate(
@@ -37,7 +37,7 @@ def own_certificate(
     certificate, key = folder / f"{name}.crt", folder / f"{name}.key"
     if certificate.exists() and key.exists():
         return certificate, key
-    return _made(certificate, key, LASTS, host)
+    return _generate(certificate, key, CERTIFICATE_LIFETIME, host)
 
 
 def fingerprint_of(pem: str) -> bytes:
@@ -47,12 +47,12 @@ def fingerprint_of(pem: str) -> bytes:
         Malformed: ``pem`` contains no certificate.
     """
     try:
-        return hashlib.sha256(ssl.PEM_cert_to_DER_cert(first_in(pem))).digest()
+        return hashlib.sha256(ssl.PEM_cert_to_DER_cert(first_certificate(pem))).digest()
     except ValueError as error:
         raise Malformed(f"no certificate: {error}") from None
 
 
-def trusting(pem: str) -> ssl.SSLContext:
+def pinned_ssl_context(pem: str) -> ssl.SSLContext:
     """Return a client TLS context that trusts only the certificate ``pem``.
 
     Raises:
@@ -66,7 +66,7 @@ def trusting(pem: str) -> ssl.SSLContext:
     return context
 
 
-def first_in(pem: str) -> str:
+def first_certificate(pem: str) -> str:
     """Return the first certificate in ``pem``. In a chain, this is the server's own."""
     own, end, _ = pem.partition(_END)
     return own[own.find("-----BEGIN") :] + end + "\n" if end else pem
@@ -79,19 +79,19 @@ def read_pem(path: Path) -> str:
         Malformed: The file cannot be read.
     """
     try:
-        return text_in(path, MAX_BYTES, "name a PEM file with the engine's certificate")
+        return read_bounded_text(path, MAX_BYTES, "name a PEM file with the engine's certificate")
     except OSError as error:
         raise Malformed(f"{path}: cannot read the certificate: {error.strerror}") from None
 
 
-def _known_as(host: str) -> x509.GeneralName:
+def _subject_alt_name(host: str) -> x509.GeneralName:
     try:
         return x509.IPAddress(ipaddress.ip_address(host))
     except ValueError:
         return x509.DNSName(host)
 
 
-def _made(
+def _generate(
     certificate: Path, key_file: Path, lasts: datetime.timedelta, host: str = "127.0.0.1"
 ) -> tuple[Path, Path]:
     key = ec.generate_private_key(ec.SECP256R1())
@@ -108,7 +108,8 @@ def _made(
         .not_valid_before(now - lasts)
         .not_valid_after(now + lasts)
         .add_extension(
-            x509.SubjectAlternativeName([_known_as(it) for it in {"127.0.0.1", host}]), False
+            x509.SubjectAlternativeName([_subject_alt_name(it) for it in {"127.0.0.1", host}]),
+            False,
         )
         .sign(key, hashes.SHA256())
     )

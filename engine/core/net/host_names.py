@@ -7,13 +7,13 @@ cannot exist in public DNS, or if it is in a domain that the fleet's services ar
 
 from collections.abc import Container
 
-__all__ = ["domain_of", "host_in", "is_address", "own_label"]
+__all__ = ["domain_of", "host_in", "internal_host_label", "is_address"]
 
-MOST_CHARACTERS = 253
+MAX_HOST_LENGTH = 253
 """Maximum length of a host name (RFC 1035)."""
-_PRIVATE = frozenset(["svc", "internal"])
+_PRIVATE_LABELS = frozenset(["svc", "internal"])
 """Labels that mark a name as internal at any position, as in Kubernetes, cloud and corporate DNS."""
-_PRIVATE_ENDS = frozenset(
+_PRIVATE_TLDS = frozenset(
     # From RFC 6761, 6762 and 8375, ICANN's list of names that it will never delegate, and Consul,
     # Nomad and Docker.
     [
@@ -21,12 +21,14 @@ _PRIVATE_ENDS = frozenset(
         *("corp", "mail", "intranet", "private", "consul", "docker", "cluster", "nomad"),
     ]
 )
-_REGISTRIES = frozenset(["com", "net", "org", "edu", "gov", "mil", "int", "info", "biz", "example"])
-_RATHER = frozenset(["qa", "ci", "db", "go", "js", "py", "rb"])
+_PUBLIC_TLDS = frozenset(
+    ["com", "net", "org", "edu", "gov", "mil", "int", "info", "biz", "example"]
+)
+_NOT_COUNTRY_CODES = frozenset(["qa", "ci", "db", "go", "js", "py", "rb"])
 """Two-letter labels that are more likely a namespace or a file extension than a country code."""
-_SHARED = frozenset(["co", "com", "net", "org", "gov", "edu", "ac", "or", "ne", "go"])
+_PUBLIC_SECOND_LEVELS = frozenset(["co", "com", "net", "org", "gov", "edu", "ac", "or", "ne", "go"])
 """Second-level labels that are public suffixes before a country code, as in ``co.uk``."""
-_CUSTOMERS = (
+_MANAGED_SERVICE_DOMAINS = (
     *(".rds.amazonaws.com", ".cache.amazonaws.com", ".docdb.amazonaws.com"),
     *(".database.azure.com", ".database.windows.net", ".cache.windows.net", ".mongodb.net"),
     ".ts.net",
@@ -45,7 +47,7 @@ def host_in(url: str) -> str:
     return url.partition("://")[2].partition("/")[0].rpartition("@")[2].partition(":")[0]
 
 
-def own_label(host: str, domains: Container[str] = ()) -> str:
+def internal_host_label(host: str, domains: Container[str] = ()) -> str:
     """Return the first label of ``host`` if the host is internal, or else an empty string.
 
     ``domains`` are the domains that the fleet's services are known to use.
@@ -53,7 +55,7 @@ def own_label(host: str, domains: Container[str] = ()) -> str:
     first, _, rest = host.removesuffix(".").partition(".")
     if not rest:
         return first
-    if len(host) > MOST_CHARACTERS or is_address(host):
+    if len(host) > MAX_HOST_LENGTH or is_address(host):
         return ""
     return first if _is_own(first.lower(), rest.lower(), domains) else ""
 
@@ -61,23 +63,25 @@ def own_label(host: str, domains: Container[str] = ()) -> str:
 def _is_own(first: str, rest: str, domains: Container[str]) -> bool:
     labels = rest.split(".")
     last = labels[-1]
-    if last in _PRIVATE_ENDS or not _PRIVATE.isdisjoint(labels):
+    if last in _PRIVATE_TLDS or not _PRIVATE_LABELS.isdisjoint(labels):
         return True
     if "_" in rest:
         return True  # A Docker network name, as in ``orders.shop_default``.
     is_short = len(labels) == 1 or first.startswith(f"{labels[0]}-")
-    if is_short and not _is_registry(last):
+    if is_short and not _is_public_tld(last):
         # A service with its namespace, or a pod behind its service, as in ``orders-0.orders.shop``.
         return True
-    if f".{rest}".endswith(_CUSTOMERS):
+    if f".{rest}".endswith(_MANAGED_SERVICE_DOMAINS):
         return True
     return any(".".join(labels[start:]) in domains for start in range(len(labels) - 1))
 
 
-def _is_registry(label: str) -> bool:
+def _is_public_tld(label: str) -> bool:
     """Check whether ``label`` is a public top-level domain, as in ``stripe.com`` or ``fly.io``."""
-    is_country = len(label) == 2 and label.isascii() and label.isalpha() and label not in _RATHER
-    return is_country or label in _REGISTRIES
+    is_country = (
+        len(label) == 2 and label.isascii() and label.isalpha() and label not in _NOT_COUNTRY_CODES
+    )
+    return is_country or label in _PUBLIC_TLDS
 
 
 def domain_of(host: str) -> str:
@@ -86,5 +90,5 @@ def domain_of(host: str) -> str:
     if len(labels) < 2 or is_address(host):
         return ""
     beside = labels[1:]
-    is_shared = len(beside) == 2 and len(beside[1]) == 2 and beside[0] in _SHARED
+    is_shared = len(beside) == 2 and len(beside[1]) == 2 and beside[0] in _PUBLIC_SECOND_LEVELS
     return ".".join(labels if is_shared or len(beside) == 1 else beside)

@@ -5,7 +5,7 @@ from pathlib import Path
 
 __all__ = ["addresses_in", "own_addresses"]
 
-MOST_CHARACTERS = 1 << 20
+MAX_CHARACTERS = 1 << 20
 """Maximum amount read from the table. A machine with thousands of containers has about 200 kB."""
 _LOCAL = re.compile(r"\|-- (\d+\.\d+\.\d+\.\d+)\n\s+/32 host LOCAL")
 
@@ -14,7 +14,7 @@ def own_addresses(table: Path = Path("/proc/net/fib_trie")) -> list[str]:
     """Return this machine's non-loopback addresses, or none if ``table`` cannot be read."""
     try:
         with table.open() as file:
-            return addresses_in(file.read(MOST_CHARACTERS))
+            return addresses_in(file.read(MAX_CHARACTERS))
     except OSError:
         return []
 

@@ -11,16 +11,16 @@ import msgspec
 from engine.core.codec import Malformed
 from engine.core.io.files import PRIVATE, replace_file
 
-Orders = TypeVar("Orders", bound=msgspec.Struct)
+ConfigT = TypeVar("ConfigT", bound=msgspec.Struct)
 
 
-def leave_orders(path: Path, orders: msgspec.Struct) -> None:
+def write_child_config(path: Path, orders: msgspec.Struct) -> None:
     """Write a child's configuration, which takes effect at its next start."""
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     replace_file(path, msgspec.json.encode(orders), mode=PRIVATE)
 
 
-def orders_in(path: Path, kind: type[Orders]) -> Orders:
+def read_child_config(path: Path, kind: type[ConfigT]) -> ConfigT:
     """Read a child's configuration.
 
     Raises:
@@ -34,7 +34,7 @@ def orders_in(path: Path, kind: type[Orders]) -> Orders:
         raise Malformed(f"{path}: {error}; start the engine anew") from None
 
 
-def secret_in(path: Path, called: str, *, may_be_missing: bool = False) -> str:
+def read_secret_file(path: Path, called: str, *, may_be_missing: bool = False) -> str:
     """Read the secret in ``path``. Error messages refer to it as ``called``.
 
     Raises:
@@ -51,7 +51,7 @@ def secret_in(path: Path, called: str, *, may_be_missing: bool = False) -> str:
 
 
 @contextmanager
-def withheld(variables: Iterable[str]) -> Generator[dict[str, str]]:
+def hidden_environment(variables: Iterable[str]) -> Generator[dict[str, str]]:
     """Temporarily remove ``variables`` from the environment that children inherit, and yield their values."""
     kept = {name: os.environ.pop(name) for name in variables if name in os.environ}
     try:

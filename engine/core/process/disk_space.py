@@ -9,10 +9,10 @@ from pathlib import Path
 
 import structlog
 
-from engine.core.io.files import FULL_BYTES
+from engine.core.io.files import MIN_FREE_BYTES
 
-LOOK_EVERY_S = 1.0
-FULL = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
+POLL_INTERVAL_S = 1.0
+DISK_FULL_ERRNOS = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
 """The errors of a write that has no space: disk full, quota exceeded or file too large."""
 
 log = structlog.get_logger()
@@ -26,7 +26,7 @@ def free_bytes(folder: Path) -> int:
 
 def _is_full(error: OSError | sqlite3.Error) -> bool:
     if isinstance(error, OSError):
-        return error.errno in FULL
+        return error.errno in DISK_FULL_ERRNOS
     return getattr(error, "sqlite_errorcode", 0) == sqlite3.SQLITE_FULL
 
 
@@ -50,12 +50,12 @@ class RetriedWrites:
     async def run(self) -> None:
         """Repeat the failed writes until cancelled."""
         while True:
-            await asyncio.sleep(LOOK_EVERY_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
             for name, writing in list(self._failed.items()):
                 self.write(name, writing)
 
 
-class Room:
+class DiskSpaceGuard:
     """Delays writes to one directory while its disk is full."""
 
     def __init__(self, folder: Path, free: Callable[[Path], int] = free_bytes) -> None:
@@ -66,12 +66,12 @@ class Room:
 
     async def appears(self) -> None:
         """Wait until the disk has enough free space."""
-        if self._free(self._folder) >= FULL_BYTES:
+        if self._free(self._folder) >= MIN_FREE_BYTES:
             return
         self._say("too little is free")
         # Poll, because other processes free the space and there is no event to wait for.
-        while self._free(self._folder) < FULL_BYTES:  # noqa: ASYNC110
-            await asyncio.sleep(LOOK_EVERY_S)
+        while self._free(self._folder) < MIN_FREE_BYTES:  # noqa: ASYNC110
+            await asyncio.sleep(POLL_INTERVAL_S)
         self._found()
 
     async def write(self, writing: Callable[[], None]) -> None:
@@ -95,7 +95,7 @@ class Room:
             else:
                 self._found()
                 return
-            await asyncio.sleep(LOOK_EVERY_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
             await self.appears()
 
     def _say(self, why: str) -> None:

@@ -14,12 +14,12 @@ from typing import Any, TypeVar
 
 T = TypeVar("T")
 
-SOCKETS_A_TURN = 8
+MAX_SOCKETS_PER_ITERATION = 8
 """A socket takes about 30 us, or 1 ms with a malicious client. This limit bounds the delay of timers."""
 
 
-class FewAtATime(selectors.EpollSelector):
-    """An epoll selector that returns at most ``SOCKETS_A_TURN`` sockets per call."""
+class BoundedEpollSelector(selectors.EpollSelector):
+    """An epoll selector that returns at most ``MAX_SOCKETS_PER_ITERATION`` sockets per call."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -31,7 +31,7 @@ class FewAtATime(selectors.EpollSelector):
         wait_s = None if timeout is None else max(timeout, 0.0)
         keys = self.get_map()
         found = []
-        for descriptor, ready in self._same.poll(wait_s, SOCKETS_A_TURN):
+        for descriptor, ready in self._same.poll(wait_s, MAX_SOCKETS_PER_ITERATION):
             key = keys[descriptor]
             # An error or a hang-up sets neither bit, and wakes both readers and writers.
             events = (selectors.EVENT_WRITE if ready & ~select.EPOLLIN else 0) | (
@@ -54,4 +54,4 @@ def run(main: Coroutine[Any, Any, T]) -> T:
 
 
 def _loop() -> asyncio.AbstractEventLoop:
-    return asyncio.SelectorEventLoop(FewAtATime())
+    return asyncio.SelectorEventLoop(BoundedEpollSelector())

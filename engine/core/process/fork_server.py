@@ -25,14 +25,14 @@ from pathlib import Path
 import msgspec
 from setproctitle import setproctitle
 
-from engine.core.process.parent_watch import dying_with
+from engine.core.process.parent_watch import die_with_parent_hook
 
-CODE = Path(__file__).resolve().parents[3]
+CODE_ROOT = Path(__file__).resolve().parents[3]
 """The directory from which ``python -m engine…`` finds the code, whether installed or checked out."""
-PASSED = 3
+PASSED_FD = 3
 """The number of the extra file descriptor that a child can receive besides its standard streams."""
 MAX_REQUEST_BYTES = 32 << 10
-_NUMBER = 8
+_STATUS_BYTES = 8
 """Size of each integer that the server reports for a child: first its PID, then its exit code."""
 
 
@@ -41,7 +41,7 @@ def python(module: str, *arguments: str) -> tuple[str, ...]:
     return (sys.executable, "-m", module, *arguments)
 
 
-class Forked:
+class ForkedProcess:
     """A child of a fork server, with the same interface as an ``asyncio.subprocess`` process."""
 
     def __init__(self, told: int, stdin: int) -> None:
@@ -54,7 +54,7 @@ class Forked:
         loop.add_reader(told, self._hear, told)
 
     def _hear(self, told: int) -> None:
-        number = os.read(told, _NUMBER)
+        number = os.read(told, _STATUS_BYTES)
         if number and not self.pid:
             self.pid = int.from_bytes(number, sys.byteorder)
             self.begun.set_result(None)
@@ -101,16 +101,18 @@ class ForkServer:
         with its:
             self._process = subprocess.Popen(
                 [sys.executable, "-m", "engine.core.process.fork_server", *self._modules],
-                cwd=CODE,
+                cwd=CODE_ROOT,
                 # Only a single-threaded process can be forked safely, and numpy would start
                 # threads.
                 env={**os.environ, "OPENBLAS_NUM_THREADS": "1"},
                 stdin=its.fileno(),
-                preexec_fn=dying_with(os.getpid()),
+                preexec_fn=die_with_parent_hook(os.getpid()),
                 start_new_session=True,
             )
 
-    async def start(self, argv: Sequence[str], output: int, passed: int | None = None) -> Forked:
+    async def start(
+        self, argv: Sequence[str], output: int, passed: int | None = None
+    ) -> ForkedProcess:
         """Fork a child that runs the Python command ``argv``, which is a script or ``-m`` and a module.
 
         Call this in the main thread, because the kernel ties the server's life to the calling thread.
@@ -118,7 +120,7 @@ class ForkServer:
         Args:
             argv: The command, starting with this interpreter.
             output: The descriptor for the child's stdout and stderr.
-            passed: An extra descriptor, which the child receives as ``PASSED``.
+            passed: An extra descriptor, which the child receives as ``PASSED_FD``.
 
         Raises:
             OSError: The server has exited. The next call starts a new one.
@@ -132,7 +134,7 @@ class ForkServer:
             request = msgspec.msgpack.encode((str(Path.cwd()), argv[1:]))
             given = (tells, stdin, output) if passed is None else (tells, stdin, output, passed)
             socket.send_fds(self._control, [request], given)
-            child = Forked(told, ours)
+            child = ForkedProcess(told, ours)
         except OSError:
             os.close(told)
             os.close(ours)
@@ -192,7 +194,7 @@ def _serve(owner: socket.socket) -> tuple[str, list[str]]:
                 selector.unregister(key.fd)
                 os.close(key.fd)
                 pid, tells = children.pop(key.fd)
-                _tell(tells, os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
+                _send_status(tells, os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))
                 os.close(tells)
                 continue
             request, descriptors, _, _ = socket.recv_fds(owner, MAX_REQUEST_BYTES, 4)
@@ -201,39 +203,39 @@ def _serve(owner: socket.socket) -> tuple[str, list[str]]:
             tells, *given = descriptors
             pid = os.fork()
             if pid == 0:
-                dying_with(me)()
+                die_with_parent_hook(me)()
                 selector.close()
                 for pidfd, (_, other) in children.items():
                     os.close(pidfd)
                     os.close(other)
                 os.close(tells)
                 owner.detach()
-                _take(*given)
+                _install_descriptors(*given)
                 os.setsid()
                 return msgspec.msgpack.decode(request, type=tuple[str, list[str]])
             for descriptor in given:
                 os.close(descriptor)
-            _tell(tells, pid)
+            _send_status(tells, pid)
             pidfd = os.pidfd_open(pid)
             children[pidfd] = pid, tells
             selector.register(pidfd, selectors.EVENT_READ)
 
 
-def _take(stdin: int, output: int, passed: int | None = None) -> None:
+def _install_descriptors(stdin: int, output: int, passed: int | None = None) -> None:
     """Move the descriptors that a child received to the numbers at which it expects them."""
     os.dup2(stdin, 0)
     os.dup2(output, 1)
     os.dup2(output, 2)
     os.close(stdin)
     os.close(output)
-    if passed is not None and passed != PASSED:
-        os.dup2(passed, PASSED)
+    if passed is not None and passed != PASSED_FD:
+        os.dup2(passed, PASSED_FD)
         os.close(passed)
 
 
-def _tell(tells: int, number: int) -> None:
+def _send_status(tells: int, number: int) -> None:
     with contextlib.suppress(BrokenPipeError):
-        os.write(tells, number.to_bytes(_NUMBER, sys.byteorder, signed=True))
+        os.write(tells, number.to_bytes(_STATUS_BYTES, sys.byteorder, signed=True))
 
 
 if __name__ == "__main__":

@@ -10,7 +10,7 @@ tenth of an agent's CPU time.
 """
 
 
-def look_seldom() -> None:
+def reduce_gc_frequency() -> None:
     """Exclude all existing objects from garbage collection, and collect new ones less often."""
     gc.freeze()
     gc.set_threshold(YOUNG, MIDDLE, OLD)

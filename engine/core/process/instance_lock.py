@@ -14,14 +14,20 @@ import structlog
 from engine.core.codec import Malformed
 from engine.core.process.logging_setup import log_to_stderr
 
-LOOK_EVERY_S = 0.1
+POLL_INTERVAL_S = 0.1
 
 log = structlog.get_logger()
 
-__all__ = ["holder_of", "is_taken", "move_in", "stay_alone", "take"]
+__all__ = [
+    "acquire_instance_lock",
+    "init_locked_process",
+    "is_locked",
+    "lock_holder_pid",
+    "try_lock",
+]
 
 
-def is_taken(folder: Path) -> bool:
+def is_locked(folder: Path) -> bool:
     """Check whether a process holds the lock on ``folder``, without acquiring it."""
     try:
         descriptor = os.open(folder / "lock", os.O_RDONLY)
@@ -36,7 +42,7 @@ def is_taken(folder: Path) -> bool:
     return False
 
 
-def holder_of(folder: Path) -> int:
+def lock_holder_pid(folder: Path) -> int:
     """Return the PID that holds the lock on ``folder``, or 0 if ``/proc/locks`` does not show one (proc(5))."""
     try:
         number = (folder / "lock").stat().st_ino
@@ -47,7 +53,7 @@ def holder_of(folder: Path) -> int:
     return next((int(row[4]) for row in found if row[1] != "->"), 0)
 
 
-def take(folder: Path) -> bool:
+def try_lock(folder: Path) -> bool:
     """Lock ``folder`` for the life of this process. Return False if another process holds the lock."""
     descriptor = os.open(folder / "lock", os.O_RDWR | os.O_CREAT, 0o600)
     try:
@@ -58,7 +64,7 @@ def take(folder: Path) -> bool:
     return True
 
 
-async def stay_alone(folder: Path, who: str, within_s: float = 0.0) -> None:
+async def acquire_instance_lock(folder: Path, who: str, within_s: float = 0.0) -> None:
     """Lock ``folder`` for the life of this process, waiting for the current holder to exit.
 
     Raises:
@@ -66,18 +72,18 @@ async def stay_alone(folder: Path, who: str, within_s: float = 0.0) -> None:
     """
     deadline = asyncio.get_running_loop().time() + within_s
     told = False
-    while not take(folder):
+    while not try_lock(folder):
         if asyncio.get_running_loop().time() >= deadline:
             raise Malformed(f"{folder}/lock: another {who} is alive; end it first")
         if not told:
             log.warning("waits_for_predecessor", folder=str(folder), at_most_s=within_s)
             told = True
         # Poll, because another process holds the lock and there is no event to wait for.
-        await asyncio.sleep(LOOK_EVERY_S)
+        await asyncio.sleep(POLL_INTERVAL_S)
 
 
-async def move_in(folder: Path, who: str, within_s: float = 0.0) -> None:
-    """Set up logging for the process ``who``, then create ``folder`` and lock it with ``stay_alone``."""
+async def init_locked_process(folder: Path, who: str, within_s: float = 0.0) -> None:
+    """Set up logging for the process ``who``, then create ``folder`` and lock it with ``acquire_instance_lock``."""
     log_to_stderr(who)
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-    await stay_alone(folder, who, within_s)
+    await acquire_instance_lock(folder, who, within_s)

@@ -14,7 +14,7 @@ from structlog.typing import EventDict, Processor
 _file: ContextVar[TextIO | None] = ContextVar("_file", default=None)
 """This task's log file, or None for stderr. Instances that share one process each have their own."""
 _plain_text: ContextVar[bool] = ContextVar("_plain_text", default=False)
-_FOR_PROGRAMS = frozenset({"epoch_begins"})
+_JSON_ONLY_EVENTS = frozenset({"epoch_begins"})
 """Events that are omitted from plain-text logs. A node logs every past epoch at each fleet change."""
 
 _TRACEBACKS = structlog.processors.ExceptionRenderer(
@@ -35,7 +35,7 @@ def log_plain_text() -> None:
 
 def _plain_line(_logger: object, level: str, event: EventDict) -> str:
     """Return an event as ``12:00:01 warning: bus error: user db1, why ...``."""
-    if event.get("event") in _FOR_PROGRAMS:
+    if event.get("event") in _JSON_ONLY_EVENTS:
         raise structlog.DropEvent
     name = str(event.pop("event", "")).replace("_", " ")
     at = event.pop("timestamp")
@@ -60,7 +60,7 @@ def logging_to(path: Path, process: str) -> Generator[None]:
             structlog.contextvars.unbind_contextvars("process")
 
 
-class _AsFarAsThereIsRoom:
+class _BestEffortLogFile:
     """A log destination that ignores write errors, so that a full disk does not crash the process."""
 
     def write(self, text: str) -> int:
@@ -91,7 +91,7 @@ def _log_as(process: str) -> None:
             *(as_text if _plain_text.get() else as_json),
         ],
         wrapper_class=structlog.make_filtering_bound_logger(logging.INFO),
-        logger_factory=structlog.PrintLoggerFactory(cast(TextIO, _AsFarAsThereIsRoom())),
+        logger_factory=structlog.PrintLoggerFactory(cast(TextIO, _BestEffortLogFile())),
         cache_logger_on_first_use=False,
     )
     structlog.contextvars.bind_contextvars(process=process)

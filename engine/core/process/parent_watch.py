@@ -18,7 +18,7 @@ _LIBC = ctypes.CDLL(None, use_errno=True)
 """Loaded at import, because between fork and exec another thread may hold the loader's lock."""
 
 
-def dying_with(parent: int, death_signal: int = signal.SIGKILL) -> Callable[[], None]:
+def die_with_parent_hook(parent: int, death_signal: int = signal.SIGKILL) -> Callable[[], None]:
     """Return a pre-exec function that makes the kernel send ``death_signal`` when ``parent`` exits.
 
     Linux only (prctl(2)). The kernel watches the thread that forked, so start children from the
@@ -34,7 +34,7 @@ def dying_with(parent: int, death_signal: int = signal.SIGKILL) -> Callable[[], 
     return tie
 
 
-def lifeline_stdin(orphaned: asyncio.Event | None = None) -> asyncio.Event:
+def shutdown_event(orphaned: asyncio.Event | None = None) -> asyncio.Event:
     """Return an event that is set when this process should stop.
 
     It is set on SIGTERM, SIGINT or SIGHUP, and when standard input is a pipe that the parent

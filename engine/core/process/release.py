@@ -11,7 +11,7 @@ from typing import NoReturn
 from engine import VERSION
 
 _ROOT = Path(__file__).resolve().parents[3]
-_asked: list[bool] = []
+_restart_requested: list[bool] = []
 
 
 def release_on_disk() -> str:
@@ -33,17 +33,17 @@ def version_running() -> str:
     return f"{VERSION}+{release_running()}"
 
 
-def ask_to_start_anew() -> None:
-    """Send SIGTERM to this process, and mark it so that ``start_anew_if_asked`` restarts it after shutdown."""
-    _asked.append(True)
+def request_restart() -> None:
+    """Send SIGTERM to this process, and mark it so that ``restart_if_requested`` restarts it after shutdown."""
+    _restart_requested.append(True)
     os.kill(os.getpid(), signal.SIGTERM)
 
 
-def start_anew_if_asked() -> None:
+def restart_if_requested() -> None:
     """If a restart was requested, exec the release on disk with the same PID, arguments and parent."""
-    if _asked:
-        _start_anew()
+    if _restart_requested:
+        _reexec()
 
 
-def _start_anew() -> NoReturn:
+def _reexec() -> NoReturn:
     os.execv(sys.executable, [sys.executable, *sys.orig_argv[1:]])  # noqa: S606 -- what runs already

@@ -8,17 +8,19 @@ from pathlib import Path
 from engine.core.io.files import PRIVATE, open_to_group
 from engine.core.paths import socket_name
 
-LINE_BYTES = 1 << 16
+MAX_LINE_BYTES = 1 << 16
 """Maximum line length, the same as asyncio's default."""
-LEAVE_S = 5.0
+SHUTDOWN_GRACE_S = 5.0
 """Time that connection handlers get to clean up at shutdown. Some must stop a subprocess."""
 
-Attend = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Coroutine[None, None, None]]
+ConnectionHandler = Callable[
+    [asyncio.StreamReader, asyncio.StreamWriter], Coroutine[None, None, None]
+]
 
 
 @asynccontextmanager
 async def serve_socket(
-    path: Path, attend: Attend, limit: int = LINE_BYTES, *, shared: bool = False
+    path: Path, attend: ConnectionHandler, limit: int = MAX_LINE_BYTES, *, shared: bool = False
 ) -> AsyncGenerator[None]:
     """Serve the Unix socket ``path`` with ``attend`` within this context, and disconnect clients on exit.
 
@@ -48,11 +50,11 @@ async def serve_socket(
         for task in callers:
             task.cancel()
         if callers:
-            await asyncio.wait(callers, timeout=LEAVE_S)
+            await asyncio.wait(callers, timeout=SHUTDOWN_GRACE_S)
 
 
 async def call_socket(
-    path: Path, limit: int = LINE_BYTES
+    path: Path, limit: int = MAX_LINE_BYTES
 ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
     """Connect to the Unix socket ``path``.
 
@@ -63,7 +65,7 @@ async def call_socket(
         return await asyncio.open_unix_connection(name, limit=limit)
 
 
-async def while_he_stays(
+async def run_until_disconnect(
     work: Coroutine[None, None, object], leaving: Coroutine[None, None, object]
 ) -> None:
     """Run ``work`` until it finishes or ``leaving`` reports a disconnect. Re-raise any error from ``work``."""

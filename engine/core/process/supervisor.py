@@ -18,8 +18,8 @@ import structlog
 
 from engine.core.clock import Clock
 from engine.core.io.files import replace_file
-from engine.core.process.fork_server import Forked, ForkServer
-from engine.core.process.parent_watch import dying_with
+from engine.core.process.fork_server import ForkedProcess, ForkServer
+from engine.core.process.parent_watch import die_with_parent_hook
 
 FIRST_DELAY_MS = 100
 MAX_DELAY_MS = 10_000
@@ -55,7 +55,7 @@ class Child:
     argv: list[str]
     log_file: Path
     environment: Mapping[str, str] | None = None
-    process: asyncio.subprocess.Process | Forked | None = None
+    process: asyncio.subprocess.Process | ForkedProcess | None = None
     restarts: int = 0
     failures: int = 0
     started_ns: int = 0
@@ -156,7 +156,7 @@ class Supervisor:
                     stdout=output,
                     stderr=output,
                     env=child.environment,
-                    preexec_fn=None if child.outlives else dying_with(os.getpid()),
+                    preexec_fn=None if child.outlives else die_with_parent_hook(os.getpid()),
                     start_new_session=True,
                 )
         child.started_ns, child.started_ms = self._clock.monotonic_ns(), self._clock.unix_ms()
@@ -168,7 +168,7 @@ def _pid_of(child: Child) -> int:
     return process.pid if process is not None and process.returncode is None else 0
 
 
-async def end(process: asyncio.subprocess.Process | Forked | None) -> None:
+async def end(process: asyncio.subprocess.Process | ForkedProcess | None) -> None:
     """Stop a process that we started: close its stdin, send SIGTERM, and kill it after the grace period."""
     if process is None or process.returncode is not None:
         return

@@ -9,10 +9,10 @@ import os
 import signal
 import sys
 
-__all__ = ["Terminal", "ends_with_terminal"]
+__all__ = ["TerminalHangupGuard", "ends_with_terminal"]
 
 
-class Terminal:
+class TerminalHangupGuard:
     """Watches the terminal that this process was started in, and detaches from it when it closes."""
 
     def __init__(self) -> None:

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Coroutine
 
 
-async def until(event: asyncio.Event, work: Coroutine[None, None, object]) -> None:
+async def run_until_event(event: asyncio.Event, work: Coroutine[None, None, object]) -> None:
     """Run ``work`` until ``event`` is set, then clear the event. Re-raise any error from ``work``."""
     working, waiting = asyncio.ensure_future(work), asyncio.ensure_future(event.wait())
     try:

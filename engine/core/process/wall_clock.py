@@ -11,33 +11,33 @@ import structlog
 
 from engine.core.clock import Clock
 
-LOOK_EVERY_S = 0.5
-SET_BACK_MS = 20_000
+POLL_INTERVAL_S = 0.5
+MIN_BACKWARD_STEP_MS = 20_000
 """A smaller step pauses detection for less time than it takes to learn the baselines again."""
-MOST_BETWEEN_MS = 100
+MAX_READ_GAP_MS = 100
 """Maximum time between reading the two clocks. With a longer gap, the comparison is discarded."""
 
 log = structlog.get_logger()
 
 
-async def heed_wall_clock(clock: Clock, begin_anew: Callable[[], None]) -> None:
+async def watch_wall_clock(clock: Clock, begin_anew: Callable[[], None]) -> None:
     """Call ``begin_anew`` whenever the wall clock is stepped back significantly, until cancelled."""
-    known_ms = _ahead_ms(clock)
+    known_ms = _wall_clock_offset_ms(clock)
     while True:
-        await asyncio.sleep(LOOK_EVERY_S)
-        ahead_ms = _ahead_ms(clock)
+        await asyncio.sleep(POLL_INTERVAL_S)
+        ahead_ms = _wall_clock_offset_ms(clock)
         if ahead_ms is None:
             continue
-        if known_ms is not None and known_ms - ahead_ms >= SET_BACK_MS:
+        if known_ms is not None and known_ms - ahead_ms >= MIN_BACKWARD_STEP_MS:
             remedy = "none needed: the fleet is watched anew"
             log.warning("clock_set_back", seconds=(known_ms - ahead_ms) / 1_000, remedy=remedy)
             begin_anew()
         known_ms = ahead_ms
 
 
-def _ahead_ms(clock: Clock) -> int | None:
+def _wall_clock_offset_ms(clock: Clock) -> int | None:
     """Return the wall clock's offset from the monotonic clock, or None if the measurement took too long."""
     before_ms = clock.monotonic_ns() // 1_000_000
     unix_ms = clock.unix_ms()
     after_ms = clock.monotonic_ns() // 1_000_000
-    return unix_ms - before_ms if after_ms - before_ms <= MOST_BETWEEN_MS else None
+    return unix_ms - before_ms if after_ms - before_ms <= MAX_READ_GAP_MS else None

@@ -9,12 +9,12 @@ therefore anomalous too, which a threshold cannot detect.
 
 from collections import deque
 
-from engine.core.stats.baseline import STEP, Habit
-from engine.core.stats.normal_range import Reach
+from engine.core.stats.baseline import STEP, Baseline
+from engine.core.stats.normal_range import NormalRange
 from engine.core.stats.sample import is_sample
-from engine.core.stats.season import Season
+from engine.core.stats.season import SeasonalBaseline
 
-MOST_SURPRISE = 15.0
+MAX_SCORE = 15.0
 """The cap on the anomaly score, which is -log10 of a probability."""
 LEVELS = (1, 4, 16, 64)
 """The length in samples of each moving average. A length of 1 is the previous value."""
@@ -22,15 +22,15 @@ WARM_UP = 150
 """Number of samples before any score is reported. Until then most values are novel."""
 
 
-class Strangeness:
+class AnomalyScorer:
     """Computes the anomaly scores of one signal. Pass it every sample in order."""
 
     def __init__(self) -> None:
-        self._reach = Reach()
-        self._alone = Habit()
-        self._after = [(place, 1.0 / length, Habit()) for place, length in enumerate(LEVELS)]
+        self._reach = NormalRange()
+        self._alone = Baseline()
+        self._after = [(place, 1.0 / length, Baseline()) for place, length in enumerate(LEVELS)]
         self._levels: list[float] = []
-        self._season = Season()
+        self._season = SeasonalBaseline()
         self._seen = 0
         self.gaps = 0
         """Number of invalid samples. They score 0 and are not learnt."""
@@ -52,10 +52,10 @@ class Strangeness:
             level = levels[number]
             digits += habit.surprise(level // STEP, place)
             levels[number] = level + (place - level) * share
-        return min(MOST_SURPRISE, digits) if self._seen > WARM_UP else 0.0
+        return min(MAX_SCORE, digits) if self._seen > WARM_UP else 0.0
 
 
-class Excursions:
+class PeakScoreFilter:
     """Passes a score only when an anomaly begins or gets worse, and suppresses it while the anomaly lasts.
 
     A score passes if it exceeds all recent scores. The recent window is a fraction of the whole

@@ -11,7 +11,7 @@ STEP = 0.2
 """The size of one context bucket, in widths of the normal range."""
 
 
-class Habit:
+class Baseline:
     """The range of a signal's values in each context seen so far."""
 
     def __init__(self) -> None:

@@ -3,13 +3,13 @@
 from collections.abc import Sequence
 from math import exp, lgamma
 
-MOST_HABIT_WEIGHT = 300.0
+MAX_BASELINE_WEIGHT = 300.0
 """Maximum weight of the baseline, in requests, however long it was observed.
 
 Requests on one machine do not fail independently, so bursts are likelier than the binomial
 distribution predicts.
 """
-LEAST_HABIT_SHARE = 0.003
+MIN_BASELINE_SHARE = 0.003
 
 
 def _log_beta(a: float, b: float) -> float:
@@ -25,8 +25,8 @@ def log_bayes_factor(bad: int, total: int, habit_share: float, habit_weight: flo
     """
     if total <= 0 or bad <= 0 or bad / total <= habit_share:
         return 0.0
-    weight = min(habit_weight, MOST_HABIT_WEIGHT)
-    a = max(habit_share, LEAST_HABIT_SHARE) * weight
+    weight = min(habit_weight, MAX_BASELINE_WEIGHT)
+    a = max(habit_share, MIN_BASELINE_SHARE) * weight
     b = max(weight - a, 1.0)
     habit = _log_beta(bad + a, total - bad + b) - _log_beta(a, b)
     new = _log_beta(bad + 1.0, total - bad + 1.0)

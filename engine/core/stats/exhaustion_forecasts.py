@@ -10,26 +10,26 @@ from collections import deque
 from dataclasses import dataclass
 from math import inf
 
-from engine.core.stats.ramp import PAST
-from engine.core.stats.time_to_limit import Crossing, Runway
+from engine.core.stats.ramp import HISTORY_SAMPLES
+from engine.core.stats.time_to_limit import LimitCrossing, TimeToLimitForecaster
 
 MAX_WATCHED = 4_096
 """Maximum number of tracked signals. Samples of further signals are dropped and counted."""
-MOST_SHARE = 1_000.0
+MAX_SHARE = 1_000.0
 """Largest valid used fraction. Demand can exceed the limit, but not a thousandfold."""
-STANDS_SAMPLES = 10
+MAX_UNCONFIRMED_SAMPLES = 10
 """A forecast expires after this many samples that did not confirm it."""
 SILENT_S = 10.0
 SILENT_PERIODS = 3.0
 """A forecast expires if its signal is silent for both ``SILENT_S`` and this many sample periods."""
-FALLEN = 0.5
+FALLBACK_FRACTION = 0.5
 """The fraction of the rise below which the signal counts as having dropped back."""
-FURTHEST_S = 30 * 86_400.0
+MAX_HORIZON_S = 30 * 86_400.0
 """Forecasts are capped at one month ahead."""
 
 
 @dataclass(frozen=True, slots=True)
-class Foreseen:
+class ExhaustionForecast:
     """A forecast that a resource will be exhausted if its trend continues. Times are Unix seconds."""
 
     service: str
@@ -49,13 +49,13 @@ class Foreseen:
     """Number of samples in the rise."""
 
 
-class _Watched:
+class _TrackedResource:
     """One signal's forecaster, recent samples and active forecast."""
 
     def __init__(self) -> None:
-        self.runway = Runway(1.0, is_above=True)
-        self.past: deque[tuple[float, float]] = deque(maxlen=PAST)
-        self.standing: Foreseen | None = None
+        self.runway = TimeToLimitForecaster(1.0, is_above=True)
+        self.past: deque[tuple[float, float]] = deque(maxlen=HISTORY_SAMPLES)
+        self.standing: ExhaustionForecast | None = None
         self.unsaid = 0
         """Number of samples since the forecast was last confirmed."""
 
@@ -64,7 +64,7 @@ class _Watched:
         crossing = self.runway.step(at_s, share)
         if crossing is not None:
             self.standing, self.unsaid = (
-                _foreseen(crossing, at_s, service, kind, share, self.past),
+                _make_forecast(crossing, at_s, service, kind, share, self.past),
                 0,
             )
         elif self.standing is not None:
@@ -76,10 +76,10 @@ class _Watched:
         standing = self.standing
         assert standing is not None
         climbed = standing.share - standing.usual_share
-        if share > standing.usual_share + FALLEN * climbed:
+        if share > standing.usual_share + FALLBACK_FRACTION * climbed:
             return
         kept = [(at_s, earlier) for at_s, earlier in self.past if at_s < standing.began_s]
-        self.runway, self.standing = Runway(1.0, is_above=True), None
+        self.runway, self.standing = TimeToLimitForecaster(1.0, is_above=True), None
         self.past.clear()
         for at_s, earlier in kept:
             self.past.append((at_s, earlier))
@@ -87,18 +87,18 @@ class _Watched:
 
     def stands(self, now_s: float) -> bool:
         """Check whether the forecast is still active."""
-        if self.standing is None or self.unsaid > STANDS_SAMPLES:
+        if self.standing is None or self.unsaid > MAX_UNCONFIRMED_SAMPLES:
             return False
         (first_s, _), (last_s, _) = self.past[0], self.past[-1]
         period_s = (last_s - first_s) / max(1, len(self.past) - 1)
         return now_s - last_s <= max(SILENT_S, SILENT_PERIODS * period_s)
 
 
-class Outlook:
+class ExhaustionForecaster:
     """Forecasts exhaustion for all limited resources of one system. Pass it every sample in order."""
 
     def __init__(self) -> None:
-        self._watched: dict[tuple[str, str], _Watched] = {}
+        self._watched: dict[tuple[str, str], _TrackedResource] = {}
         self.dropped = 0
         """Number of samples dropped because they were invalid or exceeded ``MAX_WATCHED`` signals."""
 
@@ -106,18 +106,18 @@ class Outlook:
         """Add the fraction (0 to 1) of a resource that ``service`` uses. Return False if it is dropped."""
         watched = self._watched.get((service, kind))
         # This form of the comparison also rejects NaN.
-        if not 0.0 <= share <= MOST_SHARE:
+        if not 0.0 <= share <= MAX_SHARE:
             self.dropped += 1
             return False
         if watched is None:
             if len(self._watched) >= MAX_WATCHED:
                 self.dropped += 1
                 return False
-            watched = self._watched[service, kind] = _Watched()
+            watched = self._watched[service, kind] = _TrackedResource()
         watched.add(at_s, service, kind, share)
         return True
 
-    def standing(self, now_s: float) -> tuple[Foreseen, ...]:
+    def standing(self, now_s: float) -> tuple[ExhaustionForecast, ...]:
         """Return the forecasts that are active at ``now_s``, soonest first."""
         found = [
             watched.standing
@@ -127,25 +127,25 @@ class Outlook:
         return tuple(sorted(found, key=lambda foreseen: foreseen.crosses_s))
 
 
-def _foreseen(
-    crossing: Crossing,
+def _make_forecast(
+    crossing: LimitCrossing,
     at_s: float,
     service: str,
     kind: str,
     share: float,
     past: deque[tuple[float, float]],
-) -> Foreseen:
+) -> ExhaustionForecast:
     began_s = at_s - crossing.age_s
-    latest_s = crossing.latest_s if crossing.latest_s < inf else FURTHEST_S
-    return Foreseen(
+    latest_s = crossing.latest_s if crossing.latest_s < inf else MAX_HORIZON_S
+    return ExhaustionForecast(
         service,
         kind,
         share,
         crossing.usual,
         began_s,
         at_s,
-        at_s + min(crossing.left_s, FURTHEST_S),
-        at_s + min(crossing.earliest_s, FURTHEST_S),
-        at_s + min(latest_s, FURTHEST_S),
+        at_s + min(crossing.left_s, MAX_HORIZON_S),
+        at_s + min(crossing.earliest_s, MAX_HORIZON_S),
+        at_s + min(latest_s, MAX_HORIZON_S),
         sum(time_s >= began_s for time_s, _ in past),
     )

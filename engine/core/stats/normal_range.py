@@ -6,17 +6,17 @@ LOW, HIGH = 0.05, 0.95
 WARM_UP = 50
 """Number of samples that are needed before the range is known."""
 _COMPRESSION = 2.0
-_LEAST_WIDTH = 1e-12
+_MIN_WIDTH = 1e-12
 
 
-class Reach:
+class NormalRange:
     """The 5 % and 95 % quantiles of a stream, by stochastic approximation (Robbins & Monro 1951)."""
 
     def __init__(self) -> None:
         self._early: list[float] = []
         self._seen = 0
         self._low = self._high = 0.0
-        self.width = _LEAST_WIDTH
+        self.width = _MIN_WIDTH
         """The distance between the low and the high quantile. It is always above 0."""
 
     @property
@@ -42,7 +42,7 @@ class Reach:
             self._early = []
         self._low, self._high, width = low, high, high - low
         # Keep the width positive even for a nearly constant signal.
-        least = 1e-9 * abs(high) + _LEAST_WIDTH
+        least = 1e-9 * abs(high) + _MIN_WIDTH
         self.width = max(least, width)
 
     def place(self, value: float) -> float:

@@ -13,10 +13,10 @@ from numpy.typing import NDArray
 
 from engine.core.stats.normal_range import WARM_UP
 
-PAST = 360
+HISTORY_SAMPLES = 360
 """Number of samples that are analysed, covering the ramp and the level before it."""
 AGES: NDArray[np.int64] = np.unique(np.round(8 * 1.15 ** np.arange(25)).astype(np.int64))
-LEAST_BEFORE_SHARE = 0.5
+MIN_BEFORE_SHARE = 0.5
 """Minimum history before a ramp, as a fraction of its age. At least ``WARM_UP`` samples are always needed."""
 _CAPACITY = 2_048
 
@@ -44,7 +44,7 @@ class Ramp:
     """Fraction of the variance that the fit explains."""
 
 
-class Ramps:
+class RampFitter:
     """Fits ramps to one signal's recent history, using running sums."""
 
     def __init__(self) -> None:
@@ -70,8 +70,8 @@ class Ramps:
         self._count += 1
 
     def _forget(self) -> None:
-        kept = self._values[_CAPACITY - PAST - 1 :].copy()
-        self._smooth[: len(kept)] = self._smooth[_CAPACITY - PAST - 1 :]
+        kept = self._values[_CAPACITY - HISTORY_SAMPLES - 1 :].copy()
+        self._smooth[: len(kept)] = self._smooth[_CAPACITY - HISTORY_SAMPLES - 1 :]
         self._values[: len(kept)] = kept
         places = np.arange(len(kept))
         for row, terms in enumerate((kept, kept * places, kept * kept)):
@@ -80,7 +80,7 @@ class Ramps:
 
     @property
     def _first(self) -> int:
-        return max(0, self._count - 1 - PAST)
+        return max(0, self._count - 1 - HISTORY_SAMPLES)
 
     def is_lowest(self) -> bool:
         """Check whether the mean of the last four samples is lower than every older such mean."""
@@ -103,7 +103,7 @@ class Ramps:
     def falling(self) -> Ramp | None:
         """Return the best-fitting ramp if it slopes down, or else None."""
         last, first = self._count - 1, self._first
-        least_before = np.maximum(WARM_UP, LEAST_BEFORE_SHARE * AGES)
+        least_before = np.maximum(WARM_UP, MIN_BEFORE_SHARE * AGES)
         ages = AGES[AGES + least_before <= last - first]
         if not len(ages):
             return None

@@ -21,7 +21,7 @@ PRIOR_LOG_ODDS = -6.5
 SILENCE_SPREAD = 8.0
 
 
-class Tally(NamedTuple):
+class IntervalCount(NamedTuple):
     """The bad and total counts between two consecutive polls."""
 
     begin_ms: int
@@ -30,14 +30,14 @@ class Tally(NamedTuple):
     total: int
 
 
-class Guard(NamedTuple):
+class StallGuard(NamedTuple):
     """How many intervals must be bad, and how many of the worst are ignored, to rule out a single stall."""
 
     least_steps: int
     worst_left_out: int
 
 
-class Off(NamedTuple):
+class RatioAnomaly(NamedTuple):
     """The score of a ratio: the probability of an anomaly in thousandths, and the counts behind it."""
 
     permille: int = 0
@@ -45,17 +45,21 @@ class Off(NamedTuple):
     total: int = 0
 
 
-def off(
-    tallies: Sequence[Tally], habit_share: float, habit_weight: float, guard: Guard, now_ms: int
-) -> Off:
+def score_ratio(
+    tallies: Sequence[IntervalCount],
+    habit_share: float,
+    habit_weight: float,
+    guard: StallGuard,
+    now_ms: int,
+) -> RatioAnomaly:
     """Return the highest score of all windows. It is empty if too few intervals are bad, or none recently.
 
     ``tallies`` must cover the ``SPANS_MS[-1]`` before ``now_ms``, oldest first.
     """
     bad_at = [tally.end_ms for tally in tallies if tally.bad]
     if len(bad_at) < guard.least_steps or bad_at[-1] < now_ms - SPANS_MS[0]:
-        return Off()
-    best = Off()
+        return RatioAnomaly()
+    best = RatioAnomaly()
     for span_ms in SPANS_MS:
         inside = [tally for tally in tallies if tally.begin_ms >= now_ms - span_ms]
         if sum(tally.bad > 0 for tally in inside) < guard.least_steps:
@@ -66,11 +70,11 @@ def off(
         factor = log_bayes_factor(bad, total, habit_share, habit_weight)
         permille = permille_from_log_odds(factor + PRIOR_LOG_ODDS)
         if permille > best.permille:
-            best = Off(permille, bad, total)
+            best = RatioAnomaly(permille, bad, total)
     return best
 
 
-def silence(expected: float) -> int:
+def silence_permille(expected: float) -> int:
     """Return the probability, in thousandths, that seeing none of ``expected`` events is an anomaly.
 
     Arrivals are modelled as Poisson with a varying rate (Gamma with shape ``SILENCE_SPREAD``).
@@ -87,7 +91,9 @@ def permille_from_log_odds(log_odds: float) -> int:
     return max(1, min(999, round(1_000 * probability)))
 
 
-def surely_greater(bad: int, total: int, than_bad: int, than_total: int, margin: float) -> bool:
+def is_significantly_greater(
+    bad: int, total: int, than_bad: int, than_total: int, margin: float
+) -> bool:
     """Check whether one ratio exceeds another by ``margin`` at 99 % confidence.
 
     It uses a smoothed normal approximation.

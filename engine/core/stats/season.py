@@ -11,20 +11,20 @@ from collections import deque
 import numpy as np
 from numpy.typing import NDArray
 
-from engine.core.stats.baseline import Habit
+from engine.core.stats.baseline import Baseline
 
-PAST = 2_048
+HISTORY_SAMPLES = 2_048
 """Number of samples that are searched for a period."""
 SEASONS = 3
-LEAST_CORRELATION = 0.3
-AS_GOOD = 0.9
+MIN_CORRELATION = 0.3
+PEAK_TOLERANCE = 0.9
 """A peak with this fraction of the highest correlation counts as equally good."""
 PHASES = 24
 """Number of phases per period, like the hours of a day."""
 LEVEL_SAMPLES = 16.0
 """Number of samples in the moving average. A stretch can be anomalous although none of its values is."""
-_FIRST_LOOK = 100
-_LEAST_SEASON = 3
+_FIRST_SEARCH_SAMPLES = 100
+_MIN_SEASON_SAMPLES = 3
 
 
 def season_of(past: NDArray[np.float64]) -> int:
@@ -37,7 +37,7 @@ def season_of(past: NDArray[np.float64]) -> int:
     spectrum = np.fft.rfft(centred, 1 << (2 * length - 1).bit_length())
     power = spectrum * np.conj(spectrum)
     products = np.fft.irfft(power)[: length // SEASONS]
-    if len(products) < _LEAST_SEASON or products[0] <= 1e-12 * max(1.0, float(high * high)):
+    if len(products) < _MIN_SEASON_SAMPLES or products[0] <= 1e-12 * max(1.0, float(high * high)):
         return 0
     # Correct for the smaller number of pairs at longer lags.
     correlation = products / products[0] * length / (length - np.arange(len(products)))
@@ -47,9 +47,9 @@ def season_of(past: NDArray[np.float64]) -> int:
     after = correlation[negative[0] :]
     highest = float(after.max())
     # Multiples of the period correlate equally well, so take the first peak that is good enough.
-    season = int(negative[0]) + int(np.argmax(_peaks(after, AS_GOOD * highest)))
+    season = int(negative[0]) + int(np.argmax(_peaks(after, PEAK_TOLERANCE * highest)))
     is_peak = 0 < season - negative[0] < len(after) - 1
-    return season if is_peak and highest >= LEAST_CORRELATION else 0
+    return season if is_peak and highest >= MIN_CORRELATION else 0
 
 
 def _peaks(values: NDArray[np.float64], least: float) -> NDArray[np.bool_]:
@@ -60,14 +60,14 @@ def _peaks(values: NDArray[np.float64], least: float) -> NDArray[np.bool_]:
     return peaks
 
 
-class Season:
+class SeasonalBaseline:
     """One signal's history, with baselines of its value and its moving average for each phase."""
 
     def __init__(self) -> None:
-        self._past: deque[float] = deque(maxlen=PAST)
+        self._past: deque[float] = deque(maxlen=HISTORY_SAMPLES)
         self._seen = 0
-        self._look_at = _FIRST_LOOK
-        self._of_value, self._of_level = Habit(), Habit()
+        self._look_at = _FIRST_SEARCH_SAMPLES
+        self._of_value, self._of_level = Baseline(), Baseline()
         self._level = 0.0
         self.length = 0
         """The period in samples, or 0 while none is known."""
@@ -106,7 +106,7 @@ class Season:
         if length == self.length:
             return
         self.length, self._level = length, self._past[0]
-        self._of_value, self._of_level = Habit(), Habit()
+        self._of_value, self._of_level = Baseline(), Baseline()
         if length:
             for seen, place in enumerate(self._past, self._seen - len(self._past) + 1):
                 self._learn(seen, place)

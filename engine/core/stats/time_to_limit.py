@@ -15,44 +15,44 @@ from collections import deque
 from dataclasses import dataclass
 from math import exp, log
 
-from engine.core.stats.ramp import Ramp, Ramps
+from engine.core.stats.ramp import Ramp, RampFitter
 from engine.core.stats.sample import is_sample
 
-LEAST_EXPLAINED = 0.8
-FURTHEST = 1.2
+MIN_EXPLAINED = 0.8
+MAX_EXTRAPOLATION = 1.2
 """How far a ramp may be extrapolated, as a multiple of its age."""
-LEAST_RECORD = 0.3
+MIN_NEW_LOW_SHARE = 0.3
 """Fraction of the ramp that must be below all earlier values."""
-MOST_JUMP = 0.35
+MAX_JUMP = 0.35
 """Maximum fraction of the ramp that may occur within three samples."""
-BENT = 0.15
+SLOWING_BEND = 0.15
 """A ramp counts as slowing if ln(late slope / early slope) is below the negative of this value."""
-HURRYING = 0.6
+ACCELERATING_BEND = 0.6
 """A ramp counts as accelerating if ln(late slope / early slope) is above this value."""
 DAMPED_MARGIN = 1.2
 """A damped trend must be projected to cover this multiple of the headroom to count as reaching the limit."""
-CLOSE = 0.17
+CRITICAL_HEADROOM = 0.17
 """Ratio of remaining to consumed headroom below which a warning needs no further confirmation."""
 PERSISTENCE = 4
-"""Number of samples that must confirm a ramp, with gaps of at most ``KEPT_UP`` samples."""
-MOST_TURNED = 0.1
+"""Number of samples that must confirm a ramp, with gaps of at most ``FOLLOW_UP_SAMPLES`` samples."""
+MAX_REVERSAL = 0.1
 """Maximum fraction of the ramp by which its newest samples may have reversed."""
-LEAST_LEFT = 3.0
+MIN_SAMPLES_LEFT = 3.0
 """No new warning is issued if the limit is fewer than this many samples away.
 
 It could not be confirmed in time, and such steep rises often reverse just as fast. An existing
 warning is still updated.
 """
-KEPT_UP = 8
+FOLLOW_UP_SAMPLES = 8
 """Number of samples for which a detected ramp is remembered.
 
 After a warning, its estimate is updated on weaker evidence for this many samples.
 """
-LEAST_EXPLAINED_KEPT_UP = 0.6
+MIN_EXPLAINED_FOLLOW_UP = 0.6
 
 
 @dataclass(frozen=True, slots=True)
-class Crossing:
+class LimitCrossing:
     """An estimate of when a signal will reach its limit if its trend continues."""
 
     left_s: float
@@ -65,19 +65,19 @@ class Crossing:
     """The signal's level before the ramp, in its own unit."""
 
 
-class Runway:
+class TimeToLimitForecaster:
     """Forecasts when one signal will reach its limit. Pass it every sample."""
 
     def __init__(self, limit: float, *, is_above: bool) -> None:
         self._limit = limit
         self._sign = 1.0 if is_above else -1.0
-        self._ramps = Ramps()
+        self._ramps = RampFitter()
         self._times: deque[float] = deque(maxlen=512)
         self._shown = 0
         self._last_shown = self._last_warned = -1_000_000
         self._seen = 0
 
-    def step(self, at_s: float, value: float) -> Crossing | None:
+    def step(self, at_s: float, value: float) -> LimitCrossing | None:
         """Add a sample. Return the crossing to warn about, or None if there is no confirmed trend."""
         if not is_sample(value):
             return None
@@ -85,13 +85,13 @@ class Runway:
         self._ramps.add(headroom)
         self._times.append(at_s)
         self._seen += 1
-        is_kept_up = self._seen - self._last_warned <= KEPT_UP
+        is_kept_up = self._seen - self._last_warned <= FOLLOW_UP_SAMPLES
         if headroom <= 0.0 or not (is_kept_up or self._ramps.is_lowest()):
             return None
         ramp = self._ramps.falling()
         if ramp is None or ramp.late_slope >= 0.0:
             return None
-        if is_kept_up and ramp.explained >= LEAST_EXPLAINED_KEPT_UP:
+        if is_kept_up and ramp.explained >= MIN_EXPLAINED_FOLLOW_UP:
             left = _samples_left(ramp, _bend(ramp))
         else:
             left = self._believed(ramp)
@@ -104,11 +104,11 @@ class Runway:
         """Return the samples until the limit if the ramp is confirmed, or else None."""
         bend = _bend(ramp)
         left = _samples_left(ramp, bend)
-        if left is None or left < LEAST_LEFT:
+        if left is None or left < MIN_SAMPLES_LEFT:
             return None
         if not self._is_news(ramp) or not _is_near(ramp, bend, left):
             return None
-        if self._seen - self._last_shown > KEPT_UP:
+        if self._seen - self._last_shown > FOLLOW_UP_SAMPLES:
             self._shown = 0
         self._shown += 1
         self._last_shown = self._seen
@@ -117,25 +117,25 @@ class Runway:
     def _is_news(self, ramp: Ramp) -> bool:
         """Check whether the ramp is gradual, fits well and leads to values that the signal never had before."""
         consumed = ramp.usual - ramp.end
-        if ramp.explained < LEAST_EXPLAINED or consumed <= 0.0:
+        if ramp.explained < MIN_EXPLAINED or consumed <= 0.0:
             return False
-        if self._ramps.turned_back(ramp.age) > MOST_TURNED * consumed:
+        if self._ramps.turned_back(ramp.age) > MAX_REVERSAL * consumed:
             return False
         before, since = self._ramps.before(ramp.age), self._ramps.since(ramp.age)
         record = float(before.min()) - ramp.end
-        if record < LEAST_RECORD * consumed:
+        if record < MIN_NEW_LOW_SHARE * consumed:
             return False
         jump = float((since[:-3] - since[3:]).max())
-        return max(jump, ramp.usual - ramp.begin) <= MOST_JUMP * consumed
+        return max(jump, ramp.usual - ramp.begin) <= MAX_JUMP * consumed
 
-    def _crossing(self, ramp: Ramp, left: float) -> Crossing:
+    def _crossing(self, ramp: Ramp, left: float) -> LimitCrossing:
         period_s = (self._times[-1] - self._times[-1 - ramp.age]) / ramp.age
         # Neighbouring samples are correlated, so the slope is less certain than its standard error
         # suggests.
         error = 4.0 * ramp.slope_error
         fast, slow = error - ramp.slope, -ramp.slope - error
         left_s = left * period_s
-        return Crossing(
+        return LimitCrossing(
             left_s,
             left_s * -ramp.slope / fast,
             left_s * -ramp.slope / slow if slow > 0.0 else float("inf"),
@@ -155,7 +155,7 @@ def _samples_left(ramp: Ramp, bend: float) -> float | None:
     """Return the samples until the headroom is used up, or None if the trend levels off first."""
     half = ramp.age // 2
     headroom = max(_end(ramp, bend), 1e-9 * abs(ramp.usual))
-    if -BENT <= bend <= HURRYING:
+    if -SLOWING_BEND <= bend <= ACCELERATING_BEND:
         return headroom / -ramp.slope
     # The current slope of an exponential through the midpoints of both halves.
     steepness = -ramp.late_slope * exp(bend / 2.0)
@@ -169,17 +169,17 @@ def _samples_left(ramp: Ramp, bend: float) -> float | None:
 
 def _end(ramp: Ramp, bend: float) -> float:
     """Return the fitted current headroom, without the noise of the newest sample."""
-    return ramp.end if -BENT <= bend <= BENT else ramp.bent_end
+    return ramp.end if -SLOWING_BEND <= bend <= SLOWING_BEND else ramp.bent_end
 
 
 def _is_close(ramp: Ramp, bend: float) -> bool:
     end = _end(ramp, bend)
-    return end <= CLOSE * (ramp.usual - end)
+    return end <= CRITICAL_HEADROOM * (ramp.usual - end)
 
 
 def _is_near(ramp: Ramp, bend: float, left: float) -> bool:
     """Check whether the limit is within the distance to which this ramp may be extrapolated."""
-    if bend > HURRYING:
+    if bend > ACCELERATING_BEND:
         return _is_close(ramp, bend)
-    trust = FURTHEST * (exp(bend) if bend < -BENT else 1.0)
+    trust = MAX_EXTRAPOLATION * (exp(bend) if bend < -SLOWING_BEND else 1.0)
     return left <= trust * ramp.age

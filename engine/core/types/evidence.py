@@ -4,7 +4,7 @@ from engine.core.types.kinds import FaultKind, SignalKind, SourceKind
 from engine.core.types.names import Grown, ServiceName, Value
 
 
-class Signal(Value, frozen=True):
+class SignalId(Value, frozen=True):
     """Identifier of one metric series: of a service, or of the calls from ``caller`` to that service."""
 
     service: ServiceName
@@ -16,7 +16,7 @@ class Signal(Value, frozen=True):
 class Anomaly(Value, frozen=True):
     """A signal that deviates from its baseline."""
 
-    signal: Signal
+    signal: SignalId
     observed_permille: int
     expected_permille: int
     samples: int
@@ -25,10 +25,10 @@ class Anomaly(Value, frozen=True):
     """Probability, in thousandths, that the signal really deviates from its baseline."""
 
 
-class Evidence(Value, frozen=True):
+class HypothesisEvidence(Value, frozen=True):
     """One piece of evidence for or against a hypothesis: a signal, a change or a log template."""
 
-    signal: Signal
+    signal: SignalId
     weight_permille: int
     """The signed change in the hypothesis's log-odds (natural logarithm), in thousandths."""
     template: str = ""
@@ -41,10 +41,10 @@ class Hypothesis(Value, frozen=True):
     service: ServiceName
     kind: FaultKind
     probability_permille: int
-    evidence: tuple[Evidence, ...] = ()
+    evidence: tuple[HypothesisEvidence, ...] = ()
 
 
-class Generation(Value, frozen=True):
+class InstanceId(Value, frozen=True):
     """Identifier of one process instance of a service, which an action names as its precondition."""
 
     pid: int
@@ -61,7 +61,7 @@ class Generation(Value, frozen=True):
 # --- since log format 3 ---------------------------------------------------------------------------
 
 
-class Source(Grown, frozen=True):
+class SymptomSource(Grown, frozen=True):
     """A telemetry source that showed an agent a failure, and so must also confirm the recovery."""
 
     SINCE = 3
@@ -71,7 +71,7 @@ class Source(Grown, frozen=True):
     """Digest of the alert name, address or log template, if there are several. Never the text itself."""
 
 
-class Fact(Grown, frozen=True):
+class RecordedFact(Grown, frozen=True):
     """One named item of an informational record: a text, a number or both."""
 
     SINCE = 3

@@ -2,14 +2,20 @@
 
 from engine.core.types.evidence import (
     Anomaly,
-    Evidence,
-    Fact,
-    Generation,
     Hypothesis,
-    Signal,
-    Source,
+    HypothesisEvidence,
+    InstanceId,
+    RecordedFact,
+    SignalId,
+    SymptomSource,
 )
-from engine.core.types.kinds import Alteration, Doer, OutcomeKind, Step, Verdict
+from engine.core.types.kinds import (
+    AssessmentVerdict,
+    ChangeInitiator,
+    IncidentStep,
+    OutcomeKind,
+    ServiceChangeKind,
+)
 from engine.core.types.names import (
     AgentId,
     AuthorId,
@@ -20,24 +26,24 @@ from engine.core.types.names import (
     ServiceName,
     Value,
 )
-from engine.core.types.repairs import Plan
+from engine.core.types.repairs import RemediationPlan
 
 
-class Opened(Value, frozen=True, tag="opened"):
+class IncidentOpened(Value, frozen=True, tag="opened"):
     """An agent's report that it has detected anomalies, which starts a new incident."""
 
     incident: IncidentKey
     anomalies: tuple[Anomaly, ...]
 
 
-class Corroborated(Value, frozen=True, tag="corroborated"):
+class IncidentCorroborated(Value, frozen=True, tag="corroborated"):
     """An agent's confirmation that its own telemetry also shows the incident."""
 
     incident: IncidentKey
     anomalies: tuple[Anomaly, ...]
 
 
-class Diagnosed(Value, frozen=True, tag="diagnosed"):
+class IncidentDiagnosed(Value, frozen=True, tag="diagnosed"):
     """An agent's ranked root-cause hypotheses. An empty list means that the diagnosis is inconclusive."""
 
     incident: IncidentKey
@@ -46,37 +52,37 @@ class Diagnosed(Value, frozen=True, tag="diagnosed"):
     ruled_out: tuple[Hypothesis, ...] = ()
 
 
-class Warned(Value, frozen=True, tag="warned"):
+class ForecastWarning(Value, frozen=True, tag="warned"):
     """An agent's forecast that a signal will cross a limit."""
 
     incident: IncidentKey
     """The warning's key, of the form ``fleet/subject#number``. A warning may turn into an incident."""
-    signal: Signal
+    signal: SignalId
     crosses_at_ms: int
     earliest_ms: int
     latest_ms: int
 
 
-class Proposed(Value, frozen=True, tag="proposed"):
+class PlanProposed(Value, frozen=True, tag="proposed"):
     """An agent's proposal of a remediation plan, on which the agents then vote."""
 
     incident: IncidentKey
     attempt: int
-    plan: Plan
+    plan: RemediationPlan
 
 
-class Assessed(Value, frozen=True, tag="assessed"):
+class PlanAssessed(Value, frozen=True, tag="assessed"):
     """One agent's vote on a proposal (accept, reject or abstain), based on its own evidence."""
 
     incident: IncidentKey
     proposal: Digest
-    """The ``digest_of`` the ``Proposed`` operation and its author (see ``engine.consensus.state_machine``)."""
-    verdict: Verdict
+    """The ``digest_of`` the ``PlanProposed`` operation and its author (see ``engine.consensus.state_machine``)."""
+    verdict: AssessmentVerdict
     score_permille: int
-    evidence: tuple[Evidence, ...] = ()
+    evidence: tuple[HypothesisEvidence, ...] = ()
 
 
-class Certified(Value, frozen=True, tag="certified"):
+class CertificateSigned(Value, frozen=True, tag="certified"):
     """An agent's signature over the ``CertificateBody`` that its own state machine computed."""
 
     incident: IncidentKey
@@ -87,7 +93,7 @@ class Certified(Value, frozen=True, tag="certified"):
     """Ed25519 signature (RFC 8032) over the encoded body, in the signature domain for certificates."""
 
 
-class Probed(Value, frozen=True, tag="probed"):
+class SloProbeReported(Value, frozen=True, tag="probed"):
     """The SLO probe's report of whether the SLO is met, and how long that status has lasted."""
 
     subject: str
@@ -96,18 +102,18 @@ class Probed(Value, frozen=True, tag="probed"):
     held_ms: int
 
 
-class Acted(Value, frozen=True, tag="acted"):
+class StepExecuted(Value, frozen=True, tag="acted"):
     """The actuator's report of the outcome of one step of a certified plan."""
 
     certificate: Digest
     """SHA-256 of the encoded ``CertificateBody``."""
     step: int
     outcome: OutcomeKind
-    generation: Generation | None = None
+    generation: InstanceId | None = None
     """The service's process instance after the step, if it is known."""
 
 
-class Undone(Value, frozen=True, tag="undone"):
+class UndoStepExecuted(Value, frozen=True, tag="undone"):
     """The actuator's report of the outcome of one step of a certified plan's undo."""
 
     certificate: Digest
@@ -115,29 +121,29 @@ class Undone(Value, frozen=True, tag="undone"):
     outcome: OutcomeKind
 
 
-class Worse(Value, frozen=True, tag="worse"):
+class IncidentWorsened(Value, frozen=True, tag="worse"):
     """An agent's report that its telemetry since the action is worse than before the action."""
 
     incident: IncidentKey
     attempt: int
 
 
-class Recovered(Value, frozen=True, tag="recovered"):
+class IncidentRecovered(Value, frozen=True, tag="recovered"):
     """An agent's report that its telemetry since the action is back to the baseline."""
 
     incident: IncidentKey
     attempt: int
 
 
-class Elapsed(Value, frozen=True, tag="elapsed"):
+class StepTimedOut(Value, frozen=True, tag="elapsed"):
     """An agent's report that an incident step has timed out by its own monotonic clock."""
 
     incident: IncidentKey
     attempt: int
-    step: Step
+    step: IncidentStep
 
 
-class Convicted(Value, frozen=True, tag="convicted"):
+class EquivocationProven(Value, frozen=True, tag="convicted"):
     """Proof that an agent is Byzantine: two conflicting messages that it signed."""
 
     culprit: AgentId
@@ -149,7 +155,7 @@ class Convicted(Value, frozen=True, tag="convicted"):
 # --- since log format 2 ---------------------------------------------------------------------------
 
 
-class Sighted(Grown, frozen=True, tag="sighted"):
+class ServiceDiscovered(Grown, frozen=True, tag="sighted"):
     """An agent's report of a service that the orchestrator runs but the current fleet does not list."""
 
     service: ServiceName
@@ -160,22 +166,22 @@ class Sighted(Grown, frozen=True, tag="sighted"):
     """The service's display name, if it differs from ``service``."""
 
 
-class Lapsed(Grown, frozen=True, tag="lapsed"):
+class CommandExpired(Grown, frozen=True, tag="lapsed"):
     """An agent's report that a maintenance window or an acknowledgement has expired by its own clock."""
 
     operator: AuthorId
     command: CommandId
-    """The command ID of the expired ``Paused`` or ``Acknowledged`` operation."""
+    """The command ID of the expired ``MaintenanceStarted`` or ``IncidentAcknowledged`` operation."""
 
 
-class Summed(Grown, frozen=True, tag="summed"):
+class StateDigestReported(Grown, frozen=True, tag="summed"):
     """An agent's digest of the state machine's state after an entry. A quorum of them proves that state."""
 
     number: int
     state: Digest
 
 
-class Explained(Grown, frozen=True, tag="explained"):
+class StepFailureExplained(Grown, frozen=True, tag="explained"):
     """The actuator's free-text reason why a step was not done. It precedes the step's outcome report."""
 
     certificate: Digest
@@ -187,23 +193,23 @@ class Explained(Grown, frozen=True, tag="explained"):
 # --- since log format 3 ---------------------------------------------------------------------------
 
 
-class Cited(Grown, frozen=True, tag="cited"):
+class SymptomSourcesCited(Grown, frozen=True, tag="cited"):
     """An agent's list of the sources that show the failure. The incident stays open until they clear."""
 
     SINCE = 3
     incident: IncidentKey
-    sources: tuple[Source, ...]
+    sources: tuple[SymptomSource, ...]
 
 
-class Cleared(Grown, frozen=True, tag="cleared"):
+class SymptomSourcesCleared(Grown, frozen=True, tag="cleared"):
     """An agent's report that these sources have been healthy since they last showed the failure."""
 
     SINCE = 3
     incident: IncidentKey
-    sources: tuple[Source, ...]
+    sources: tuple[SymptomSource, ...]
 
 
-class Eased(Grown, frozen=True, tag="eased"):
+class RecoveryPrecededAction(Grown, frozen=True, tag="eased"):
     """An agent's report that recovery began before the action, so the action did not cause it."""
 
     SINCE = 3
@@ -211,7 +217,7 @@ class Eased(Grown, frozen=True, tag="eased"):
     attempt: int
 
 
-class Outdated(Grown, frozen=True, tag="outdated"):
+class PlanOutdated(Grown, frozen=True, tag="outdated"):
     """An agent's report that a plan's target no longer exists, or that the plan expired in a freeze."""
 
     SINCE = 3
@@ -219,13 +225,13 @@ class Outdated(Grown, frozen=True, tag="outdated"):
     proposal: Digest
 
 
-class Altered(Grown, frozen=True, tag="altered"):
+class ServiceChangeObserved(Grown, frozen=True, tag="altered"):
     """An agent's report of a change to a service and of its initiator, as read from the orchestrator."""
 
     SINCE = 3
     service: ServiceName
-    what: Alteration
-    by: Doer
+    what: ServiceChangeKind
+    by: ChangeInitiator
     at_ms: int
     """The orchestrator's timestamp of the change in Unix milliseconds, which is the same for all agents."""
     old: str = ""
@@ -233,7 +239,7 @@ class Altered(Grown, frozen=True, tag="altered"):
     new: str = ""
 
 
-class ActedAlone(Grown, frozen=True, tag="acted-alone"):
+class ActedWhilePartitioned(Grown, frozen=True, tag="acted-alone"):
     """An executor's report of an action taken under a standing permission while it was partitioned."""
 
     SINCE = 3
@@ -244,14 +250,14 @@ class ActedAlone(Grown, frozen=True, tag="acted-alone"):
     outcome: OutcomeKind
 
 
-class Expired(Grown, frozen=True, tag="expired"):
+class InvitationExpired(Grown, frozen=True, tag="expired"):
     """An agent's report that an invitation has expired by its own clock."""
 
     SINCE = 3
     name: AuthorId
 
 
-class Told(Grown, frozen=True, tag="told"):
+class FactsRecorded(Grown, frozen=True, tag="told"):
     """An informational record that affects no decision, such as user impact or who was paged.
 
     The set of kinds is open. A reader that does not know a kind displays its facts unchanged.
@@ -262,4 +268,4 @@ class Told(Grown, frozen=True, tag="told"):
     at_ms: int
     incident: IncidentKey = IncidentKey("")
     """The related incident. Empty if the record does not concern an incident."""
-    facts: tuple[Fact, ...] = ()
+    facts: tuple[RecordedFact, ...] = ()

@@ -3,7 +3,7 @@
 from enum import StrEnum
 
 
-class Role(StrEnum):
+class AgentRole(StrEnum):
     """An agent's main responsibility. Every agent has the logic of all roles, so it can stand in."""
 
     DETECTION = "detection"
@@ -48,7 +48,7 @@ class FaultKind(StrEnum):
     """A job exited without completing its work."""
 
 
-class Risk(StrEnum):
+class RiskLevel(StrEnum):
     """The risk of executing a plan, which determines the vote threshold and the applicable policy."""
 
     LOW = "low"
@@ -68,7 +68,7 @@ class Policy(StrEnum):
         return min(self, other, key=list(Policy).index)
 
 
-class Verdict(StrEnum):
+class AssessmentVerdict(StrEnum):
     """One agent's vote on a proposed plan."""
 
     ACCEPT = "accept"
@@ -84,7 +84,7 @@ class OutcomeKind(StrEnum):
     UNKNOWN = "unknown"
 
 
-class Step(StrEnum):
+class IncidentStep(StrEnum):
     """A stage in the handling of an incident. Each stage can time out."""
 
     CORROBORATE = "corroborate"
@@ -152,8 +152,8 @@ _BOUNDED = frozenset(
 )
 
 
-class Knob(StrEnum):
-    """The runtime parameter of a service that an ``Adjust`` action sets and that can be reverted."""
+class RuntimeParameterKind(StrEnum):
+    """The runtime parameter of a service that an ``SetParameter`` action sets and that can be reverted."""
 
     SETTINGS = "settings"
     """The active configuration, identified by its name or digest."""
@@ -170,7 +170,7 @@ class Knob(StrEnum):
     """Whether one of several replicas receives requests: ``in`` or ``out``."""
 
 
-class Duty(StrEnum):
+class OperatorRole(StrEnum):
     """An operator's role, which limits their commands. Each role includes the ones listed before it."""
 
     ANSWER = "answer"
@@ -181,7 +181,7 @@ class Duty(StrEnum):
     """May also change the policy, the fleet, the catalogue, the keys and the list of operators."""
 
 
-class Ending(StrEnum):
+class ManualResolution(StrEnum):
     """The reason with which an operator closed an incident manually."""
 
     MENDED = "mended"
@@ -208,7 +208,7 @@ class SourceKind(StrEnum):
     METRICS = "metrics"
 
 
-class Alteration(StrEnum):
+class ServiceChangeKind(StrEnum):
     """The kind of change to a service's process instances."""
 
     STARTED = "started"
@@ -223,7 +223,7 @@ class Alteration(StrEnum):
     CONFIGURED = "configured"
 
 
-class Doer(StrEnum):
+class ChangeInitiator(StrEnum):
     """The initiator of a change to a service's process instances."""
 
     SWARM = "swarm"
@@ -233,7 +233,7 @@ class Doer(StrEnum):
     UNKNOWN = "unknown"
 
 
-class Post(StrEnum):
+class EnrolledRole(StrEnum):
     """The role of a key holder that is not an agent, an operator or one of the engine's processes."""
 
     HANDS = "hands"

@@ -5,117 +5,117 @@ from typing import Annotated
 import msgspec
 
 from engine.core.types.findings import (
-    Acted,
-    ActedAlone,
-    Altered,
-    Assessed,
-    Certified,
-    Cited,
-    Cleared,
-    Convicted,
-    Corroborated,
-    Diagnosed,
-    Eased,
-    Elapsed,
-    Expired,
-    Explained,
-    Lapsed,
-    Opened,
-    Outdated,
-    Probed,
-    Proposed,
-    Recovered,
-    Sighted,
-    Summed,
-    Told,
-    Undone,
-    Warned,
-    Worse,
+    ActedWhilePartitioned,
+    CertificateSigned,
+    CommandExpired,
+    EquivocationProven,
+    FactsRecorded,
+    ForecastWarning,
+    IncidentCorroborated,
+    IncidentDiagnosed,
+    IncidentOpened,
+    IncidentRecovered,
+    IncidentWorsened,
+    InvitationExpired,
+    PlanAssessed,
+    PlanOutdated,
+    PlanProposed,
+    RecoveryPrecededAction,
+    ServiceChangeObserved,
+    ServiceDiscovered,
+    SloProbeReported,
+    StateDigestReported,
+    StepExecuted,
+    StepFailureExplained,
+    StepTimedOut,
+    SymptomSourcesCited,
+    SymptomSourcesCleared,
+    UndoStepExecuted,
 )
 from engine.core.types.names import AgentId, AuthorId, Digest, IncidentKey
 from engine.core.types.node_joins import JoinTokenCreated, NodeJoined
 from engine.core.types.observations import EntryTimes, ProbeSummary
 from engine.core.types.operator_commands import (
-    Accepted,
-    Acknowledged,
-    Appointed,
-    Approved,
-    Arranged,
-    Configured,
-    Dismissed,
-    Edited,
-    Ended,
-    Enrolled,
-    Frozen,
-    Invited,
-    Moved,
-    Noted,
-    Paused,
-    Refused,
-    Remarked,
-    Replaced,
-    Resumed,
-    TakenOver,
-    Thawed,
+    AgentKeyReplaced,
+    AutomationFrozen,
+    AutomationUnfrozen,
+    CatalogueUpgraded,
+    ExternalNoteAdded,
+    FleetEdited,
+    FleetReplaced,
+    IncidentAcknowledged,
+    IncidentClosedManually,
+    IncidentTakenOver,
+    InvitationAccepted,
+    KeyRevoked,
+    MaintenanceEnded,
+    MaintenanceStarted,
+    MemberEnrolled,
+    MemberMoved,
+    NoteAdded,
+    OperatorInvited,
+    PlanApproved,
+    PlanRejected,
+    PolicyChanged,
+    RoleGranted,
     UndoRequested,
-    Upgraded,
 )
-from engine.core.types.repairs import Plan
+from engine.core.types.repairs import RemediationPlan
 
 Operation = (
-    Opened
-    | Corroborated
-    | Diagnosed
-    | Warned
-    | Proposed
-    | Assessed
-    | Approved
-    | Refused
-    | Frozen
-    | Thawed
-    | TakenOver
-    | Noted
+    IncidentOpened
+    | IncidentCorroborated
+    | IncidentDiagnosed
+    | ForecastWarning
+    | PlanProposed
+    | PlanAssessed
+    | PlanApproved
+    | PlanRejected
+    | AutomationFrozen
+    | AutomationUnfrozen
+    | IncidentTakenOver
+    | NoteAdded
     | UndoRequested
-    | Certified
-    | Probed
-    | Acted
-    | Undone
-    | Worse
-    | Recovered
-    | Elapsed
-    | Convicted
-    | Replaced
-    | Configured
-    | Sighted
-    | Lapsed
-    | Summed
-    | Explained
-    | Acknowledged
-    | Remarked
-    | Ended
-    | Paused
-    | Resumed
-    | Arranged
-    | Appointed
-    | Dismissed
-    | Upgraded
-    | Cited
-    | Cleared
-    | Eased
-    | Outdated
-    | Altered
-    | ActedAlone
-    | Expired
-    | Told
+    | CertificateSigned
+    | SloProbeReported
+    | StepExecuted
+    | UndoStepExecuted
+    | IncidentWorsened
+    | IncidentRecovered
+    | StepTimedOut
+    | EquivocationProven
+    | AgentKeyReplaced
+    | PolicyChanged
+    | ServiceDiscovered
+    | CommandExpired
+    | StateDigestReported
+    | StepFailureExplained
+    | IncidentAcknowledged
+    | ExternalNoteAdded
+    | IncidentClosedManually
+    | MaintenanceStarted
+    | MaintenanceEnded
+    | FleetReplaced
+    | RoleGranted
+    | KeyRevoked
+    | CatalogueUpgraded
+    | SymptomSourcesCited
+    | SymptomSourcesCleared
+    | RecoveryPrecededAction
+    | PlanOutdated
+    | ServiceChangeObserved
+    | ActedWhilePartitioned
+    | InvitationExpired
+    | FactsRecorded
     | EntryTimes
     | ProbeSummary
-    | Edited
-    | Enrolled
-    | Moved
-    | Invited
+    | FleetEdited
+    | MemberEnrolled
+    | MemberMoved
+    | OperatorInvited
     | JoinTokenCreated
     | NodeJoined
-    | Accepted
+    | InvitationAccepted
 )
 
 
@@ -152,7 +152,7 @@ class CertificateBody(msgspec.Struct, frozen=True, array_like=True, forbid_unkno
     undo: Digest
     policy: Digest
     approval: Digest
-    """Digest of the ``Approved`` operation, or 32 zero bytes if the policy requires no approval."""
+    """Digest of the ``PlanApproved`` operation, or 32 zero bytes if the policy requires no approval."""
     not_after_ms: int
 
 
@@ -160,11 +160,13 @@ class Certificate(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A decided plan, with the quorum of signatures that proves the decision."""
 
     body: CertificateBody
-    plan: Plan
+    plan: RemediationPlan
     signatures: dict[AgentId, bytes]
 
 
-class Entry(msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True):
+class LedgerEntry(
+    msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True
+):
     """One entry of the ledger: a batch of submissions and the proof that consensus ordered it."""
 
     sequence_number: int

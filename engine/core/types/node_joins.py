@@ -1,6 +1,6 @@
 """Operations with which nodes join by using a reusable token.
 
-``Dismissed`` revokes such a token, and ``Expired`` reports its expiry.
+``KeyRevoked`` revokes such a token, and ``InvitationExpired`` reports its expiry.
 """
 
 from engine.core.types.kinds import Policy

@@ -1,6 +1,6 @@
 """The operations that operators submit: commands on plans, on incidents and on the swarm itself."""
 
-from engine.core.types.kinds import Duty, Ending, Post
+from engine.core.types.kinds import EnrolledRole, ManualResolution, OperatorRole
 from engine.core.types.names import (
     AgentId,
     AuthorId,
@@ -13,7 +13,7 @@ from engine.core.types.names import (
 )
 
 
-class Approved(Value, frozen=True, tag="approved"):
+class PlanApproved(Value, frozen=True, tag="approved"):
     """An operator's approval of exactly the plan that was displayed."""
 
     command: CommandId
@@ -23,7 +23,7 @@ class Approved(Value, frozen=True, tag="approved"):
     not_after_ms: int
 
 
-class Refused(Value, frozen=True, tag="refused"):
+class PlanRejected(Value, frozen=True, tag="refused"):
     """An operator's rejection of exactly the plan that was displayed."""
 
     command: CommandId
@@ -32,19 +32,19 @@ class Refused(Value, frozen=True, tag="refused"):
     plan: Digest
 
 
-class Frozen(Value, frozen=True, tag="frozen"):
+class AutomationFrozen(Value, frozen=True, tag="frozen"):
     """An operator's command to freeze all automation."""
 
     command: CommandId
 
 
-class Thawed(Value, frozen=True, tag="thawed"):
+class AutomationUnfrozen(Value, frozen=True, tag="thawed"):
     """An operator's command to unfreeze automation."""
 
     command: CommandId
 
 
-class TakenOver(Value, frozen=True, tag="taken-over"):
+class IncidentTakenOver(Value, frozen=True, tag="taken-over"):
     """An operator's command to take manual control of an incident. The swarm then only monitors it."""
 
     command: CommandId
@@ -52,7 +52,7 @@ class TakenOver(Value, frozen=True, tag="taken-over"):
     version: int
 
 
-class Noted(Value, frozen=True, tag="noted"):
+class NoteAdded(Value, frozen=True, tag="noted"):
     """An operator's note on an incident. It never influences a decision."""
 
     command: CommandId
@@ -69,7 +69,7 @@ class UndoRequested(Value, frozen=True, tag="undo-requested"):
     plan: Digest
 
 
-class Replaced(Value, frozen=True, tag="replaced"):
+class AgentKeyReplaced(Value, frozen=True, tag="replaced"):
     """An operator's command to replace an agent's key. It takes effect in the next epoch."""
 
     command: CommandId
@@ -79,7 +79,7 @@ class Replaced(Value, frozen=True, tag="replaced"):
     """The new key's signature over the identity of the agent that it replaces, which proves possession."""
 
 
-class Configured(Value, frozen=True, tag="configured"):
+class PolicyChanged(Value, frozen=True, tag="configured"):
     """An operator's command to replace the policy. It takes effect in the next epoch."""
 
     command: CommandId
@@ -90,7 +90,7 @@ class Configured(Value, frozen=True, tag="configured"):
 # --- since log format 2 ---------------------------------------------------------------------------
 
 
-class Acknowledged(Grown, frozen=True, tag="acknowledged"):
+class IncidentAcknowledged(Grown, frozen=True, tag="acknowledged"):
     """A person's acknowledgement that they are handling an incident. It expires at ``until_ms``."""
 
     command: CommandId
@@ -103,7 +103,7 @@ class Acknowledged(Grown, frozen=True, tag="acknowledged"):
     """The external tool (channel) through which the person acknowledged."""
 
 
-class Remarked(Grown, frozen=True, tag="remarked"):
+class ExternalNoteAdded(Grown, frozen=True, tag="remarked"):
     """A person's note on an incident, sent through an external tool. It never influences a decision."""
 
     command: CommandId
@@ -113,17 +113,17 @@ class Remarked(Grown, frozen=True, tag="remarked"):
     way: str
 
 
-class Ended(Grown, frozen=True, tag="ended"):
+class IncidentClosedManually(Grown, frozen=True, tag="ended"):
     """An operator's command to close an incident manually."""
 
     command: CommandId
     incident: IncidentKey
     version: int
-    how: Ending
+    how: ManualResolution
     text: str = ""
 
 
-class Paused(Grown, frozen=True, tag="paused"):
+class MaintenanceStarted(Grown, frozen=True, tag="paused"):
     """An operator's command to start a maintenance window, in which services are monitored but not fixed."""
 
     command: CommandId
@@ -133,14 +133,14 @@ class Paused(Grown, frozen=True, tag="paused"):
     why: str = ""
 
 
-class Resumed(Grown, frozen=True, tag="resumed"):
+class MaintenanceEnded(Grown, frozen=True, tag="resumed"):
     """An operator's command to end a maintenance window early."""
 
     command: CommandId
     services: tuple[ServiceName, ...]
 
 
-class Arranged(Grown, frozen=True, tag="arranged"):
+class FleetReplaced(Grown, frozen=True, tag="arranged"):
     """An operator's command to replace the fleet manifest. It takes effect in the next epoch."""
 
     command: CommandId
@@ -148,7 +148,7 @@ class Arranged(Grown, frozen=True, tag="arranged"):
     """The encoded ``engine.consensus.cluster.fleet_manifest.Manifest``."""
 
 
-class Appointed(Grown, frozen=True, tag="appointed"):
+class RoleGranted(Grown, frozen=True, tag="appointed"):
     """An operator's command to register or change a key and its role. It takes effect in the next epoch."""
 
     command: CommandId
@@ -156,18 +156,18 @@ class Appointed(Grown, frozen=True, tag="appointed"):
     public_key: bytes
     claim: bytes
     """The key's own signature over the name, which proves possession."""
-    duty: Duty | None = None
+    duty: OperatorRole | None = None
     """The operator's role, or None for a notifier, which submits responses on behalf of people."""
 
 
-class Dismissed(Grown, frozen=True, tag="dismissed"):
+class KeyRevoked(Grown, frozen=True, tag="dismissed"):
     """An operator's command to revoke a key. It takes effect in the next epoch."""
 
     command: CommandId
     name: AuthorId
 
 
-class Upgraded(Grown, frozen=True, tag="upgraded"):
+class CatalogueUpgraded(Grown, frozen=True, tag="upgraded"):
     """An operator's command to upgrade the action catalogue and the log format, from the next epoch on."""
 
     command: CommandId
@@ -178,7 +178,7 @@ class Upgraded(Grown, frozen=True, tag="upgraded"):
 # --- since log format 3 ---------------------------------------------------------------------------
 
 
-class Edited(Grown, frozen=True, tag="edited"):
+class FleetEdited(Grown, frozen=True, tag="edited"):
     """An operator's edits to parts of the fleet manifest, each with the old value that it replaces.
 
     Concurrent edits therefore all succeed, unless they change the same value.
@@ -190,13 +190,13 @@ class Edited(Grown, frozen=True, tag="edited"):
     """Encoded ``engine.consensus.cluster.fleet_edits.Edits``."""
 
 
-class Enrolled(Grown, frozen=True, tag="enrolled"):
+class MemberEnrolled(Grown, frozen=True, tag="enrolled"):
     """An operator's command to register an executor's or external monitor's key, from the next epoch on."""
 
     SINCE = 3
     command: CommandId
     name: AuthorId
-    post: Post
+    post: EnrolledRole
     public_key: bytes
     claim: bytes
     """The key's own signature over the name, which proves possession."""
@@ -204,7 +204,7 @@ class Enrolled(Grown, frozen=True, tag="enrolled"):
     """The member's node or site. An executor acts on the fleet's services on that node."""
 
 
-class Moved(Grown, frozen=True, tag="moved"):
+class MemberMoved(Grown, frozen=True, tag="moved"):
     """An operator's command that moves an agent, executor or monitor to a node, from the next epoch on."""
 
     SINCE = 3
@@ -213,7 +213,7 @@ class Moved(Grown, frozen=True, tag="moved"):
     place: str
 
 
-class Invited(Grown, frozen=True, tag="invited"):
+class OperatorInvited(Grown, frozen=True, tag="invited"):
     """An operator's command to register a one-time key, which the invitee can only swap for their own."""
 
     SINCE = 3
@@ -221,13 +221,13 @@ class Invited(Grown, frozen=True, tag="invited"):
     name: AuthorId
     public_key: bytes
     claim: bytes
-    duty: Duty
+    duty: OperatorRole
     """The role that the invited person gets after accepting."""
     until_ms: int
     """Expiry time in Unix milliseconds. The key expires once f+1 agents report that time as passed."""
 
 
-class Accepted(Grown, frozen=True, tag="accepted"):
+class InvitationAccepted(Grown, frozen=True, tag="accepted"):
     """An invitee's command that replaces their one-time key with a key that only they hold."""
 
     SINCE = 3

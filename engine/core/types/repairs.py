@@ -1,7 +1,7 @@
 """The typed remediation actions, and the plans that consist of them."""
 
-from engine.core.types.evidence import Generation, Hypothesis
-from engine.core.types.kinds import Knob, Risk
+from engine.core.types.evidence import Hypothesis, InstanceId
+from engine.core.types.kinds import RiskLevel, RuntimeParameterKind
 from engine.core.types.names import Grown, ServiceName, Value
 
 
@@ -9,36 +9,36 @@ class RestartService(Value, frozen=True, tag="restart-service"):
     """Action that stops the given process instance, if it still runs, and starts the same release again."""
 
     service: ServiceName
-    generation: Generation
+    generation: InstanceId
 
 
 class RollBack(Value, frozen=True, tag="roll-back"):
     """Action that replaces the given process instance with an earlier release that ran before it."""
 
     service: ServiceName
-    generation: Generation
+    generation: InstanceId
     to_release: str
 
 
-class Deploy(Value, frozen=True, tag="deploy"):
+class RedeployRelease(Value, frozen=True, tag="deploy"):
     """Action that redeploys the release that a ``RollBack`` replaced. It is the undo of a rollback."""
 
     service: ServiceName
     to_release: str
 
 
-Action = RestartService | RollBack | Deploy
+Action = RestartService | RollBack | RedeployRelease
 """The actions that the executors of every release support."""
 
 
-class Adjust(Grown, frozen=True, tag="adjust"):
+class SetParameter(Grown, frozen=True, tag="adjust"):
     """Action that changes a service's runtime parameter from ``old`` to ``new``. Its undo reverts it.
 
     It is executed only if the current value is ``old``, and counts as done once the value is ``new``.
     """
 
     service: ServiceName
-    knob: Knob
+    knob: RuntimeParameterKind
     old: str
     new: str
     about: str = ""
@@ -61,14 +61,14 @@ class FlushCache(Grown, frozen=True, tag="flush-cache"):
     """Action that empties the cache of the given process instance."""
 
     service: ServiceName
-    generation: Generation
+    generation: InstanceId
 
 
-Repair = Action | Adjust | EndSession | FlushCache
+Repair = Action | SetParameter | EndSession | FlushCache
 """Any action that a plan can contain. The active catalogue defines which ones may be proposed."""
 
 
-class Reach(Grown, frozen=True):
+class TruncatedBlastRadius(Grown, frozen=True):
     """A plan's blast radius, if it has too many services to list them all."""
 
     first: tuple[ServiceName, ...]
@@ -76,18 +76,18 @@ class Reach(Grown, frozen=True):
     more: int
 
 
-class Plan(Value, frozen=True):
+class RemediationPlan(Value, frozen=True):
     """A remediation plan: typed actions with the hypothesis, blast radius, risk and undo."""
 
     actions: tuple[Repair, ...]
-    """The actions, executed in order. ``Acted.step`` is a zero-based index into them."""
+    """The actions, executed in order. ``StepExecuted.step`` is a zero-based index into them."""
     undo: tuple[Repair, ...]
     """The actions that revert the plan. Empty if the catalogue defines no undo for its actions."""
     hypothesis: Hypothesis
     """The diagnosed fault that the plan is meant to fix."""
-    blast_radius: tuple[ServiceName, ...] | Reach
+    blast_radius: tuple[ServiceName, ...] | TruncatedBlastRadius
     """The services that the actions may affect."""
-    risk: Risk
+    risk: RiskLevel
     not_after_ms: int
     """Expiry time in Unix milliseconds, after which the plan must not be executed."""
 
@@ -95,10 +95,12 @@ class Plan(Value, frozen=True):
     def reached(self) -> tuple[ServiceName, ...]:
         """The services in the blast radius that are listed by name."""
         return (
-            self.blast_radius.first if isinstance(self.blast_radius, Reach) else self.blast_radius
+            self.blast_radius.first
+            if isinstance(self.blast_radius, TruncatedBlastRadius)
+            else self.blast_radius
         )
 
     @property
     def reached_unnamed(self) -> int:
         """Number of further services in the blast radius that are not listed by name."""
-        return self.blast_radius.more if isinstance(self.blast_radius, Reach) else 0
+        return self.blast_radius.more if isinstance(self.blast_radius, TruncatedBlastRadius) else 0

@@ -40,7 +40,7 @@ class Vitals(msgspec.Struct, frozen=True, array_like=True):
     """Whether the agent receives telemetry from the fleet and follows the log."""
 
 
-class Knows(msgspec.Struct, frozen=True, array_like=True):
+class AgentFormatSupport(msgspec.Struct, frozen=True, array_like=True):
     """An agent's periodic, unverified report of the log formats that its release supports."""
 
     agent: AgentId
@@ -48,7 +48,7 @@ class Knows(msgspec.Struct, frozen=True, array_like=True):
     """The newest log format that the agent supports."""
 
 
-class Tried(msgspec.Struct, frozen=True, array_like=True):
+class AgentProbeReport(msgspec.Struct, frozen=True, array_like=True):
     """An agent's unverified report of its latest synthetic probe of a user-facing URL."""
 
     agent: AgentId

@@ -23,7 +23,7 @@ class Part(msgspec.Struct, frozen=True):
     statements: tuple[Statement, ...]
 
 
-class Answer(msgspec.Struct, frozen=True):
+class CitedAnswer(msgspec.Struct, frozen=True):
     """The answer to one question."""
 
     lead: tuple[Statement, ...]
@@ -35,19 +35,21 @@ class Answer(msgspec.Struct, frozen=True):
     """Warnings about the answer's reliability, shown above it."""
 
 
-def in_words(answer: Answer, width: int) -> str:
+def format_answer(answer: CitedAnswer, width: int) -> str:
     """Format ``answer`` for a terminal, wrapped at ``width`` columns."""
     # The direct answer gets its own paragraph; the LLM's sentences share the next one.
     alone = 1 if answer.parts or answer.written_by else 0
     leads = (answer.lead[:alone], answer.lead[alone:])
     blocks = [
-        textwrap.fill(" ".join(_all_said(it)), width, break_on_hyphens=False) for it in leads if it
+        textwrap.fill(" ".join(_format_statements(it)), width, break_on_hyphens=False)
+        for it in leads
+        if it
     ]
     blocks[:0] = [textwrap.fill(f"▲ {plain(mark)}", width) for mark in answer.marks]
     for part in answer.parts:
         items = (
             textwrap.fill(f"- {said}", width, subsequent_indent="  ", break_on_hyphens=False)
-            for said in _all_said(part.statements)
+            for said in _format_statements(part.statements)
         )
         blocks.append("\n".join([plain(part.heading).upper(), *items]))
     if answer.written_by:
@@ -55,14 +57,14 @@ def in_words(answer: Answer, width: int) -> str:
     return "\n\n".join(blocks) + "\n"
 
 
-def _all_said(statements: Iterable[Statement]) -> Iterator[str]:
+def _format_statements(statements: Iterable[Statement]) -> Iterator[str]:
     """Format each statement, omitting evidence ids that repeat those of the previous one."""
     before: tuple[str, ...] = ()
     for it in statements:
-        yield _said(it) if it.evidence != before else plain(it.text)
+        yield _format_statement(it) if it.evidence != before else plain(it.text)
         before = it.evidence
 
 
-def _said(statement: Statement) -> str:
+def _format_statement(statement: Statement) -> str:
     named = f" [{', '.join(statement.evidence)}]" if statement.evidence else ""
     return plain(statement.text) + named

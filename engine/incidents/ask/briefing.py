@@ -9,37 +9,37 @@ import re
 from collections.abc import Collection, Iterator
 
 from engine.core.types import (
-    Adjust,
-    Deploy,
     EndSession,
     FaultKind,
     FlushCache,
+    RedeployRelease,
     Repair,
     RestartService,
     RollBack,
+    SetParameter,
 )
-from engine.incidents.ask.builtin_answer import Known, number_of
-from engine.incidents.ask.evidence_ids import incident_id, seen_id
-from engine.incidents.ask.masking import masked, release_name
-from engine.incidents.ask.quoting import of_runbooks
-from engine.incidents.postmortem.model import Postmortem, Suspect
-from engine.incidents.postmortem.wording import broke_in_words, span_in_words
-from engine.llm.request import Cause, Order, Piece, Task
+from engine.incidents.ask.builtin_answer import AnswerFacts, number_of
+from engine.incidents.ask.evidence_ids import incident_id, service_state_id
+from engine.incidents.ask.masking import mask_release_name, mask_template
+from engine.incidents.ask.quoting import quote_runbooks
+from engine.incidents.postmortem.model import Postmortem, PostmortemSuspect
+from engine.incidents.postmortem.wording import describe_failure, format_elapsed
+from engine.llm.request import LlmRequest, LlmTask, PromptEvidence, ServiceFault
 from engine.stream.past_incidents import NOTHING_DONE, PastIncident
 
-MOST_SUSPECTS = 3
-MOST_REASONS = 6
-MOST_BEFORE = 5
-MOST_OF_A_TIME = 10
-MOST_ODD = 8
-TOLD_BY_OTHERS = frozenset({Task.EXPLAIN, Task.ANSWER, Task.POSTMORTEM})
+MAX_SUSPECTS = 3
+MAX_REASONS = 6
+MAX_EARLIER_INCIDENTS = 5
+MAX_INCIDENTS_IN_RANGE = 10
+MAX_OUTLIERS = 8
+TASKS_WITH_EXTERNAL_CONTEXT = frozenset({LlmTask.EXPLAIN, LlmTask.ANSWER, LlmTask.POSTMORTEM})
 """LLM tasks that also receive runbooks and the results of external MCP tools."""
 _OUTCOMES = ("done, and it helped", "done, and it did not help", "done, made it worse, and undone")
 """Built-in outcome texts that are safe to send to the LLM.
 
 Others may contain orchestrator output.
 """
-_DEEDS = {
+_ACTION_TEXTS = {
     "restarted": "it was restarted",
     "rolled": "it was rolled back",
     "deployed": "a release was deployed",
@@ -50,15 +50,15 @@ _DEEDS = {
 """Fixed descriptions of past fixes, keyed by the verb in the stored description."""
 
 
-def order_of(
-    known: Known,
-    task: Task,
+def build_llm_request(
+    known: AnswerFacts,
+    task: LlmTask,
     services: tuple[str, ...],
     *,
     given: str = "",
     ours: str = "",
     strong: bool = False,
-) -> Order:
+) -> LlmRequest:
     """Build the LLM worker's request for answering ``known.question``.
 
     ``ours`` is the built-in first line, which is shown above the LLM's text. External text, such as
@@ -66,47 +66,54 @@ def order_of(
     """
     told = known.told
     suspect = told.cause.suspect if told is not None else None
-    return Order(
+    return LlmRequest(
         task=task,
-        pieces=tuple(_pieces(known, services)),
+        pieces=tuple(_evidence_items(known, services)),
         services=services,
-        cause=Cause(suspect.service, FaultKind(suspect.kind)) if suspect is not None else None,
+        cause=ServiceFault(suspect.service, FaultKind(suspect.kind))
+        if suspect is not None
+        else None,
         incident=f"{told.cluster[:12]} {told.incident}" if told is not None else "",
         question=known.question.text,
         given=given,
         ours=ours,
-        quotes=tuple(of_runbooks(known.runbooks)) if task in TOLD_BY_OTHERS else (),
+        quotes=tuple(quote_runbooks(known.runbooks)) if task in TASKS_WITH_EXTERNAL_CONTEXT else (),
         strong=strong,
     )
 
 
-def _pieces(known: Known, services: Collection[str]) -> Iterator[Piece]:
+def _evidence_items(known: AnswerFacts, services: Collection[str]) -> Iterator[PromptEvidence]:
     told = known.told
     if told is not None:
-        yield from _story(told, known.now_ms, services)
-    ago = span_in_words(known.now_ms - known.seen_ms)
-    for it in (*known.odd[:MOST_ODD], *known.asked):
-        yield Piece(seen_id(it.service, it.at_ms), f"seen {ago} ago: {it.text}")
-    then = known.incidents[1:MOST_OF_A_TIME] if known.question.since_ms else ()
-    for row in dict.fromkeys((*then, *known.before[:MOST_BEFORE])):
-        ago = span_in_words(known.now_ms - row.opened_ms)
+        yield from _incident_evidence(told, known.now_ms, services)
+    ago = format_elapsed(known.now_ms - known.seen_ms)
+    for it in (*known.odd[:MAX_OUTLIERS], *known.asked):
+        yield PromptEvidence(service_state_id(it.service, it.at_ms), f"seen {ago} ago: {it.text}")
+    then = known.incidents[1:MAX_INCIDENTS_IN_RANGE] if known.question.since_ms else ()
+    for row in dict.fromkeys((*then, *known.before[:MAX_EARLIER_INCIDENTS])):
+        ago = format_elapsed(known.now_ms - row.opened_ms)
         broke = "no cause was found"
         if row.service:
-            broke = broke_in_words(row.service, FaultKind(row.kind), row.told)
-        yield Piece(
-            row.number, f"{ago} before now: {broke}; {_mended(row)}, and it ended as {row.status}"
+            broke = describe_failure(row.service, FaultKind(row.kind), row.told)
+        yield PromptEvidence(
+            row.number,
+            f"{ago} before now: {broke}; {_describe_fix(row)}, and it ended as {row.status}",
         )
 
 
-def _mended(row: PastIncident) -> str:
+def _describe_fix(row: PastIncident) -> str:
     """Describe a past incident's fix with fixed phrases, because release names are untrusted."""
     deeds = [
-        words for verb, words in _DEEDS.items() if re.search(rf"(?:^|, | and ){verb} ", row.repair)
+        words
+        for verb, words in _ACTION_TEXTS.items()
+        if re.search(rf"(?:^|, | and ){verb} ", row.repair)
     ]
     return " and ".join(deeds) or NOTHING_DONE
 
 
-def _story(told: Postmortem, now_ms: int, services: Collection[str]) -> Iterator[Piece]:
+def _incident_evidence(
+    told: Postmortem, now_ms: int, services: Collection[str]
+) -> Iterator[PromptEvidence]:
     number = number_of(told.incident)
     entries = {row.kind: row.sequence_number for row in told.record}
 
@@ -114,31 +121,33 @@ def _story(told: Postmortem, now_ms: int, services: Collection[str]) -> Iterator
         return incident_id(number, entries.get(kind, 0))
 
     if told.ended_ms:
-        ago = span_in_words(now_ms - told.ended_ms)
+        ago = format_elapsed(now_ms - told.ended_ms)
         over = f"the incident is over since {ago}; it ended as: {told.status}"
     else:
-        over = f"the incident is open for {span_in_words(now_ms - told.began_ms)}; its status: {told.status}"
-    yield Piece(number, f"{over}. {_felt(told)}")
+        over = f"the incident is open for {format_elapsed(now_ms - told.began_ms)}; its status: {told.status}"
+    yield PromptEvidence(number, f"{over}. {_describe_impact(told)}")
     if told.cause.suspect is None:
-        yield Piece(number, "the agents have found no cause")
+        yield PromptEvidence(number, "the agents have found no cause")
     else:
-        yield Piece(
+        yield PromptEvidence(
             at("diagnosed"),
-            f"{_agreed(told)}: {_suspect(told.cause.suspect, services)}",
+            f"{_describe_certainty(told)}: {_describe_suspect(told.cause.suspect, services)}",
         )
     for sign in told.impact.signs:
-        yield Piece(at("opened"), f"the agents saw: {sign}")
+        yield PromptEvidence(at("opened"), f"the agents saw: {sign}")
     for proof in told.certificates:
-        deeds = ", then ".join(_deed(it) for it in proof.certificate.plan.actions)
+        deeds = ", then ".join(_describe_action(it) for it in proof.certificate.plan.actions)
         tried = next((it for it in told.tries if it.certificate == proof.digest), None)
         outcome = tried.outcome if tried is not None and tried.outcome in _OUTCOMES else ""
         agreed = f"{len(tried.accepted_by)} agents were for it" if tried is not None else ""
         came = f"; {outcome}" if outcome else ""
-        yield Piece(
+        yield PromptEvidence(
             incident_id(number, proof.entry), f"the agents decided to {deeds}; {agreed}{came}"
         )
-    for other in told.cause.less_likely[:MOST_SUSPECTS]:
-        yield Piece(at("diagnosed"), f"less likely cause: {_suspect(other, services)}")
+    for other in told.cause.less_likely[:MAX_SUSPECTS]:
+        yield PromptEvidence(
+            at("diagnosed"), f"less likely cause: {_describe_suspect(other, services)}"
+        )
     times = told.times
     for what, ms in (
         ("until it was noticed", times.notice_ms),
@@ -147,47 +156,47 @@ def _story(told: Postmortem, now_ms: int, services: Collection[str]) -> Iterator
         ("from the first sign to the end", times.total_ms),
     ):
         if ms is not None:
-            yield Piece(number, f"it took {span_in_words(ms)} {what}")
+            yield PromptEvidence(number, f"it took {format_elapsed(ms)} {what}")
 
 
-def _agreed(told: Postmortem) -> str:
+def _describe_certainty(told: Postmortem) -> str:
     if told.cause.is_sure:
         return "the agents agree on the cause"
     return "the cause is not known; the agents suspect most"
 
 
-def _felt(told: Postmortem) -> str:
+def _describe_impact(told: Postmortem) -> str:
     felt = told.impact
     if not felt.subject:
         return "there is no data on user impact"
     if not felt.bad:
         return f"no user impact was measured: {felt.evidence}"
-    return f"{felt.subject} failed for users for {span_in_words(felt.bad_ms)}"
+    return f"{felt.subject} failed for users for {format_elapsed(felt.bad_ms)}"
 
 
-def _suspect(it: Suspect, services: Collection[str]) -> str:
-    reasons = [_reason(reason.text, services) for reason in it.reasons if reason.weight >= 0]
-    because = f", because {'; '.join(reasons[:MOST_REASONS])}" if reasons else ""
-    broke = broke_in_words(it.service, FaultKind(it.kind), it.told)
+def _describe_suspect(it: PostmortemSuspect, services: Collection[str]) -> str:
+    reasons = [_mask_reason(reason.text, services) for reason in it.reasons if reason.weight >= 0]
+    because = f", because {'; '.join(reasons[:MAX_REASONS])}" if reasons else ""
+    broke = describe_failure(it.service, FaultKind(it.kind), it.told)
     return f"{broke}, {100 * it.probability:.0f} % sure{because}"
 
 
-def _reason(text: str, services: Collection[str]) -> str:
+def _mask_reason(text: str, services: Collection[str]) -> str:
     """Mask the quoted log template at the end of a reason."""
     words, quote, template = text.partition("“")
-    return f"{words}“{masked(template, services)}”" if quote else words
+    return f"{words}“{mask_template(template, services)}”" if quote else words
 
 
-def _deed(action: Repair) -> str:
+def _describe_action(action: Repair) -> str:
     match action:
         case RestartService(service):
             return f"restart {service}"
         case RollBack(service, generation, to_release):
-            return f"roll {service} back from release {release_name(generation.release)} to {release_name(to_release)}"
-        case Deploy(service, to_release):
-            return f"deploy release {release_name(to_release)} of {service}"
-        case Adjust(service, _, old, new):
-            return f"change a setting of {service} from {release_name(old)} to {release_name(new)}"
+            return f"roll {service} back from release {mask_release_name(generation.release)} to {mask_release_name(to_release)}"
+        case RedeployRelease(service, to_release):
+            return f"deploy release {mask_release_name(to_release)} of {service}"
+        case SetParameter(service, _, old, new):
+            return f"change a setting of {service} from {mask_release_name(old)} to {mask_release_name(new)}"
         case EndSession(service):
             return f"end a session of {service} that others waited for"
         case FlushCache(service):

@@ -9,13 +9,13 @@ import unicodedata
 from difflib import get_close_matches
 from enum import StrEnum
 
-ALIKE = 0.84
+MIN_SIMILARITY = 0.84
 """Minimum similarity for spelling correction. It allows one extra, missing or misplaced letter."""
-SHORT = 5
+SHORT_WORD_LETTERS = 5
 """Length below which a word is too short for fuzzy matching and only swapped letters are corrected."""
 
 
-class Idea(StrEnum):
+class Concept(StrEnum):
     """A meaning that a word in a question can have."""
 
     ACK = "answered"
@@ -71,84 +71,84 @@ class Idea(StrEnum):
 
 
 _WORDS = {
-    Idea.ACK: "ack acked dran dealing handling taking-care kuemmert looking-after on-it working-on acknowledge* answered respond* reacted quittier* geantwortet reagiert",
-    Idea.AGENT: "agent agents agenten",
-    Idea.ALTER: (
+    Concept.ACK: "ack acked dran dealing handling taking-care kuemmert looking-after on-it working-on acknowledge* answered respond* reacted quittier* geantwortet reagiert",
+    Concept.AGENT: "agent agents agenten",
+    Concept.ALTER: (
         "alter altered change changed changes changing deploy* release released releases rollout rolled-out update* "
         "upgrade* modif* merge* config* ship shipped pushed went-live gone-live live setting settings commit commits "
         "version versions änder* geänder* veränder* einstellung* ausgerollt neue-version"
     ),
-    Idea.APPROVE: "approve* approval signed-off permitted allowed genehmig* freigegeben freigabe erlaubt",
-    Idea.AVOID: "stop avoid* prevent* verhinder* vermeid* from-happening",
-    Idea.BEFORE: "before earlier previously zuvor vorher again früher repeat* recur*",
-    Idea.CALL: (
+    Concept.APPROVE: "approve* approval signed-off permitted allowed genehmig* freigegeben freigabe erlaubt",
+    Concept.AVOID: "stop avoid* prevent* verhinder* vermeid* from-happening",
+    Concept.BEFORE: "before earlier previously zuvor vorher again früher repeat* recur*",
+    Concept.CALL: (
         "called call paged page pages pager woken woke wake notif* inform informed told alerted rang phoned on-call "
         "oncall contacted escalated angerufen gerufen geweckt benachrichtig* informiert alarmiert verständigt bescheid "
         "bereitschaft rufbereitschaft"
     ),
-    Idea.COUNT: "how-many how-much count number wie-viele wie-viel wieviel wieviele anzahl",
-    Idea.DO: (
+    Concept.COUNT: "how-many how-much count number wie-viele wie-viel wieviel wieviele anzahl",
+    Concept.DO: (
         "the-fix the-remedy safe go-home sleep schlafen bed bett should-i should-we shall-i shall-we ought-i ought-we must-i must-we can-i can-we need-to to-do what-next what-now how-do do-now next-step "
         "next-steps action recommend* advice muss-ich müssen-wir soll-ich sollen-wir kann-ich können-wir zu-tun todo "
         "was-tun nächste-schritte nächster-schritt tun have-to how-can how-to"
     ),
-    Idea.DONE: "done do-about did-you tried try attempt* swarm-do swarm-did you-do getan gemacht unternommen versucht reaction taken by-itself by-themselves its-own their-own von-selbst von-allein",
-    Idea.END: "over ended end back recovered recover stopped finished vorbei beendet zurück ende erledigt geendet",
-    Idea.EVER: "ever first-time jemals schon-mal schon-einmal zum-ersten already-happened",
-    Idea.EVERY: "list all every each liste auflisten alle jeder jede zeige",
-    Idea.FREEZE: "frozen freeze froze freezing thaw thawed unfrozen automation automatik eingefroren aufgetaut",
-    Idea.FUTURE: "next nächste* upcoming scheduled will tomorrow next-week next-month future forecast morgen zukunft nächste-woche predict*",
-    Idea.GUILT: "whose fault schuld blame schuldig",
-    Idea.HELP: "help helped helps useful geholfen any-good any-use was-gebracht hilft half gebracht successful success effect* erfolgreich worked wirkung",
-    Idea.HOW: "how wie",
-    Idea.INCIDENT: (
+    Concept.DONE: "done do-about did-you tried try attempt* swarm-do swarm-did you-do getan gemacht unternommen versucht reaction taken by-itself by-themselves its-own their-own von-selbst von-allein",
+    Concept.END: "over ended end back recovered recover stopped finished vorbei beendet zurück ende erledigt geendet",
+    Concept.EVER: "ever first-time jemals schon-mal schon-einmal zum-ersten already-happened",
+    Concept.EVERY: "list all every each liste auflisten alle jeder jede zeige",
+    Concept.FREEZE: "frozen freeze froze freezing thaw thawed unfrozen automation automatik eingefroren aufgetaut",
+    Concept.FUTURE: "next nächste* upcoming scheduled will tomorrow next-week next-month future forecast morgen zukunft nächste-woche predict*",
+    Concept.GUILT: "whose fault schuld blame schuldig",
+    Concept.HELP: "help helped helps useful geholfen any-good any-use was-gebracht hilft half gebracht successful success effect* erfolgreich worked wirkung",
+    Concept.HOW: "how wie",
+    Concept.INCIDENT: (
         "incident* outage* downtime* disruption* störung* vorfall ausfall event events alarms alarme "
         "problems interruption* alert alerts alarm"
     ),
-    Idea.INCIDENTS: "incidents outages downtimes disruptions interruptions störungen vorfälle ausfälle history past-events",
-    Idea.IS: "is are ist sind whats what-is are-there is-there gibt",
-    Idea.LENGTH: "how-long how-quickly how-fast wie-schnell duration lasted wie-lange dauer* gedauert wie-lang long lang lange length",
-    Idea.LIE: "lied lying liar lie convicted byzantine gelogen verurteilt betrogen cheated faulty",
-    Idea.LOSE: (
+    Concept.INCIDENTS: "incidents outages downtimes disruptions interruptions störungen vorfälle ausfälle history past-events",
+    Concept.IS: "is are ist sind whats what-is are-there is-there gibt",
+    Concept.LENGTH: "how-long how-quickly how-fast wie-schnell duration lasted wie-lange dauer* gedauert wie-lang long lang lange length",
+    Concept.LIE: "lied lying liar lie convicted byzantine gelogen verurteilt betrogen cheated faulty",
+    Concept.LOSE: (
         "lose how-bad how-serious wie-schlimm wie-schwer notice noticed bemerkt gemerkt lost losing loss losses verloren verlust* missed damage schaden impact affected betroffen hit hurt "
         "suffered dropped entgangen felt"
     ),
-    Idea.MEND: (
+    Concept.MEND: (
         "fix fixed fixes fixing repair repaired mend mended resolve* solve solved restored remedied remedy repariert "
         "behoben gelöst gefixt geheilt looked-after took-care gekümmert handled handle wiederhergestellt"
     ),
-    Idea.MONEY: "money revenue sales euro euros eur dollar dollars usd cost costs geld umsatz kosten gekostet income",
-    Idea.MOST: "longest worst biggest most längste* schlimmste* größte* severe",
-    Idea.MOSTLY: (
+    Concept.MONEY: "money revenue sales euro euros eur dollar dollars usd cost costs geld umsatz kosten gekostet income",
+    Concept.MOST: "longest worst biggest most längste* schlimmste* größte* severe",
+    Concept.MOSTLY: (
         "flakiest most-often most-frequent most-frequently most-common most-incidents most-outages most-problems most-trouble "
         "fails-most failed-most breaks-most häufigste* häufigsten meisten"
     ),
-    Idea.NOTE: "note notes noted notiz* wrote written remark* comment* kommentar* geschrieben schrieb vermerk*",
-    Idea.NOW: "now currently right-now at-the-moment jetzt gerade aktuell momentan still immer-noch noch current",
-    Idea.OFTEN: "how-often wie-oft often many-times viele-male",
-    Idea.SPAN: "seconds minutes hours days sekunden minuten stunden tage",
-    Idea.OPEN: "open offen offene unresolved ongoing unfinished ungelöst",
-    Idea.PART: (
+    Concept.NOTE: "note notes noted notiz* wrote written remark* comment* kommentar* geschrieben schrieb vermerk*",
+    Concept.NOW: "now currently right-now at-the-moment jetzt gerade aktuell momentan still immer-noch noch current",
+    Concept.OFTEN: "how-often wie-oft often many-times viele-male",
+    Concept.SPAN: "seconds minutes hours days sekunden minuten stunden tage",
+    Concept.OPEN: "open offen offene unresolved ongoing unfinished ungelöst",
+    Concept.PART: (
         "service services server servers cluster system systems app apps api component pod pods dienst dienste "
         "database datenbank db container host machine"
     ),
-    Idea.PEOPLE: (
+    Concept.PEOPLE: (
         "users user customer customers people clients visitors buyers kunden kunde nutzer benutzer leute besucher "
         "requests request calls checkouts anfragen anfrage orders payments bestellungen purchases bookings pay paying buy buying bezahlen zahlen kaufen bestellen login logins anmelden transactions"
     ),
-    Idea.REPAIR: "restart* rollback roll rolled roll-back rolled-back reboot* neustart* neu-gestartet neugestartet rückgängig kill killed",
-    Idea.RUNBOOK: "runbook* playbook* manual documentation anleitung handbuch",
-    Idea.SITE: (
+    Concept.REPAIR: "restart* rollback roll rolled roll-back rolled-back reboot* neustart* neu-gestartet neugestartet rückgängig kill killed",
+    Concept.RUNBOOK: "runbook* playbook* manual documentation anleitung handbuch",
+    Concept.SITE: (
         "site website websites webshop webseite seite homepage startseite storefront shop store front-page home-page landing-page "
         "start-page main-page web-site web-page"
     ),
-    Idea.STORY: (
+    Concept.STORY: (
         "short-version long-version tl;dr tldr summary summarize summarise overview status situation story report recap details zusammenfassung überblick "
         "stand lage bericht postmortem timeline chronology handover übergabe verlauf chronik"
     ),
-    Idea.SURE: "sure certain confident confidence sicher probability likely wahrscheinlich*",
-    Idea.THING: "disk platte festplatte password passwort certificate zertifikat",
-    Idea.TROUBLE: (
+    Concept.SURE: "sure certain confident confidence sicher probability likely wahrscheinlich*",
+    Concept.THING: "disk platte festplatte password passwort certificate zertifikat",
+    Concept.TROUBLE: (
         "flaky flapping fail* broke broken break breaks breaking down slow slower slowly crash* hang hangs hung hanging stuck died "
         "dead die dying trouble problem issue issues error errors wrong unavailable unreachable offline timeout* "
         "timing-out leak* unhealthy ill sick burning fire hiccup* blip* glitch* degraded bad kaputt langsam* "
@@ -156,14 +156,14 @@ _WORDS = {
         "passiert geschehen los going-on went-on gone red rot brennt defekt defect mess crisis spike overloaded "
         "full voll unwell throwing 500 500s 502 503 504 unerreichbar ging geht funktionier* streikt spinnt lahm"
     ),
-    Idea.WELL: "ok okay fine well good clear alright healthy up running working works work green alright gut gesund läuft grün ordnung normal stable stabil",
-    Idea.WHEN: "when since-when what-time wann seit-wann uhrzeit begin* began start started beginn angefangen begonnen fing time date",
-    Idea.WHO: "who whom wer wen wem anybody anyone somebody someone jemand",
-    Idea.WHY: (
+    Concept.WELL: "ok okay fine well good clear alright healthy up running working works work green alright gut gesund läuft grün ordnung normal stable stabil",
+    Concept.WHEN: "when since-when what-time wann seit-wann uhrzeit begin* began start started beginn angefangen begonnen fing time date",
+    Concept.WHO: "who whom wer wen wem anybody anyone somebody someone jemand",
+    Concept.WHY: (
         "why cause* reason reasons root root-cause warum wieso weshalb ursache* grund auslöser trigger* culprit explain "
         "how-come because woran lag verursacht suspect* rca source behind explanation erklär*"
     ),
-    Idea.FILLER: (
+    Concept.FILLER: (
         "a an the this that these those it its it's he she they them their we us our i me my you your and or but if "
         "so as at by for from in into of off on onto out to too with without about around after during between until "
         "till than then there here where what whats which was were be been being am do does did doing has "
@@ -201,7 +201,7 @@ _WORDS = {
 }
 
 
-def plain_word(word: str) -> str:
+def normalize_word(word: str) -> str:
     """Convert ``word`` to lower case and remove accents: ``Störung`` becomes ``stoerung``."""
     folded = word.casefold()
     if folded.isascii():
@@ -213,10 +213,10 @@ def plain_word(word: str) -> str:
     )
 
 
-def _table(*, stems: bool) -> dict[str, Idea]:
-    found: dict[str, Idea] = {}
+def _table(*, stems: bool) -> dict[str, Concept]:
+    found: dict[str, Concept] = {}
     for idea, words in _WORDS.items():
-        for word in plain_word(words).split():
+        for word in normalize_word(words).split():
             if word.endswith("*") == stems:
                 found.setdefault(word.rstrip("*"), idea)
     return found
@@ -224,39 +224,45 @@ def _table(*, stems: bool) -> dict[str, Idea]:
 
 _EXACT = _table(stems=False)
 _STEMS = _table(stems=True)
-_MEANT = [word for word, idea in (_EXACT | _STEMS).items() if len(word) >= SHORT and idea]
-_SWAPPED = {(it[0], "".join(sorted(it))): it for it in reversed(_EXACT) if 2 < len(it) <= SHORT}
-_NO_NAME = re.compile(r"\w{3,}(?:ly|weise|[^e]ed)|(?:\w{2,5})?ge\w{2,}(?<!men)t")
+_SPELLING_CANDIDATES = [
+    word for word, idea in (_EXACT | _STEMS).items() if len(word) >= SHORT_WORD_LETTERS and idea
+]
+_SWAPPED = {
+    (it[0], "".join(sorted(it))): it for it in reversed(_EXACT) if 2 < len(it) <= SHORT_WORD_LETTERS
+}
+_ADVERB_OR_PARTICIPLE = re.compile(r"\w{3,}(?:ly|weise|[^e]ed)|(?:\w{2,5})?ge\w{2,}(?<!men)t")
 """Matches adverbs and participles, which are unlikely to be service names."""
 
 
-def idea_of(word: str) -> Idea | None:
+def concept_of(word: str) -> Concept | None:
     """Return the concept of a normalized word or hyphenated word pair, or None if unknown."""
     if (found := _EXACT.get(word)) is not None or "-" in word:
         return found
     stem = max((it for it in _STEMS if word.startswith(it)), key=len, default="")
     if stem:
         return _STEMS[stem]
-    if word.isdigit() or _NO_NAME.fullmatch(word):
-        return Idea.FILLER
+    if word.isdigit() or _ADVERB_OR_PARTICIPLE.fullmatch(word):
+        return Concept.FILLER
     return None
 
 
 def is_filler(word: str) -> bool:
     """Check whether a normalized word is a stop word."""
-    return _EXACT.get(word) is Idea.FILLER
+    return _EXACT.get(word) is Concept.FILLER
 
 
-def idea_like(word: str) -> Idea | None:
+def concept_of_misspelled(word: str) -> Concept | None:
     """Return the concept of the known word that ``word`` is a misspelling of, or None."""
-    if len(word) <= SHORT and (swapped := _SWAPPED.get((word[:1], "".join(sorted(word))))):
+    if len(word) <= SHORT_WORD_LETTERS and (
+        swapped := _SWAPPED.get((word[:1], "".join(sorted(word))))
+    ):
         return _EXACT[swapped]
-    close = closest(word, _MEANT)
+    close = closest_spelling(word, _SPELLING_CANDIDATES)
     return (_EXACT.get(close) or _STEMS.get(close)) if close else None
 
 
-def closest(word: str, names: list[str]) -> str:
+def closest_spelling(word: str, names: list[str]) -> str:
     """Return the entry of ``names`` that ``word`` is a misspelling of, or an empty string."""
-    if len(word) < SHORT:
+    if len(word) < SHORT_WORD_LETTERS:
         return ""
-    return next(iter(get_close_matches(word, names, 1, ALIKE)), "")
+    return next(iter(get_close_matches(word, names, 1, MIN_SIMILARITY)), "")

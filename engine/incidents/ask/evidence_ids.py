@@ -18,7 +18,7 @@ _ID = re.compile(
 )
 
 
-class Opened(msgspec.Struct, frozen=True):
+class EvidenceRef(msgspec.Struct, frozen=True):
     """A parsed evidence id."""
 
     incident: str = ""
@@ -42,7 +42,7 @@ def incident_id(number: str, entry: int = 0) -> str:
     return f"{number}:{entry}" if entry else number
 
 
-def seen_id(service: str, at_ms: int, zone: tzinfo | None = None) -> str:
+def service_state_id(service: str, at_ms: int, zone: tzinfo | None = None) -> str:
     """Return the evidence id of the state of ``service`` at ``at_ms``, in the time zone ``zone``."""
     return f"{service}@{datetime.fromtimestamp(at_ms / 1_000, zone):%H:%M:%S}"
 
@@ -52,18 +52,18 @@ def runbook_id(path: str) -> str:
     return f"runbook:{path}"
 
 
-def told_id(server: str, tool: str, at_ms: int, zone: tzinfo | None = None) -> str:
+def tool_result_id(server: str, tool: str, at_ms: int, zone: tzinfo | None = None) -> str:
     """Return the evidence id of an MCP tool's result at ``at_ms``, in the time zone ``zone``."""
     name = "_".join(server.replace("/", "_").replace("@", "_").split())
     return f"{name}/{tool}@{datetime.fromtimestamp(at_ms / 1_000, zone):%H:%M:%S}"
 
 
-def parse(text: str) -> Opened | None:
+def parse_evidence_id(text: str) -> EvidenceRef | None:
     """Parse ``text`` as an evidence id. Return None if it is not one."""
     found = _ID.fullmatch(text.strip())
     if found is None:
         return None
-    return Opened(
+    return EvidenceRef(
         found["incident"] or "",
         int(found["entry"] or 0),
         found["service"] or "",
@@ -73,7 +73,7 @@ def parse(text: str) -> Opened | None:
     )
 
 
-def at_ms(time: str, newest_ms: int, zone: tzinfo | None = None) -> int:
+def latest_occurrence_ms(time: str, newest_ms: int, zone: tzinfo | None = None) -> int:
     """Return the last Unix time in ms, up to ``newest_ms``, whose time of day is ``time``."""
     hour, minute, second = map(int, time.split(":"))
     newest = datetime.fromtimestamp(newest_ms / 1_000, zone)

@@ -11,39 +11,46 @@ from msgspec.structs import replace
 
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
-from engine.incidents.ask.briefing import TOLD_BY_OTHERS
-from engine.incidents.ask.builtin_answer import Known
-from engine.incidents.ask.evidence_ids import runbook_id, told_id
-from engine.incidents.ask.quoting import MOST_RUNBOOKS, of_runbooks, of_tools, sought_for
-from engine.incidents.ask.tool_result_cache import Kept, keep
-from engine.incidents.runbooks.entry import Source
-from engine.incidents.runbooks.instance_search import RunLibrary, root_of
-from engine.llm.mcp.tool_results import Told, one_line
-from engine.llm.request import Order, Quote
+from engine.core.paths import DataPaths
+from engine.incidents.ask.briefing import TASKS_WITH_EXTERNAL_CONTEXT
+from engine.incidents.ask.builtin_answer import AnswerFacts
+from engine.incidents.ask.evidence_ids import runbook_id, tool_result_id
+from engine.incidents.ask.quoting import (
+    MAX_RUNBOOKS,
+    quote_runbooks,
+    quote_tool_results,
+    search_query_for,
+)
+from engine.incidents.ask.tool_result_cache import CachedToolResult, cache_results
+from engine.incidents.runbooks.entry import SearchEntrySource
+from engine.incidents.runbooks.instance_search import InstanceRunbookSearch, data_dir_of_ledger
+from engine.llm.mcp.tool_results import ExternalToolResult, sanitize_line
+from engine.llm.request import ExternalQuote, LlmRequest
 
-WITHIN_S = 15.0
+TOOL_TIMEOUT_S = 15.0
 """Maximum time to wait for external tools. The results received by then are used."""
 
 
-def with_others(ledger: Path, known: Known, tell: Callable[[str], None], order: Order) -> Order:
+def add_external_context(
+    ledger: Path, known: AnswerFacts, tell: Callable[[str], None], order: LlmRequest
+) -> LlmRequest:
     """Add external tool results and semantic runbook matches to the LLM request ``order``."""
-    if order.task not in TOLD_BY_OTHERS:
+    if order.task not in TASKS_WITH_EXTERNAL_CONTEXT:
         return order
-    books = found_by_meaning(ledger, known) or order.quotes
-    return replace(order, quotes=(*books, *told_by_others(ledger, known, tell)))
+    books = semantic_runbook_quotes(ledger, known) or order.quotes
+    return replace(order, quotes=(*books, *query_external_tools(ledger, known, tell)))
 
 
-def found_by_meaning(ledger: Path, known: Known) -> Sequence[Quote]:
+def semantic_runbook_quotes(ledger: Path, known: AnswerFacts) -> Sequence[ExternalQuote]:
     """Return quotes of the best-matching runbooks, or nothing if semantic search is unavailable."""
     row = known.incidents[0] if known.told is not None else None
-    sought = replace(sought_for(known.question, row), source=Source.RUNBOOK)
+    sought = replace(search_query_for(known.question, row), source=SearchEntrySource.RUNBOOK)
     try:
-        library = RunLibrary(ledger)
+        library = InstanceRunbookSearch(ledger)
     except Malformed:
         return ()
     try:
-        found = library.find(sought, MOST_RUNBOOKS)
+        found = library.find(sought, MAX_RUNBOOKS)
         # ``said`` is "name" on success and "name: error" on failure. After a failure the results
         # are only the keyword matches found earlier.
         if not library.said or ": " in library.said:
@@ -51,20 +58,24 @@ def found_by_meaning(ledger: Path, known: Known) -> Sequence[Quote]:
     finally:
         library.close()
     far = [it.entry for it in found if "://" in it.entry.key]
-    keep(
+    cache_results(
         ledger,
         [
-            Kept(
+            CachedToolResult(
                 runbook_id(it.key),
-                Told("knowledge base", it.key, tuple(map(one_line, it.text.splitlines()))),
+                ExternalToolResult(
+                    "knowledge base", it.key, tuple(map(sanitize_line, it.text.splitlines()))
+                ),
             )
             for it in far
         ],
     )
-    return tuple(of_runbooks(found))
+    return tuple(quote_runbooks(found))
 
 
-def told_by_others(ledger: Path, known: Known, tell: Callable[[str], None]) -> Sequence[Quote]:
+def query_external_tools(
+    ledger: Path, known: AnswerFacts, tell: Callable[[str], None]
+) -> Sequence[ExternalQuote]:
     """Query every configured MCP tool about the incident in ``known`` and return quotes.
 
     Progress and failures are reported through ``tell``.
@@ -73,26 +84,35 @@ def told_by_others(ledger: Path, known: Known, tell: Callable[[str], None]) -> S
         return ()
     from engine.config.loader import settings_of
     from engine.llm.mcp.external_tools import (  # Needed only if an LLM is configured.
-        ask_all,
-        case_of,
+        call_configured_tools,
+        tool_context_for,
     )
 
     try:
-        settings = settings_of(RunPaths(root_of(ledger)))
+        settings = settings_of(DataPaths(data_dir_of_ledger(ledger)))
     except Malformed as error:
         tell(str(error))
         return ()
     if settings is None or not settings.mcp:
         return ()
     servers = {
-        name: replace(it, timeout_s=min(it.timeout_s, WITHIN_S))
+        name: replace(it, timeout_s=min(it.timeout_s, TOOL_TIMEOUT_S))
         for name, it in settings.mcp.items()
     }
     tell(f"asking {', '.join(servers)}")
-    answers = asyncio.run(ask_all(servers, case_of(known.incidents[0], known.now_ms)))
+    answers = asyncio.run(
+        call_configured_tools(servers, tool_context_for(known.incidents[0], known.now_ms))
+    )
     for it in answers:
         if it.why_not:
             tell(f"{it.server}, {it.tool}: no answer: {it.why_not}")
     at_ms = SystemClock().unix_ms()
-    keep(ledger, [Kept(told_id(it.server, it.tool, at_ms), it) for it in answers if it.lines])
-    return tuple(of_tools(answers, at_ms))
+    cache_results(
+        ledger,
+        [
+            CachedToolResult(tool_result_id(it.server, it.tool, at_ms), it)
+            for it in answers
+            if it.lines
+        ],
+    )
+    return tuple(quote_tool_results(answers, at_ms))

@@ -4,54 +4,58 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime, tzinfo
 
-from engine.consensus.cluster.fleet_manifest import OUTSIDE
-from engine.core.types import Doer
-from engine.incidents.ask.question import OF_DEEDS, RECENT_MS, Aim, Question
-from engine.incidents.ask.user_availability import FRESH_MS, Served, to_blame
+from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
+from engine.core.types import ChangeInitiator
+from engine.incidents.ask.question import ACTION_INTENTS, RECENT_MS, ParsedQuestion, QuestionIntent
+from engine.incidents.ask.user_availability import (
+    FRESH_MS,
+    UserAvailability,
+    incident_behind_outage,
+)
 from engine.incidents.postmortem.action_items import REPLACE
-from engine.incidents.postmortem.impact import Bad
+from engine.incidents.postmortem.impact import FailurePeriod
 from engine.incidents.postmortem.model import Postmortem
-from engine.incidents.postmortem.wording import listed, why
-from engine.notify.summary.actions import CHANGED_MS
+from engine.incidents.postmortem.wording import join_with_and, why
+from engine.notify.summary.actions import CHANGE_LOOKBACK_MS
 from engine.notify.summary.formatting import (
     broke,
-    called,
-    changed,
+    capitalize_first,
+    describe_change,
+    describe_losses,
+    describe_page,
+    describe_problem,
+    describe_response,
+    format_time_span,
     headline,
-    lost,
-    sentence,
-    span,
-    story,
-    what,
 )
-from engine.notify.summary.model import Account, Deed
+from engine.notify.summary.model import IncidentAction, IncidentSummary
 from engine.stream.past_incidents import PastIncident
 
-NOT_SAID = "The log does not say"
-OF_USERS = "that users felt"
+NOT_RECORDED = "The log does not say"
+USER_IMPACT_SUBJECT = "that users felt"
 """Subject used when a question is about user impact rather than a specific service."""
-MOST_NAMED = 3
-MOST_SERVICES = 8
+MAX_LISTED = 3
+MAX_SERVICES = 8
 MINUTE_MS = 60_000
 EXACT_MS = 120_000
 """Start and end times of incidents shorter than this are shown with seconds."""
 
 
-def dated(at_ms: int, zone: tzinfo | None, now_ms: int) -> str:
+def format_at_time(at_ms: int, zone: tzinfo | None, now_ms: int) -> str:
     """Format a time as ``at 14:29``, or as ``on 2026-03-09 at 14:29`` if it is not today."""
     at, now = (datetime.fromtimestamp(it / 1_000, zone) for it in (at_ms, now_ms))
     return f"at {at:%H:%M}" if at.date() == now.date() else f"on {at:%Y-%m-%d at %H:%M}"
 
 
-def _about(subject: str, *, is_now: bool = False) -> str:
+def _subject_qualifier(subject: str, *, is_now: bool = False) -> str:
     """Return the phrase that follows "incidents" to name the subject, such as ``about payments``."""
-    if subject == OF_USERS:
+    if subject == USER_IMPACT_SUBJECT:
         return " that users feel" if is_now else f" {subject}"
     return f" about {subject}" if subject else ""
 
 
-def which(
-    question: Question,
+def disambiguation_prefix(
+    question: ParsedQuestion,
     subject: str,
     rows: Sequence[PastIncident],
     zone: tzinfo | None,
@@ -63,37 +67,41 @@ def which(
     empty if there is no ambiguity.
     """
     row, aim = rows[0], question.aim
-    if question.incident or aim in (Aim.RUNBOOK, Aim.BEFORE, Aim.LIED):
+    if question.incident or aim in (
+        QuestionIntent.RUNBOOK,
+        QuestionIntent.BEFORE,
+        QuestionIntent.LIED,
+    ):
         return ""
     lasting = [it for it in rows if not it.closed_ms]
     if not row.closed_ms:
-        if len(lasting) < 2 or aim is Aim.CHANGE:
+        if len(lasting) < 2 or aim is QuestionIntent.CHANGE:
             return ""
-        return f"{len(lasting)} incidents{_about(subject, is_now=True)} are open{_newest([it.title for it in lasting])}. "
+        return f"{len(lasting)} incidents{_subject_qualifier(subject, is_now=True)} are open{_list_newest([it.title for it in lasting])}. "
     calm = ""
     if question.is_of_now and not lasting:
-        calm = f"Nothing{_about(subject, is_now=True)} is open. "
+        calm = f"Nothing{_subject_qualifier(subject, is_now=True)} is open. "
     of_all = ""
-    if len(rows) > 1 and not question.at_ms and aim not in OF_DEEDS:
+    if len(rows) > 1 and not question.at_ms and aim not in ACTION_INTENTS:
         is_newest = row.opened_ms == max(it.opened_ms for it in rows)
         of_all = f"{'the newest' if is_newest else 'one'} of {len(rows)}"
     if not (calm or of_all or question.at_ms) and now_ms - row.closed_ms < RECENT_MS:
         return ""
-    at = dated(row.opened_ms, zone, now_ms)
+    at = format_at_time(row.opened_ms, zone, now_ms)
     ago_ms = now_ms - row.opened_ms
     if at.startswith("at ") and ago_ms >= MINUTE_MS:
-        at += f" ({span(ago_ms // MINUTE_MS * MINUTE_MS)} ago)"
-    if aim in (Aim.LASTED, Aim.TIMES):
+        at += f" ({format_time_span(ago_ms // MINUTE_MS * MINUTE_MS)} ago)"
+    if aim in (QuestionIntent.LASTED, QuestionIntent.TIMES):
         at = ""  # The answer already includes the time.
-    elif aim is Aim.CHANGE:
+    elif aim is QuestionIntent.CHANGE:
         at = f"before what began {at}"
-    place = sentence(", ".join(filter(None, (at, of_all))))
+    place = capitalize_first(", ".join(filter(None, (at, of_all))))
     return f"{calm}{place}: " if place else calm
 
 
-def of_service(
-    question: Question,
-    served: Served,
+def answer_downtime(
+    question: ParsedQuestion,
+    served: UserAvailability,
     rows: Sequence[PastIncident],
     zone: tzinfo | None,
     now_ms: int,
@@ -103,17 +111,17 @@ def of_service(
     ``rows`` are the incidents that may have affected users.
     """
 
-    def lasted_ms(bad: Bad) -> int:
+    def lasted_ms(bad: FailurePeriod) -> int:
         return (bad[1] or now_ms) - bad[0]
 
-    def told(bad: Bad) -> str:
-        row = to_blame(bad, rows, now_ms)
-        day, _, _ = dated(bad[0], zone, now_ms).rpartition("at ")
+    def told(bad: FailurePeriod) -> str:
+        row = incident_behind_outage(bad, rows, now_ms)
+        day, _, _ = format_at_time(bad[0], zone, now_ms).rpartition("at ")
         times = f"since {day.removeprefix('on ')}{_clock(bad[0], zone)}"
         if bad[1]:
             times = f"{day}from {_clock(bad[0], zone)} to {_clock(bad[1], zone)}"
         why = f": {row.title}" if row is not None else ""
-        return f"{span(lasted_ms(bad))}, {times}{why}"
+        return f"{format_time_span(lasted_ms(bad))}, {times}{why}"
 
     when = f" {question.when}" if question.when else ""
     if not served.bad:
@@ -124,11 +132,11 @@ def of_service(
         if not since_ms:
             return f"No failed request of users was measured{when}."
         gap = (
-            f"; there is no data for the other {span(missing_ms)}" if missing_ms > FRESH_MS else ""
+            f"; there is no data for the other {format_time_span(missing_ms)}"
+            if missing_ms > FRESH_MS
+            else ""
         )
-        return (
-            f"No failed request of users was measured{when}, in {span(measured_ms)} of data{gap}."
-        )
+        return f"No failed request of users was measured{when}, in {format_time_span(measured_ms)} of data{gap}."
     last, calm = served.bad[-1], ""
     if (
         question.is_of_now
@@ -139,7 +147,7 @@ def of_service(
     have = "failed" if last[1] else "have failed"
     if len(served.bad) == 1:
         return f"{calm}Requests of users {have} for {told(last)}."
-    in_all = span(sum(map(lasted_ms, served.bad)))
+    in_all = format_time_span(sum(map(lasted_ms, served.bad)))
     if question.since_ms:
         longest = max(served.bad, key=lasted_ms)
         others = "" if longest == last else f"; the last: {told(last)}"
@@ -147,15 +155,15 @@ def of_service(
             f"Requests of users failed {len(served.bad)} times{when}, {in_all} in all; "
             f"the longest: {told(longest)}{others}."
         )
-    began = dated(served.bad[0][0], zone, now_ms)
+    began = format_at_time(served.bad[0][0], zone, now_ms)
     return (
         f"{calm}Requests of users {have} for {told(last)}. "
         f"It {'was' if last[1] else 'is'} the last of {len(served.bad)} times since {began.removeprefix('at ').removeprefix('on ')}, {in_all} in all."
     )
 
 
-def of_lengths(
-    question: Question,
+def answer_durations(
+    question: ParsedQuestion,
     subject: str,
     rows: Sequence[PastIncident],
     now_ms: int,
@@ -165,65 +173,68 @@ def of_lengths(
     when = f" {question.when}" if question.when else ""
     ends_ms = log_ends_ms or now_ms
     ordered = sorted(rows, key=lambda it: it.opened_ms)
-    named = [f"{it.title} ({span((it.closed_ms or ends_ms) - it.opened_ms)})" for it in ordered]
+    named = [
+        f"{it.title} ({format_time_span((it.closed_ms or ends_ms) - it.opened_ms)})"
+        for it in ordered
+    ]
     in_all_ms = until_ms = 0
     for it in ordered:  # Count overlapping time only once.
         closed_ms = it.closed_ms or ends_ms
         in_all_ms += max(0, closed_ms - max(it.opened_ms, until_ms))
         until_ms = max(until_ms, closed_ms)
-    count = f"{len(rows)} incidents{_about(subject)}{when}"
-    return f"{count}, {span(in_all_ms)} in all{_newest(named)}."
+    count = f"{len(rows)} incidents{_subject_qualifier(subject)}{when}"
+    return f"{count}, {format_time_span(in_all_ms)} in all{_list_newest(named)}."
 
 
 def _clock(at_ms: int, zone: tzinfo | None) -> str:
     return f"{datetime.fromtimestamp(at_ms / 1_000, zone):%H:%M:%S}"
 
 
-def unanswerable(question: Question, services: Iterable[str]) -> str:
+def why_unanswerable(question: ParsedQuestion, services: Iterable[str]) -> str:
     """Return why the incident history cannot answer ``question``, or "" if it might."""
     if question.is_of_future:
-        return f"{NOT_SAID} what will be: it only has what happened."
+        return f"{NOT_RECORDED} what will be: it only has what happened."
     if not question.is_foreign:
         return ""
     if not question.unknown:
-        return f"{NOT_SAID}: it only knows of incidents, as in: why did {next(iter(services), 'it')} fail?"
-    unknown = listed([f"“{it}”" for it in question.unknown])
+        return f"{NOT_RECORDED}: it only knows of incidents, as in: why did {next(iter(services), 'it')} fail?"
+    unknown = join_with_and([f"“{it}”" for it in question.unknown])
     known = list(services)
-    if (more := len(known) - MOST_SERVICES) > 0:
-        known[MOST_SERVICES:] = [f"{more} more services"]
-    return f"{NOT_SAID}: it knows nothing of {unknown}. It is about {listed(known)}."
+    if (more := len(known) - MAX_SERVICES) > 0:
+        known[MAX_SERVICES:] = [f"{more} more services"]
+    return f"{NOT_RECORDED}: it knows nothing of {unknown}. It is about {join_with_and(known)}."
 
 
-def _newest(named: Sequence[str]) -> str:
+def _list_newest(named: Sequence[str]) -> str:
     """Return a sentence ending that lists the newest entries of ``named`` (given oldest first)."""
     once = list(dict.fromkeys(reversed(named)))[::-1]  # A repeated entry keeps its last position.
     times = Counter(named)
-    said = [f"{it} ({times[it]} times)" if times[it] > 1 else it for it in once[-MOST_NAMED:]]
-    return f"{':' if len(once) <= MOST_NAMED else '; the newest:'} {'; '.join(said)}"
+    said = [f"{it} ({times[it]} times)" if times[it] > 1 else it for it in once[-MAX_LISTED:]]
+    return f"{':' if len(once) <= MAX_LISTED else '; the newest:'} {'; '.join(said)}"
 
 
-def of_none(question: Question, subject: str) -> str:
+def answer_no_match(question: ParsedQuestion, subject: str) -> str:
     """Return the answer for a question that matches no incident."""
-    about_it = _about(subject)
+    about_it = _subject_qualifier(subject)
     when = f" {question.when}" if question.when else ""
     if question.is_of_open:
         return f"Nothing{about_it} is open."
-    if question.aim is Aim.STATE and not when:
+    if question.aim is QuestionIntent.STATE and not when:
         return f"Nothing{about_it} is open; the log has no incident{about_it}."
-    return f"{NOT_SAID}: it has no incident{about_it}{when}."
+    return f"{NOT_RECORDED}: it has no incident{about_it}{when}."
 
 
-def of_calm(question: Question, subject: str, ends: str) -> str:
+def answer_quiet_period(question: ParsedQuestion, subject: str, ends: str) -> str:
     """Return the answer for a time range without incidents.
 
     ``ends`` is the formatted time at which monitoring stopped, or empty if it covered the whole range.
     """
-    about_it = _about(subject)
+    about_it = _subject_qualifier(subject)
     known = f"; the engine last looked {ends}" if ends else ""
     return f"The log has no incident{about_it} {question.when}{known}."
 
 
-def of_now(
+def answer_current_state(
     subject: str,
     rows: Sequence[PastIncident],
     zone: tzinfo | None,
@@ -234,20 +245,20 @@ def of_now(
 
     ``log_ends_ms`` is the end time of the ledger if it is a copy.
     """
-    about_it = _about(subject, is_now=True)
+    about_it = _subject_qualifier(subject, is_now=True)
     lasting = sorted((it for it in rows if not it.closed_ms), key=lambda it: it.opened_ms)
     if not lasting:
         last = max(rows, key=lambda it: it.closed_ms)
-        over = dated(last.closed_ms, zone, now_ms)
+        over = format_at_time(last.closed_ms, zone, now_ms)
         return f"Nothing{about_it} is open; the last incident was over {over}: {last.title}."
     are_open = "are open"
     if log_ends_ms:
-        are_open = f"were open when the log ended, {dated(log_ends_ms, zone, now_ms)}"
-    return f"{len(lasting)} incidents{about_it} {are_open}{_newest([it.title for it in lasting])}."
+        are_open = f"were open when the log ended, {format_at_time(log_ends_ms, zone, now_ms)}"
+    return f"{len(lasting)} incidents{about_it} {are_open}{_list_newest([it.title for it in lasting])}."
 
 
-def of_repairs(
-    question: Question,
+def answer_remediations(
+    question: ParsedQuestion,
     subject: str,
     rows: Iterable[PastIncident],
     zone: tzinfo | None,
@@ -255,22 +266,22 @@ def of_repairs(
 ) -> str:
     """List the restarts, rollbacks and other fixes in ``rows`` with their times."""
     when = f" {question.when}" if question.when else ""
-    about_it = _about(subject)
+    about_it = _subject_qualifier(subject)
     done = sorted((it for it in rows if it.repair), key=lambda it: it.opened_ms)
     if not done:
         return f"The log knows of no restart or rollback{about_it}{when}."
-    named = [f"{it.repair}, {dated(it.opened_ms, zone, now_ms)}" for it in done]
-    return f"Done{about_it}{when}{_newest(named)}."
+    named = [f"{it.repair}, {format_at_time(it.opened_ms, zone, now_ms)}" for it in done]
+    return f"Done{about_it}{when}{_list_newest(named)}."
 
 
-def of_many(
-    question: Question, subject: str, rows: tuple[PastIncident, ...], log_ends_ms: int = 0
+def answer_incident_count(
+    question: ParsedQuestion, subject: str, rows: tuple[PastIncident, ...], log_ends_ms: int = 0
 ) -> str:
     """Count the incidents in ``rows`` and list the newest.
 
     ``log_ends_ms`` is the end time of the ledger if it is a copy.
     """
-    about_it = _about(subject)
+    about_it = _subject_qualifier(subject)
     when = f" {question.when}" if question.when else ""
     lasting = sum(not it.closed_ms for it in rows)
     not_over = "not over when the log ended" if log_ends_ms else "not over"
@@ -278,37 +289,39 @@ def of_many(
     named = [it.title for it in sorted(rows, key=lambda it: it.opened_ms)]
     count = f"{len(rows)} incidents" if len(rows) > 1 else "1 incident"
     over = over if len(rows) > 1 else not_over if lasting else "over"
-    return f"{count}{about_it}{when}, {over}{_newest(named)}."
+    return f"{count}{about_it}{when}, {over}{_list_newest(named)}."
 
 
-def of_services(question: Question, rows: Iterable[PastIncident]) -> str:
+def answer_counts_by_service(question: ParsedQuestion, rows: Iterable[PastIncident]) -> str:
     """List the services by the number of incidents they caused, highest first."""
     when = f" {question.when}" if question.when else ""
     counted = Counter(it.service for it in rows if it.service).most_common()
     if not counted:
-        return f"{NOT_SAID}: no agent found the cause of any incident{when}."
-    named = [f"{name} {often}" for name, often in counted[:MOST_SERVICES]]
+        return f"{NOT_RECORDED}: no agent found the cause of any incident{when}."
+    named = [f"{name} {often}" for name, often in counted[:MAX_SERVICES]]
     if (more := len(counted) - len(named)) > 0:
         named.append(f"{more} more services")
     return f"Incidents{when} by the service that caused them: {', '.join(named)}."
 
 
-def worst(question: Question, row: PastIncident, now_ms: int, log_ends_ms: int = 0) -> str:
+def answer_longest_incident(
+    question: ParsedQuestion, row: PastIncident, now_ms: int, log_ends_ms: int = 0
+) -> str:
     """Describe ``row`` as the longest incident.
 
     ``log_ends_ms`` is the end time of the ledger if it is a copy.
     """
-    took = span((row.closed_ms or log_ends_ms or now_ms) - row.opened_ms)
+    took = format_time_span((row.closed_ms or log_ends_ms or now_ms) - row.opened_ms)
     when = f" {question.when}" if question.when else ""
     so_far = "" if row.closed_ms else " until the log ended" if log_ends_ms else " so far"
     return f"The longest incident{when} took {took}{so_far}: {row.title}."
 
 
-class OneIncident:
+class IncidentAnswerer:
     """Builder of one-line answers to questions about a single incident."""
 
     def __init__(
-        self, told: Postmortem, account: Account, now_ms: int, zone: tzinfo | None
+        self, told: Postmortem, account: IncidentSummary, now_ms: int, zone: tzinfo | None
     ) -> None:
         """Use the postmortem ``told`` as the source, and show times in the time zone ``zone``."""
         self._told = told
@@ -316,119 +329,121 @@ class OneIncident:
         self._now_ms = now_ms
         self._zone = zone
 
-    def answer(self, question: Question, before: tuple[PastIncident, ...] = ()) -> str:
+    def answer(self, question: ParsedQuestion, before: tuple[PastIncident, ...] = ()) -> str:
         """Return the direct answer to ``question``. ``before`` lists similar earlier incidents."""
-        by_aim: dict[Aim | None, Callable[[], str]] = {
-            Aim.WHY: self._why,
-            Aim.LASTED: self._times,
-            Aim.TIMES: self._times,
-            Aim.LOST: lambda: self._lost(is_of_money=question.is_of_money),
-            Aim.COUNT: lambda: self._lost(is_of_money=question.is_of_money),
-            Aim.CALLED: self._called,
-            Aim.APPROVED: self._approved,
-            Aim.DONE: self._done,
-            Aim.HELPED: self._helped,
-            Aim.CHANGE: self._changed,
-            Aim.BEFORE: lambda: self._before(before),
-            Aim.TO_DO: self._to_do,
-            Aim.RUNBOOK: self._to_do,
-            Aim.LIED: self._lied,
-            Aim.NOTED: self._noted,
+        by_aim: dict[QuestionIntent | None, Callable[[], str]] = {
+            QuestionIntent.WHY: self._why,
+            QuestionIntent.LASTED: self._times,
+            QuestionIntent.TIMES: self._times,
+            QuestionIntent.LOST: lambda: self._lost(is_of_money=question.is_of_money),
+            QuestionIntent.COUNT: lambda: self._lost(is_of_money=question.is_of_money),
+            QuestionIntent.CALLED: self._called,
+            QuestionIntent.APPROVED: self._approved,
+            QuestionIntent.DONE: self._done,
+            QuestionIntent.HELPED: self._helped,
+            QuestionIntent.CHANGE: self._changed,
+            QuestionIntent.BEFORE: lambda: self._before(before),
+            QuestionIntent.TO_DO: self._to_do,
+            QuestionIntent.RUNBOOK: self._to_do,
+            QuestionIntent.LIED: self._lied,
+            QuestionIntent.NOTED: self._noted,
         }
         return by_aim.get(question.aim, self._state)()
 
     def _at(self, at_ms: int) -> str:
-        return dated(at_ms, self._zone, self._now_ms)
+        return format_at_time(at_ms, self._zone, self._now_ms)
 
     def _why(self) -> str:
         cause = self._told.cause
         if cause.suspect is None:
-            return f"{NOT_SAID} why: no agent found the cause. {sentence(what(self._account))}."
+            return f"{NOT_RECORDED} why: no agent found the cause. {capitalize_first(describe_problem(self._account))}."
         best = self._account.cause
         if best is None:
             return f"{why(cause)}."
         line = f", as its log says: “{best.line}”" if best.line else ""
-        broken = sentence(broke(best, over=self._account.is_over))
+        broken = capitalize_first(broke(best, over=self._account.is_over))
         return f"{broken} ({best.permille / 10:.0f} % sure){line}."
 
     def _times(self) -> str:
         told = self._told
         end_ms = told.ended_ms
         lasted_ms = (end_ms or self._now_ms) - told.began_ms
-        broken = what(self._account)
+        broken = describe_problem(self._account)
         if told.log_ends_ms:
             ends = self._at(told.log_ends_ms)
             return f"It began {self._at(told.began_ms)} and was not over when the log ended, {ends}: {broken}."
         if not end_ms:
-            return f"It began {self._at(told.began_ms)} and is not over after {span(lasted_ms)}: {broken}."
+            return f"It began {self._at(told.began_ms)} and is not over after {format_time_span(lasted_ms)}: {broken}."
         felt = told.impact
-        how = "not served" if felt.subject == OUTSIDE else f"without {felt.subject}"
-        users = f"; users were {how} for {span(felt.bad_ms)}" if felt.bad else ""
+        how = "not served" if felt.subject == EXTERNAL_CALLER else f"without {felt.subject}"
+        users = f"; users were {how} for {format_time_span(felt.bad_ms)}" if felt.bad else ""
         if self._account.frozen_ms:
-            users += f"; a freeze held the swarm back for {span(self._account.frozen_ms)}"
+            users += (
+                f"; a freeze held the swarm back for {format_time_span(self._account.frozen_ms)}"
+            )
         began, end = (
             datetime.fromtimestamp(it / 1_000, self._zone) for it in (told.began_ms, end_ms)
         )
         clock = "%H:%M:%S" if lasted_ms < EXACT_MS else "%H:%M"
         day = "" if end.date() == began.date() else f"{end:%Y-%m-%d} "
         times = f"on {began:%Y-%m-%d} from {began:{clock}} to {day}{end:{clock}}"
-        return f"It lasted {span(lasted_ms)}, {times}{users}: {broken}."
+        return f"It lasted {format_time_span(lasted_ms)}, {times}{users}: {broken}."
 
     def _lost(self, *, is_of_money: bool) -> str:
-        money = f" {NOT_SAID} how much money that was." if is_of_money else ""
-        if counted := lost(self._account):
-            return f"{sentence(counted)}.{money}"
+        money = f" {NOT_RECORDED} how much money that was." if is_of_money else ""
+        if counted := describe_losses(self._account):
+            return f"{capitalize_first(counted)}.{money}"
         if self._account.signs:
-            return f"{sentence(self._account.signs[0])}; nobody counted what users lost.{money}"
-        return f"{NOT_SAID}: nobody counted what users lost. {sentence(what(self._account))}."
+            return f"{capitalize_first(self._account.signs[0])}; nobody counted what users lost.{money}"
+        return f"{NOT_RECORDED}: nobody counted what users lost. {capitalize_first(describe_problem(self._account))}."
 
     def _called(self) -> str:
-        calls = [f"{called(it)} {self._at(it.at_ms)}" for it in self._account.called]
+        calls = [f"{describe_page(it)} {self._at(it.at_ms)}" for it in self._account.called]
         if not calls:
             if self._account.has_calls:
-                return f"{NOT_SAID} that anybody was called."
-            return (
-                f"{NOT_SAID} who was called; main.py tell --appoint lets the teller write it there."
-            )
-        return f"{sentence('; '.join(dict.fromkeys(calls)))}."
+                return f"{NOT_RECORDED} that anybody was called."
+            return f"{NOT_RECORDED} who was called; main.py tell --appoint lets the teller write it there."
+        return f"{capitalize_first('; '.join(dict.fromkeys(calls)))}."
 
     def _approved(self) -> str:
         if self._account.approved_by:
-            return f"{sentence(self._account.approved_by)} approved it: {self._deeds(self._own)}."
+            return f"{capitalize_first(self._account.approved_by)} approved it: {self._deeds(self._own)}."
         if not self._own:
             return "Nobody: the swarm did nothing that needs a yes."
         return f"Nobody had to: the swarm may do that by itself. It {self._deeds(self._own)}."
 
     @property
-    def _own(self) -> list[Deed]:
-        return [it for it in self._account.deeds if it.by is Doer.SWARM]
+    def _own(self) -> list[IncidentAction]:
+        return [it for it in self._account.deeds if it.by is ChangeInitiator.SWARM]
 
-    def _deeds(self, deeds: list[Deed]) -> str:
-        return listed(list(dict.fromkeys(it.text for it in deeds)))
+    def _deeds(self, deeds: list[IncidentAction]) -> str:
+        return join_with_and(list(dict.fromkeys(it.text for it in deeds)))
 
     def _done(self) -> str:
         account = self._account
         people = list(account.looked_after_by)
         if account.is_over or account.deeds or not people:
-            return story(account)
+            return describe_response(account)
         look = "look" if len(people) > 1 else "looks"
-        return f"{sentence(listed(people))} {look} after it; the swarm has done nothing."
+        return f"{capitalize_first(join_with_and(people))} {look} after it; the swarm has done nothing."
 
     def _helped(self) -> str:
         if not self._own:
-            return f"The swarm tried nothing. {story(self._account)}"
+            return f"The swarm tried nothing. {describe_response(self._account)}"
         last = self._own[-1]
         because = f": {last.why}" if last.why else ""
         if last.helped is None:
-            return f"{NOT_SAID} whether it helped that the swarm {last.text}{because}."
+            return f"{NOT_RECORDED} whether it helped that the swarm {last.text}{because}."
         yes, helped = ("Yes", "helped") if last.helped else ("No", "did not help")
         return f"{yes}, it {helped} that the swarm {last.text}{because}."
 
     def _changed(self) -> str:
-        changes = [f"{self._at(it.at_ms)} {changed(it)}" for it in self._account.changes]
+        changes = [f"{self._at(it.at_ms)} {describe_change(it)}" for it in self._account.changes]
         if changes:
-            return f"{sentence(listed(changes))}."
-        return f"The log knows of no change within {span(CHANGED_MS)} before it."
+            return f"{capitalize_first(join_with_and(changes))}."
+        return (
+            f"The log knows of no change within {format_time_span(CHANGE_LOOKBACK_MS)} before it."
+        )
 
     def _before(self, rows: tuple[PastIncident, ...]) -> str:
         suspect = self._told.cause.suspect
@@ -445,22 +460,22 @@ class OneIncident:
         return next((it.text for it in self._told.tasks), "There is nothing that you must do.")
 
     def _noted(self) -> str:
-        said = [f"{self._at(it.at_ms)} “{it.text}”" for it in self._account.said[-MOST_NAMED:]]
-        return f"People wrote {listed(said)}." if said else "Nobody wrote a note about it."
+        said = [f"{self._at(it.at_ms)} “{it.text}”" for it in self._account.said[-MAX_LISTED:]]
+        return f"People wrote {join_with_and(said)}." if said else "Nobody wrote a note about it."
 
     def _lied(self) -> str:
         said = [f"{it.who}: {it.text}" for it in self._told.record if it.kind == "convicted"]
         if said:
-            return f"{sentence('; '.join(said))}."
+            return f"{capitalize_first('; '.join(said))}."
         # The agent may have been quarantined before or after the incident, so check the follow-up
         # tasks.
         liars = [it.text for it in self._told.tasks if it.command.startswith(REPLACE)]
-        return " ".join(liars) or f"{NOT_SAID} that any agent lied."
+        return " ".join(liars) or f"{NOT_RECORDED} that any agent lied."
 
     def _state(self) -> str:
         told, headed = self._told, headline(self._account)
         if told.log_ends_ms:
             return f"{headed}. It was still open when the log ended, {self._at(told.log_ends_ms)}."
         if not told.ended_ms:
-            return f"{headed}. It is still open, after {span(self._now_ms - told.began_ms)}."
+            return f"{headed}. It is still open, after {format_time_span(self._now_ms - told.began_ms)}."
         return f"{headed}. It was over {self._at(told.ended_ms)}."

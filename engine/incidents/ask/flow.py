@@ -7,40 +7,44 @@ from datetime import datetime
 from functools import partial
 from pathlib import Path
 
-from engine.core.paths import RunPaths
-from engine.incidents.ask.answer import in_words
-from engine.incidents.ask.briefing import order_of
-from engine.incidents.ask.builtin_answer import answer
-from engine.incidents.ask.evidence_ids import parse
-from engine.incidents.ask.external_context import with_others
-from engine.incidents.ask.lookup import Library
-from engine.incidents.ask.rewriting import first_line, rewritten
+from engine.core.paths import DataPaths
+from engine.incidents.ask.answer import format_answer
+from engine.incidents.ask.briefing import build_llm_request
+from engine.incidents.ask.builtin_answer import build_answer
+from engine.incidents.ask.evidence_ids import parse_evidence_id
+from engine.incidents.ask.external_context import add_external_context
+from engine.incidents.ask.lookup import EvidenceLookup
+from engine.incidents.ask.rewriting import first_line, merge_llm_text
 from engine.incidents.postmortem.escaping import plain
 from engine.incidents.postmortem.history import ledger_at
-from engine.llm.budget import Accounts, accounts_of
-from engine.llm.request import Order, Task, Unwritten, Written
-from engine.llm.request_socket import have_written
+from engine.llm.budget import LlmCostStore, cost_store_path
+from engine.llm.request import LlmAnswer, LlmFailure, LlmRequest, LlmTask
+from engine.llm.request_socket import request_llm_text
 
-Tell = Callable[[str], None]
-Judge = Callable[[bool], None]
+AskProgressCallback = Callable[[str], None]
+AnswerFeedbackCallback = Callable[[bool], None]
 """Callback that records whether the user found the last LLM answer helpful."""
 
 
-def scribe_of(folder: Path | None) -> Path | None:
+def llm_worker_socket(folder: Path | None) -> Path | None:
     """Return the LLM worker's socket in the data directory ``folder``, or None if there is none."""
-    path = RunPaths(folder).scribe_socket if folder is not None else None
+    path = DataPaths(folder).scribe_socket if folder is not None else None
     return path if path is not None and path.exists() else None
 
 
-def written_by_model(order: Order, scribe: Path, tell: Tell) -> Written | Unwritten:
+def request_llm_answer(
+    order: LlmRequest, scribe: Path, tell: AskProgressCallback
+) -> LlmAnswer | LlmFailure:
     """Send ``order`` to the LLM worker at the socket ``scribe`` and return its result."""
     try:
-        return asyncio.run(have_written(scribe, order, tell))
+        return asyncio.run(request_llm_text(scribe, order, tell))
     except OSError:
-        return Unwritten("the run's scribe does not answer")
+        return LlmFailure("the run's scribe does not answer")
 
 
-def answers(place: Path, text: str, width: int) -> Generator[str, None, Judge | None]:
+def generate_answers(
+    place: Path, text: str, width: int
+) -> Generator[str, None, AnswerFeedbackCallback | None]:
     """Yield successive answers to the question ``text``; each replaces the previous one.
 
     ``place`` is a data directory or a ledger file. If ``text`` is an evidence id, that evidence is
@@ -50,31 +54,31 @@ def answers(place: Path, text: str, width: int) -> Generator[str, None, Judge | 
     Raises:
         Malformed: The ledger is unusable or has no such incident.
     """
-    named = parse(text)
-    with closing(Library(ledger_at(place))) as library:
+    named = parse_evidence_id(text)
+    with closing(EvidenceLookup(ledger_at(place))) as library:
         if named is not None and not named.is_incident:
             yield "\n".join(map(plain, library.open(named)))
             return None
         asked = f"incident {named.incident}" if named is not None else text
         known = library.look_up(asked, datetime.now().astimezone(), lambda _: None)
         services = tuple(it.name for it in library.fleet.service)
-    ours, task = answer(known), Task.ANSWER if text else Task.EXPLAIN
-    order = order_of(known, task, services, ours=first_line(ours))
-    scribe = scribe_of(place if place.is_dir() else None)
-    words = in_words(ours, width)
+    ours, task = build_answer(known), LlmTask.ANSWER if text else LlmTask.EXPLAIN
+    order = build_llm_request(known, task, services, ours=first_line(ours))
+    scribe = llm_worker_socket(place if place.is_dir() else None)
+    words = format_answer(ours, width)
     if scribe is None or not order.pieces:
         yield words
         return None
     yield f"{words}\na model is writing …"
-    order = with_others(library.ledger, known, lambda _: None, order)
-    written = written_by_model(order, scribe, lambda _: None)
-    if isinstance(written, Written):
-        yield in_words(rewritten(ours, written), width)
-        return partial(_judge, place)
+    order = add_external_context(library.ledger, known, lambda _: None, order)
+    written = request_llm_answer(order, scribe, lambda _: None)
+    if isinstance(written, LlmAnswer):
+        yield format_answer(merge_llm_text(ours, written), width)
+        return partial(_record_feedback, place)
     yield f"{words}\nour own words stay: {written.why}"
     return None
 
 
-def _judge(place: Path, helped: bool) -> None:
-    with closing(Accounts(accounts_of(RunPaths(place)))) as accounts:
+def _record_feedback(place: Path, helped: bool) -> None:
+    with closing(LlmCostStore(cost_store_path(DataPaths(place)))) as accounts:
         accounts.judge(helped=helped)

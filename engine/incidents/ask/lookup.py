@@ -10,38 +10,55 @@ from msgspec.structs import replace
 from engine.config.loader import settings_of
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.codec import Malformed
-from engine.core.paths import SIGHTINGS, RunPaths
-from engine.incidents.ask.builtin_answer import Known
-from engine.incidents.ask.concepts import plain_word
-from engine.incidents.ask.evidence_ids import Opened, at_ms, runbook_id
-from engine.incidents.ask.first_line import unanswerable
-from engine.incidents.ask.outliers import SPAN_MS, as_seen, standing_out
-from engine.incidents.ask.question import Question, about, alike, precedents, understand, words_of
-from engine.incidents.ask.quoting import fitting, sought_for
+from engine.core.paths import STATE_HISTORY_FILE_NAME, DataPaths
+from engine.incidents.ask.builtin_answer import AnswerFacts
+from engine.incidents.ask.concepts import normalize_word
+from engine.incidents.ask.evidence_ids import EvidenceRef, latest_occurrence_ms, runbook_id
+from engine.incidents.ask.first_line import why_unanswerable
+from engine.incidents.ask.outliers import HISTORY_WINDOW_MS, describe_services, find_outliers
+from engine.incidents.ask.question import (
+    ParsedQuestion,
+    incident_keywords,
+    matching_incidents,
+    parse_question,
+    precedents,
+    similar_incidents_before,
+)
+from engine.incidents.ask.quoting import relevant_runbooks, search_query_for
 from engine.incidents.ask.releases import releases_in
-from engine.incidents.ask.tool_result_cache import kept
-from engine.incidents.ask.user_availability import Served, felt_by_users, served_in, with_links
-from engine.incidents.postmortem.history import Past
+from engine.incidents.ask.tool_result_cache import cached_result
+from engine.incidents.ask.user_availability import (
+    UserAvailability,
+    availability_from_states,
+    user_impacting_incidents,
+    with_links,
+)
+from engine.incidents.postmortem.history import IncidentHistory
 from engine.incidents.postmortem.model import Postmortem
-from engine.incidents.runbooks.directory import read, walk
-from engine.incidents.runbooks.entry import Found, Source
-from engine.incidents.runbooks.instance_search import root_of, runbooks_of
-from engine.incidents.runbooks.keyword_search import open_library
-from engine.incidents.runbooks.terms import said_of
-from engine.incidents.state_history import read_between, read_last, read_runs, read_sightings
+from engine.incidents.runbooks.directory import list_runbook_files, read_runbook
+from engine.incidents.runbooks.entry import SearchEntrySource, SearchMatch
+from engine.incidents.runbooks.instance_search import data_dir_of_ledger, runbook_directory
+from engine.incidents.runbooks.keyword_search import open_runbook_search
+from engine.incidents.runbooks.terms import keywords_for_fault
+from engine.incidents.state_history import (
+    read_between,
+    read_last,
+    read_process_changes,
+    read_state_history,
+)
 from engine.stream.past_incidents import PastIncident
 from engine.stream.state import ScreenState
 from engine.telemetry.redaction import redact
 
 AROUND_MS = 3_000
 """Search window for a state snapshot, because not every second has one."""
-_EVERYWHERE = frozenset({"default"})
+_GENERIC_NAMESPACES = frozenset({"default"})
 """Namespace and project names that are too generic to identify a group of services."""
-MOST_FOUND = 10
+MAX_SEARCH_RESULTS = 10
 """Number of search results from which matching runbooks and incidents are selected."""
 
 
-class Library:
+class EvidenceLookup:
     """Reader of one instance's ledger and state history, used to answer questions."""
 
     def __init__(self, ledger: Path) -> None:
@@ -51,8 +68,8 @@ class Library:
             Malformed: The ledger is unusable. The message names the file and the fix.
         """
         self.ledger = ledger
-        self._past = Past(ledger)
-        self._sightings = ledger.with_name(SIGHTINGS)
+        self._past = IncidentHistory(ledger)
+        self._sightings = ledger.with_name(STATE_HISTORY_FILE_NAME)
 
     def close(self) -> None:
         """Close the ledger."""
@@ -63,29 +80,33 @@ class Library:
         """The fleet manifest recorded in the ledger."""
         return self._past.fleet
 
-    def look_up(self, text: str, now: datetime, progress: Callable[[str], None]) -> Known:
+    def look_up(self, text: str, now: datetime, progress: Callable[[str], None]) -> AnswerFacts:
         """Collect all the facts needed to answer the question ``text``.
 
         Raises:
             Malformed: The ledger is damaged or has no such incident.
         """
         rows = self._past.all(progress)
-        told = {word for row in rows for word in words_of(row)}
-        releases = releases_in(read_runs(self._sightings))
+        told = {word for row in rows for word in incident_keywords(row)}
+        releases = releases_in(read_process_changes(self._sightings))
         states = self._last()
         fleet = with_links(self.fleet, states[-1].links.values() if states else ())
-        question = understand(text, fleet, now, told, releases, self._groups())
+        question = parse_question(text, fleet, now, told, releases, self._groups())
         services = tuple(it.name for it in self.fleet.service)
         now_ms = round(1_000 * now.timestamp())
-        if unanswerable(question, services):
+        if why_unanswerable(question, services):
             progress("")
-            return Known(question, now_ms, services=services)
+            return AnswerFacts(question, now_ms, services=services)
         seen_ms = states[-1].at_ms if states else 0
         last_ms = max([seen_ms, *(max(it.opened_ms, it.closed_ms) for it in rows)])
         until_ms = last_ms if self._past.is_copy else now_ms
-        served = self._served(rows, until_ms) if question.is_of_users else Served()
-        felt = felt_by_users(rows, served, fleet, until_ms) if question.is_of_users else None
-        found = about(question, rows, until_ms, felt)
+        served = self._served(rows, until_ms) if question.is_of_users else UserAvailability()
+        felt = (
+            user_impacting_incidents(rows, served, fleet, until_ms)
+            if question.is_of_users
+            else None
+        )
+        found = matching_incidents(question, rows, until_ms, felt)
         if question.incident and not found:
             newest = ", ".join(row.key for row in rows[:5]) or "none"
             raise Malformed(
@@ -93,15 +114,15 @@ class Library:
             )
         progress("")
         before, runbooks = self._read_up(question, found[0] if found else None, rows)
-        return Known(
+        return AnswerFacts(
             question=question,
             now_ms=now_ms,
             incidents=tuple(found),
             told=self._past.postmortem(found[0].key) if found else None,
             before=before,
             runbooks=runbooks,
-            odd=tuple(standing_out(states)),
-            asked=tuple(as_seen(states[-1], question.services)) if states else (),
+            odd=tuple(find_outliers(states)),
+            asked=tuple(describe_services(states[-1], question.services)) if states else (),
             seen_ms=seen_ms,
             services=services,
             watched=(self._past.began_ms, last_ms),
@@ -111,58 +132,68 @@ class Library:
             is_of_one=self._past.is_copy and len(rows) == 1,
         )
 
-    def _served(self, rows: Sequence[PastIncident], now_ms: int) -> Served:
+    def _served(self, rows: Sequence[PastIncident], now_ms: int) -> UserAvailability:
         """Return user-facing availability from the ledger, or else from the recent state history."""
         if (failed := self._past.failed) is not None:
             # Nothing is known about the time after the end of a copied ledger.
             last_ms = now_ms if self._past.is_copy else 0
             first_ms = min([self._past.began_ms, *(it[0] for it in failed)])
-            return Served(tuple((it[0], it[1] or last_ms) for it in failed), ((first_ms, last_ms),))
+            return UserAvailability(
+                tuple((it[0], it[1] or last_ms) for it in failed), ((first_ms, last_ms),)
+            )
         try:
-            served = served_in((it for _, it in read_sightings(self._sightings)), now_ms)
+            served = availability_from_states(
+                (it for _, it in read_state_history(self._sightings)), now_ms
+            )
         except Malformed:
-            served = Served()
+            served = UserAvailability()
         return served.with_probes([(row, self._past.probes(row.key)) for row in rows])
 
     def _groups(self) -> Mapping[str, Collection[str]]:
         """Return the services grouped by namespace or project, which a question may use as a name."""
         found: dict[str, set[str]] = {}
         try:
-            settings = settings_of(RunPaths(root_of(self.ledger)))
+            settings = settings_of(DataPaths(data_dir_of_ledger(self.ledger)))
         except (Malformed, OSError):
             return found  # Answer without groups; main.py doctor reports the settings error.
         for name, bound in (settings.resources if settings is not None else {}).items():
             place = getattr(bound, "namespace", "") or getattr(bound, "project", "")
-            if place and place not in _EVERYWHERE:
-                found.setdefault(plain_word(place), set()).add(name)
+            if place and place not in _GENERIC_NAMESPACES:
+                found.setdefault(normalize_word(place), set()).add(name)
         return found
 
     def _read_up(
-        self, question: Question, row: PastIncident | None, rows: Sequence[PastIncident]
-    ) -> tuple[tuple[PastIncident, ...], tuple[Found, ...]]:
+        self, question: ParsedQuestion, row: PastIncident | None, rows: Sequence[PastIncident]
+    ) -> tuple[tuple[PastIncident, ...], tuple[SearchMatch, ...]]:
         """Return earlier incidents similar to ``row``, and the runbooks that may help."""
-        sought = sought_for(question, row)
-        folder = runbooks_of(root_of(self.ledger))
+        sought = search_query_for(question, row)
+        folder = runbook_directory(data_dir_of_ledger(self.ledger))
         # Use keyword search only, so the built-in answer never waits. ``engine.incidents.ask.external_context``
         # adds semantic search.
-        library = open_library([it.name for it in self.fleet.service], folder, self.ledger)
+        library = open_runbook_search([it.name for it in self.fleet.service], folder, self.ledger)
         try:
             if folder is not None:
                 with suppress(Malformed):  # The directory is missing; the postmortem reports that.
                     library.take_runbooks(folder)
             library.take_incidents(rows)
-            by_words = library.find(replace(sought, source=Source.INCIDENT), MOST_FOUND)
-            runbooks = library.find(replace(sought, source=Source.RUNBOOK), MOST_FOUND)
+            by_words = library.find(
+                replace(sought, source=SearchEntrySource.INCIDENT), MAX_SEARCH_RESULTS
+            )
+            runbooks = library.find(
+                replace(sought, source=SearchEntrySource.RUNBOOK), MAX_SEARCH_RESULTS
+            )
         finally:
             library.close()
-        said = f"{question.text} {said_of(sought.kind)}"
+        said = f"{question.text} {keywords_for_fault(sought.kind)}"
         keys = [it.entry.key for it in by_words]
-        before = precedents(question, row, alike(row, rows, keys))
-        return before, tuple(fitting(runbooks, sought.service, said))
+        before = precedents(question, row, similar_incidents_before(row, rows, keys))
+        return before, tuple(relevant_runbooks(runbooks, sought.service, said))
 
     def _last(self) -> list[ScreenState]:
         try:
-            return read_last(self._sightings, SPAN_MS) if self._sightings.is_file() else []
+            return (
+                read_last(self._sightings, HISTORY_WINDOW_MS) if self._sightings.is_file() else []
+            )
         except Malformed:
             return []  # The state history is optional; the essential facts are in the ledger.
 
@@ -172,7 +203,7 @@ class Library:
         Raises:
             Malformed: There is no such incident.
         """
-        found = about(Question(incident=number), self._past.all())
+        found = matching_incidents(ParsedQuestion(incident=number), self._past.all())
         if not found:
             raise Malformed(f"there is no incident #{number} here: main.py incident list")
         return found[0]
@@ -185,7 +216,7 @@ class Library:
         """
         return self._past.postmortem(self.row(number).key)
 
-    def open(self, named: Opened) -> Iterator[str]:
+    def open(self, named: EvidenceRef) -> Iterator[str]:
         """Yield the lines of the evidence that an evidence id refers to.
 
         Raises:
@@ -198,7 +229,7 @@ class Library:
             yield from self._runbook(named.runbook)
             return
         if named.told:
-            yield from kept(self.ledger, named.told).fenced.splitlines()
+            yield from cached_result(self.ledger, named.told).fenced.splitlines()
             return
         told = self.postmortem(named.incident)
         rows = [row for row in told.record if row.sequence_number == named.entry]
@@ -216,25 +247,25 @@ class Library:
 
     def _runbook(self, path: str) -> Iterator[str]:
         if "://" in path:
-            yield from kept(self.ledger, runbook_id(path)).fenced.splitlines()
+            yield from cached_result(self.ledger, runbook_id(path)).fenced.splitlines()
             return
-        folder = runbooks_of(root_of(self.ledger))
+        folder = runbook_directory(data_dir_of_ledger(self.ledger))
         if folder is None:
             raise Malformed("this run's settings name no runbooks: [runbooks] folder = ...")
         # A remote user must be able to read only files in the runbook directory.
-        stamp = walk(folder).files.get(path)
+        stamp = list_runbook_files(folder).files.get(path)
         if stamp is None:
             raise Malformed(f"{path}: no such runbook in {folder}: main.py runbook")
         try:
-            found = read(folder, path, stamp, ())
+            found = read_runbook(folder, path, stamp, ())
         except OSError as error:
             raise Malformed(f"{folder / path}: cannot read it: {error.strerror}") from None
         yield f"{folder / path}"
         yield from map(redact, found.text.splitlines())
 
-    def _seen(self, named: Opened) -> Iterator[str]:
+    def _seen(self, named: EvidenceRef) -> Iterator[str]:
         newest = read_last(self._sightings, 0) if self._sightings.is_file() else []
-        wanted_ms = at_ms(named.time, newest[-1].at_ms) if newest else 0
+        wanted_ms = latest_occurrence_ms(named.time, newest[-1].at_ms) if newest else 0
         found = read_between(self._sightings, wanted_ms, wanted_ms + AROUND_MS) if newest else []
         row = found[0].services.get(named.service) if found else None
         if row is None:

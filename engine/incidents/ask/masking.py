@@ -8,10 +8,10 @@ kept. None of them expresses an instruction, and service names are masked.
 import re
 from collections.abc import Collection
 
-MOST_WORDS = 24
+MAX_WORDS = 24
 MASK = "…"
 
-_SAID = (
+_ALLOWED_TEXT = (
     # Words for failures.
     "abort aborted bad broken cannot canceled cancelled closed conflict corrupt could crash crashed deadlock "
     "denied died down duplicate empty error errors exceeded exception exhausted exited expired fail failed "
@@ -38,28 +38,28 @@ _SAID = (
     "or other per reached received remaining same since size than that the this to too total two until up "
     "used using was were when while with within without"
 )
-_WORDS = frozenset(_SAID.split())
+_ALLOWED_WORDS = frozenset(_ALLOWED_TEXT.split())
 _PLACEHOLDER = re.compile(r"<(?:\*|[a-z]{2,8})>")
 _TOKEN = re.compile(r"<(?:\*|[a-z]{2,8})>|[A-Za-z]+(?:'t)?")
 _NAME = re.compile(r"[A-Za-z0-9][\w.:+@/-]{0,79}")
 _LETTERS = re.compile(r"[A-Za-z]{4,}")
-MOST_LETTERS = 2
+MAX_RELEASE_NAME_WORDS = 2
 """Maximum number of words in a release name. A name with more could be a sentence."""
 
 
-def masked(template: str, services: Collection[str]) -> str:
+def mask_template(template: str, services: Collection[str]) -> str:
     """Replace each sequence of service names and non-allowlisted words with ``MASK``."""
     found: list[str] = []
     for token in _TOKEN.findall(template):
         word = token if _PLACEHOLDER.fullmatch(token) else token.lower()
-        is_known = word in _WORDS and word not in services
+        is_known = word in _ALLOWED_WORDS and word not in services
         shown = word if is_known or _PLACEHOLDER.fullmatch(word) else MASK
         if shown != MASK or found[-1:] != [MASK]:
             found.append(shown)
-    return " ".join(found[:MOST_WORDS])
+    return " ".join(found[:MAX_WORDS])
 
 
-def release_name(text: str) -> str:
+def mask_release_name(text: str) -> str:
     """Return an untrusted release name, or ``MASK`` if it could be a sentence."""
-    is_name = _NAME.fullmatch(text) and len(_LETTERS.findall(text)) <= MOST_LETTERS
+    is_name = _NAME.fullmatch(text) and len(_LETTERS.findall(text)) <= MAX_RELEASE_NAME_WORDS
     return text if is_name else MASK

@@ -7,18 +7,18 @@ import msgspec
 
 from engine.stream.state import Health, ScreenState, ServiceRow
 
-NOW_MS = 10_000
+CURRENT_WINDOW_MS = 10_000
 """Length of the window that counts as the present."""
-SPAN_MS = 360_000
+HISTORY_WINDOW_MS = 360_000
 """Length of the state history used for the comparison, including the current window."""
-LEAST_ERRORS = 0.02
-LEAST_SLOWER_MS = 20.0
+MIN_ERROR_RATE_INCREASE = 0.02
+MIN_LATENCY_INCREASE_MS = 20.0
 FACTOR = 2.0
 """Factor by which latency must rise, or traffic rise or fall, to be reported."""
-LEAST_RATE = 1.0
+MIN_REQUEST_RATE = 1.0
 
 
-class Oddity(msgspec.Struct, frozen=True):
+class ServiceObservation(msgspec.Struct, frozen=True):
     """A description of one service's state or abnormal behavior at a point in time."""
 
     service: str
@@ -33,12 +33,12 @@ class Oddity(msgspec.Struct, frozen=True):
         return f"{self.text}: {self.note}" if self.note else self.text
 
 
-def standing_out(states: Sequence[ScreenState]) -> Iterator[Oddity]:
+def find_outliers(states: Sequence[ScreenState]) -> Iterator[ServiceObservation]:
     """Yield the abnormal services in the last of ``states`` (oldest first), failed ones first."""
     if not states:
         return
     newest = states[-1]
-    now = [it for it in states if newest.at_ms - it.at_ms < NOW_MS]
+    now = [it for it in states if newest.at_ms - it.at_ms < CURRENT_WINDOW_MS]
     before = states[: len(states) - len(now)]
     rows = sorted(newest.services.values(), key=lambda row: row.health is not Health.BROKEN)
     for row in rows:
@@ -46,7 +46,7 @@ def standing_out(states: Sequence[ScreenState]) -> Iterator[Oddity]:
             *_down(row),
             *_failing(row.name, now, before),
             *_slower(row.name, now, before),
-            *_busier(row.name, now, before),
+            *_traffic_change(row.name, now, before),
         ]
         if not signs and row.health is Health.BROKEN:
             signs = ["is broken"]
@@ -54,10 +54,10 @@ def standing_out(states: Sequence[ScreenState]) -> Iterator[Oddity]:
             signs = [f"is not watched: {row.note}"]
         if signs:
             text = f"{row.name} {' and '.join(signs)}"
-            yield Oddity(row.name, newest.at_ms, text, row.note)
+            yield ServiceObservation(row.name, newest.at_ms, text, row.note)
 
 
-def as_seen(state: ScreenState, names: Iterable[str]) -> Iterator[Oddity]:
+def describe_services(state: ScreenState, names: Iterable[str]) -> Iterator[ServiceObservation]:
     """Yield the state of each service in ``names``, whether normal or not."""
     for row in (state.services[name] for name in names if name in state.services):
         if row.health is Health.UNKNOWN:
@@ -71,7 +71,9 @@ def as_seen(state: ScreenState, names: Iterable[str]) -> Iterator[Oddity]:
             )
             how = "not quite well" if row.health is Health.WARN else row.health
             text = f"{row.name} is {how}{asked if row.rate >= 0.5 else ''}"
-        yield Oddity(row.name, state.at_ms, text, "" if row.health is Health.OK else row.note)
+        yield ServiceObservation(
+            row.name, state.at_ms, text, "" if row.health is Health.OK else row.note
+        )
 
 
 def _down(row: ServiceRow) -> Iterator[str]:
@@ -80,27 +82,31 @@ def _down(row: ServiceRow) -> Iterator[str]:
 
 
 def _failing(name: str, now: Sequence[ScreenState], before: Sequence[ScreenState]) -> Iterator[str]:
-    share, usual = (_middle(name, it, lambda row: row.errors) for it in (now, before))
-    if share is not None and share - (usual or 0.0) >= LEAST_ERRORS:
+    share, usual = (_median_of(name, it, lambda row: row.errors) for it in (now, before))
+    if share is not None and share - (usual or 0.0) >= MIN_ERROR_RATE_INCREASE:
         was = "" if usual is None else f" ({100 * usual:.0f} % before)"
         yield f"fails {100 * share:.0f} % of its requests{was}"
 
 
 def _slower(name: str, now: Sequence[ScreenState], before: Sequence[ScreenState]) -> Iterator[str]:
-    took, usual = (_middle(name, it, lambda row: row.p95_ms or row.mean_ms) for it in (now, before))
-    if took and usual and took >= FACTOR * usual and took - usual >= LEAST_SLOWER_MS:
+    took, usual = (
+        _median_of(name, it, lambda row: row.p95_ms or row.mean_ms) for it in (now, before)
+    )
+    if took and usual and took >= FACTOR * usual and took - usual >= MIN_LATENCY_INCREASE_MS:
         yield f"takes {took:.0f} ms to answer ({usual:.0f} ms before)"
 
 
-def _busier(name: str, now: Sequence[ScreenState], before: Sequence[ScreenState]) -> Iterator[str]:
-    rate, usual = (_middle(name, it, lambda row: row.rate) for it in (now, before))
-    if rate is None or usual is None or max(rate, usual) < LEAST_RATE:
+def _traffic_change(
+    name: str, now: Sequence[ScreenState], before: Sequence[ScreenState]
+) -> Iterator[str]:
+    rate, usual = (_median_of(name, it, lambda row: row.rate) for it in (now, before))
+    if rate is None or usual is None or max(rate, usual) < MIN_REQUEST_RATE:
         return
     if rate >= FACTOR * usual or FACTOR * rate <= usual:
         yield f"gets {rate:.0f} requests a second ({usual:.0f} before)"
 
 
-def _middle(
+def _median_of(
     name: str, states: Sequence[ScreenState], value: Callable[[ServiceRow], float]
 ) -> float | None:
     found = [value(it.services[name]) for it in states if name in it.services]

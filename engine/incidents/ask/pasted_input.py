@@ -2,19 +2,19 @@
 
 import re
 
-from engine.analysis.diagnosis.diffs import Changed, changed_lines
+from engine.analysis.diagnosis.diffs import DiffLine, changed_lines
 from engine.core.types import FaultKind
-from engine.incidents.ask.answer import Answer, Part, Statement
+from engine.incidents.ask.answer import CitedAnswer, Part, Statement
 from engine.incidents.postmortem.model import Postmortem
 from engine.telemetry.known_causes import CAUSES, cause_in
-from engine.telemetry.templates import typed
+from engine.telemetry.templates import mask_variables
 
-__all__ = ["Changed", "about_change", "about_line", "changed_lines"]
+__all__ = ["DiffLine", "changed_lines", "explain_diff", "explain_log_line"]
 
-MOST_SUSPECTED = 3
-MOST_SHOWN = 120
+MAX_SUSPECT_LINES = 3
+MAX_LINE_CHARACTERS = 120
 _WORD = re.compile(r"[a-z]{2,}")
-_WORDS = {
+_KEYWORDS_BY_FAULT = {
     FaultKind.CRASH: "memory heap limit signal exit panic image command entrypoint memlimit",
     FaultKind.HANG: "timeout lock wait thread threads pool workers queue deadline sleep",
     FaultKind.SLOW: "timeout cache ttl pool index retry retries batch limit workers threads sleep for query",
@@ -27,27 +27,33 @@ _WORDS = {
     FaultKind.BACKLOG: "queue workers concurrency batch prefetch consumer rate limit",
     FaultKind.FAILED: "schedule cron command image entrypoint timeout deadline path",
 }
-_SETTINGS = "host port url timeout limit pool user password key cert path size max enabled replicas"
+_SETTINGS_KEYWORDS = (
+    "host port url timeout limit pool user password key cert path size max enabled replicas"
+)
 """Keywords for the most common mistakes in a release or its settings."""
 
 
-def about_change(change: str, told: Postmortem | None) -> Answer:
+def explain_diff(change: str, told: Postmortem | None) -> CitedAnswer:
     """Return the added lines of a diff whose keywords best match the incident's cause.
 
     The result is a starting point for investigation, not proof.
     """
     suspect = told.cause.suspect if told is not None else None
     kind = FaultKind(suspect.kind) if suspect is not None else None
-    words = set((_WORDS.get(kind, "") if kind is not None else "").split()) | set(_SETTINGS.split())
+    words = set((_KEYWORDS_BY_FAULT.get(kind, "") if kind is not None else "").split()) | set(
+        _SETTINGS_KEYWORDS.split()
+    )
     if suspect is not None:
         words |= set(_WORD.findall(suspect.service))
     lines = [it for it in changed_lines(change) if it.text[0] == "+"]
     ranked = sorted(lines, key=lambda it: -len(words & set(_WORD.findall(it.text.lower()))))
     found = [it for it in ranked if words & set(_WORD.findall(it.text.lower()))]
     if not found:
-        return Answer((Statement(f"None of its {len(lines)} added lines speaks of what broke."),))
+        return CitedAnswer(
+            (Statement(f"None of its {len(lines)} added lines speaks of what broke."),)
+        )
     about = f" {suspect.text}" if suspect is not None else " something broke"
-    return Answer(
+    return CitedAnswer(
         (
             Statement(
                 f"By their words alone, these of its {len(lines)} added lines could be why{about}."
@@ -57,19 +63,19 @@ def about_change(change: str, told: Postmortem | None) -> Answer:
             Part(
                 "Look here first",
                 tuple(
-                    Statement(f"line {it.number}: {it.text[:MOST_SHOWN]}")
-                    for it in found[:MOST_SUSPECTED]
+                    Statement(f"line {it.number}: {it.text[:MAX_LINE_CHARACTERS]}")
+                    for it in found[:MAX_SUSPECT_LINES]
                 ),
             ),
         ),
     )
 
 
-def about_line(line: str) -> Answer:
+def explain_log_line(line: str) -> CitedAnswer:
     """Explain a log line and suggest a fix if it matches a known cause."""
-    template = typed(line)
+    template = mask_variables(line)
     cause = CAUSES.get(cause_in(line))
     if cause is None:
-        return Answer((Statement(f"No known cause is told in these words: {template}"),))
+        return CitedAnswer((Statement(f"No known cause is told in these words: {template}"),))
     remedy = f"{cause.remedy[:1].upper()}{cause.remedy[1:]}."
-    return Answer((Statement(f"It says that {cause.name}."), Statement(remedy)))
+    return CitedAnswer((Statement(f"It says that {cause.name}."), Statement(remedy)))

@@ -12,30 +12,37 @@ from types import MappingProxyType
 import msgspec
 from msgspec.structs import replace
 
-from engine.config.services import Spellings
+from engine.config.services import ServiceNameMatcher
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.incidents.ask.concepts import Idea, closest, idea_like, idea_of, is_filler, plain_word
-from engine.incidents.ask.releases import Live
-from engine.incidents.ask.time_ranges import span_in
-from engine.incidents.ask.user_availability import beneath, fronts
+from engine.incidents.ask.concepts import (
+    Concept,
+    closest_spelling,
+    concept_of,
+    concept_of_misspelled,
+    is_filler,
+    normalize_word,
+)
+from engine.incidents.ask.releases import LiveRelease
+from engine.incidents.ask.time_ranges import parse_time_range
+from engine.incidents.ask.user_availability import transitive_dependencies, user_facing_services
 from engine.stream.past_incidents import PastIncident
 
 MAX_CHARACTERS = 2_000
 MAX_WORDS = 60
 """Maximum number of words read from a question, because each unknown word is compared with all known ones."""
-MOST_UNKNOWN = 3
+MAX_UNKNOWN_WORDS = 3
 _WORD = re.compile(r"(?<![\w.-])[\w.-]*\w")
-_SHORTENED = re.compile(r"(?<=\w)'(?:s|re|ve|ll|d|m|t)\b")
+_CONTRACTION = re.compile(r"(?<=\w)'(?:s|re|ve|ll|d|m|t)\b")
 _INCIDENT = re.compile(r"(?:#|\b(?:incident|vorfall)\s+#?)(\d{1,9})\b", re.IGNORECASE)
 _NOT = re.compile(r"\b(?:not|never|nobody|nicht|nie)\b|n['\u2019]t\b", re.IGNORECASE)
-SHORTEST = 3
+MAX_IGNORED_WORD_LETTERS = 3
 """A word must be longer than this to be used as a keyword of an incident."""
 RECENT_MS = 15 * 60_000
-NOISE = frozenset({"claimed", "unfounded"})
+UNCONFIRMED_STATUSES = frozenset({"claimed", "unfounded"})
 """Statuses of incidents that only one agent reported."""
 
 
-class Aim(StrEnum):
+class QuestionIntent(StrEnum):
     """What a question mainly asks for. The answer puts this first."""
 
     TO_DO = "to do"
@@ -75,77 +82,88 @@ class Aim(StrEnum):
     """Which agent was proven to be Byzantine."""
 
 
-_AIMS: tuple[tuple[Aim, frozenset[Idea]], ...] = tuple(
+_INTENT_RULES: tuple[tuple[QuestionIntent, frozenset[Concept]], ...] = tuple(
     (aim, frozenset(ideas))
     for aim, *ideas in (
-        (Aim.LIED, Idea.LIE),
-        (Aim.FROZEN, Idea.FREEZE),
-        (Aim.RUNBOOK, Idea.RUNBOOK),
-        (Aim.NOTED, Idea.NOTE),
-        (Aim.MOSTLY, Idea.MOSTLY),
-        (Aim.WORST, Idea.MOST),
+        (QuestionIntent.LIED, Concept.LIE),
+        (QuestionIntent.FROZEN, Concept.FREEZE),
+        (QuestionIntent.RUNBOOK, Concept.RUNBOOK),
+        (QuestionIntent.NOTED, Concept.NOTE),
+        (QuestionIntent.MOSTLY, Concept.MOSTLY),
+        (QuestionIntent.WORST, Concept.MOST),
         # "Why was I called?" asks for the cause; "how long until they answered" asks about the
         # page.
-        (Aim.WHY, Idea.WHY, Idea.CALL),
-        (Aim.CALLED, Idea.LENGTH, Idea.ACK),
-        (Aim.LASTED, Idea.LENGTH),
-        (Aim.COUNT, Idea.COUNT, Idea.INCIDENTS),
-        (Aim.LIST, Idea.PEOPLE, Idea.INCIDENTS),
-        (Aim.LOST, Idea.COUNT, Idea.PEOPLE),
-        (Aim.LOST, Idea.MONEY),
-        (Aim.LASTED, Idea.COUNT, Idea.SPAN),
-        (Aim.COUNT, Idea.COUNT, Idea.INCIDENT),
-        (Aim.COUNT, Idea.OFTEN),
-        (Aim.LOST, Idea.LOSE),
-        (Aim.APPROVED, Idea.APPROVE, Idea.WHO),
-        (Aim.HELPED, Idea.HELP),
-        (Aim.HELPED, Idea.REPAIR, Idea.WELL),
-        (Aim.APPROVED, Idea.APPROVE),
-        (Aim.TO_DO, Idea.DO),
-        (Aim.TO_DO, Idea.AVOID),
+        (QuestionIntent.WHY, Concept.WHY, Concept.CALL),
+        (QuestionIntent.CALLED, Concept.LENGTH, Concept.ACK),
+        (QuestionIntent.LASTED, Concept.LENGTH),
+        (QuestionIntent.COUNT, Concept.COUNT, Concept.INCIDENTS),
+        (QuestionIntent.LIST, Concept.PEOPLE, Concept.INCIDENTS),
+        (QuestionIntent.LOST, Concept.COUNT, Concept.PEOPLE),
+        (QuestionIntent.LOST, Concept.MONEY),
+        (QuestionIntent.LASTED, Concept.COUNT, Concept.SPAN),
+        (QuestionIntent.COUNT, Concept.COUNT, Concept.INCIDENT),
+        (QuestionIntent.COUNT, Concept.OFTEN),
+        (QuestionIntent.LOST, Concept.LOSE),
+        (QuestionIntent.APPROVED, Concept.APPROVE, Concept.WHO),
+        (QuestionIntent.HELPED, Concept.HELP),
+        (QuestionIntent.HELPED, Concept.REPAIR, Concept.WELL),
+        (QuestionIntent.APPROVED, Concept.APPROVE),
+        (QuestionIntent.TO_DO, Concept.DO),
+        (QuestionIntent.TO_DO, Concept.AVOID),
         # Example: "Why did it crash the first time?"
-        (Aim.WHY, Idea.WHY, Idea.EVER),
-        (Aim.BEFORE, Idea.EVER),
-        (Aim.CALLED, Idea.CALL),
-        (Aim.CALLED, Idea.ACK),
-        (Aim.DONE, Idea.ALTER, Idea.MEND),
-        (Aim.CHANGE, Idea.ALTER),
-        (Aim.TIMES, Idea.WHEN),
-        (Aim.WHY, Idea.WHY),
-        (Aim.WHY, Idea.SURE),
-        (Aim.WHY, Idea.GUILT),
-        (Aim.DONE, Idea.WHO),
-        (Aim.DONE, Idea.DONE),
-        (Aim.DONE, Idea.HOW, Idea.END),
-        (Aim.REPAIRED, Idea.REPAIR),
+        (QuestionIntent.WHY, Concept.WHY, Concept.EVER),
+        (QuestionIntent.BEFORE, Concept.EVER),
+        (QuestionIntent.CALLED, Concept.CALL),
+        (QuestionIntent.CALLED, Concept.ACK),
+        (QuestionIntent.DONE, Concept.ALTER, Concept.MEND),
+        (QuestionIntent.CHANGE, Concept.ALTER),
+        (QuestionIntent.TIMES, Concept.WHEN),
+        (QuestionIntent.WHY, Concept.WHY),
+        (QuestionIntent.WHY, Concept.SURE),
+        (QuestionIntent.WHY, Concept.GUILT),
+        (QuestionIntent.DONE, Concept.WHO),
+        (QuestionIntent.DONE, Concept.DONE),
+        (QuestionIntent.DONE, Concept.HOW, Concept.END),
+        (QuestionIntent.REPAIRED, Concept.REPAIR),
         # Examples: "Is it down again?", "Does it work again?", "Can customers pay again?"
-        (Aim.STATE, Idea.IS, Idea.BEFORE),
-        (Aim.STATE, Idea.WELL, Idea.BEFORE),
-        (Aim.STATE, Idea.PEOPLE, Idea.BEFORE),
-        (Aim.BEFORE, Idea.BEFORE),
-        (Aim.STATE, Idea.NOW),
-        (Aim.STATE, Idea.OPEN),
-        (Aim.LIST, Idea.INCIDENTS),
-        (Aim.LIST, Idea.EVERY, Idea.INCIDENT),
-        (Aim.STATE, Idea.END),
-        (Aim.STATE, Idea.IS, Idea.MEND),
-        (Aim.DONE, Idea.MEND),
-        (Aim.STATE, Idea.WELL),
-        (Aim.COUNT, Idea.COUNT),
-        (Aim.STATE, Idea.IS),
+        (QuestionIntent.STATE, Concept.IS, Concept.BEFORE),
+        (QuestionIntent.STATE, Concept.WELL, Concept.BEFORE),
+        (QuestionIntent.STATE, Concept.PEOPLE, Concept.BEFORE),
+        (QuestionIntent.BEFORE, Concept.BEFORE),
+        (QuestionIntent.STATE, Concept.NOW),
+        (QuestionIntent.STATE, Concept.OPEN),
+        (QuestionIntent.LIST, Concept.INCIDENTS),
+        (QuestionIntent.LIST, Concept.EVERY, Concept.INCIDENT),
+        (QuestionIntent.STATE, Concept.END),
+        (QuestionIntent.STATE, Concept.IS, Concept.MEND),
+        (QuestionIntent.DONE, Concept.MEND),
+        (QuestionIntent.STATE, Concept.WELL),
+        (QuestionIntent.COUNT, Concept.COUNT),
+        (QuestionIntent.STATE, Concept.IS),
     )
 )
 """Pairs of an intent and its required concepts.
 
 The first pair whose concepts are all in the question wins.
 """
-OF_ALL = frozenset({None, Aim.STATE, Aim.DONE})
+OVERVIEW_INTENTS = frozenset({None, QuestionIntent.STATE, QuestionIntent.DONE})
 """Intents that apply to every incident in a time range."""
-OF_DEEDS = frozenset({Aim.HELPED, Aim.APPROVED, Aim.REPAIRED})
+ACTION_INTENTS = frozenset(
+    {QuestionIntent.HELPED, QuestionIntent.APPROVED, QuestionIntent.REPAIRED}
+)
 """Intents that apply only to incidents in which an action was taken."""
-OF_MANY = frozenset({Aim.COUNT, Aim.LIST, Aim.MOSTLY})
+AGGREGATE_INTENTS = frozenset({QuestionIntent.COUNT, QuestionIntent.LIST, QuestionIntent.MOSTLY})
 """Intents whose answer covers several incidents."""
-_OF_WHO_FEELS = frozenset({None, Aim.WHY, Aim.STATE, Aim.LASTED, Aim.TIMES, Aim.LOST})
+_USER_IMPACT_INTENTS = frozenset(
+    {
+        None,
+        QuestionIntent.WHY,
+        QuestionIntent.STATE,
+        QuestionIntent.LASTED,
+        QuestionIntent.TIMES,
+        QuestionIntent.LOST,
+    }
+)
 """Intents that are treated as questions about user impact if the named services are user-facing."""
 _PAST = frozenset(
     [
@@ -198,7 +216,7 @@ A present-tense word overrides it, as in ``is it fixed?``.
 """
 
 
-class Question(msgspec.Struct, frozen=True):
+class ParsedQuestion(msgspec.Struct, frozen=True):
     """A user's question, parsed into its subject, time range and intent."""
 
     text: str = ""
@@ -213,7 +231,7 @@ class Question(msgspec.Struct, frozen=True):
     """The incident number, if the question gives one."""
     since_ms: int = 0
     """Start of the time range in Unix milliseconds, or 0 if the question names no time."""
-    aim: Aim | None = None
+    aim: QuestionIntent | None = None
     until_ms: int = 0
     """End of the time range, or 0 if it extends to the present."""
     when: str = ""
@@ -245,21 +263,21 @@ class Question(msgspec.Struct, frozen=True):
     def is_of_a_time(self) -> bool:
         """Whether the question asks for everything that happened in a time range."""
         named = self.services or self.promise or self.incident
-        return bool(self.since_ms and not named and self.aim in OF_ALL)
+        return bool(self.since_ms and not named and self.aim in OVERVIEW_INTENTS)
 
 
-_NONE: Mapping[str, Live] = MappingProxyType({})
+_NONE: Mapping[str, LiveRelease] = MappingProxyType({})
 _NO_GROUPS: Mapping[str, Collection[str]] = MappingProxyType({})
 
 
-def understand(
+def parse_question(
     text: str,
     fleet: Manifest,
     now: datetime,
     told: Collection[str] = frozenset(),
-    releases: Mapping[str, Live] = _NONE,
+    releases: Mapping[str, LiveRelease] = _NONE,
     groups: Mapping[str, Collection[str]] = _NO_GROUPS,
-) -> Question:
+) -> ParsedQuestion:
     """Parse the question ``text`` about ``fleet``, resolving times in the time zone of ``now``.
 
     ``told`` contains the keywords of past incidents; using one may refer to such an incident. A
@@ -269,17 +287,17 @@ def understand(
     """
     text = text[:MAX_CHARACTERS]
     number = _INCIDENT.search(text)
-    plain = _SHORTENED.sub("", plain_word(_INCIDENT.sub(" incident ", text)))
+    plain = _CONTRACTION.sub("", normalize_word(_INCIDENT.sub(" incident ", text)))
     named = [it for it in _WORD.findall(plain) if it in releases]
     # Remove release names before parsing times, because 2.4.10 is also a valid date.
     plain = _WORD.sub(lambda it: "it" if it[0] in releases else it[0], plain)
-    span = span_in(plain, now)
+    span = parse_time_range(plain, now)
     if named and not span.since_ms:
         since_ms = min(releases[it].since_ms for it in named)
         span = replace(span, since_ms=since_ms, said=f"since {named[0]} went live")
     words = _WORD.findall(span.rest)[:MAX_WORDS]
-    names = _Names(fleet, groups)
-    ideas: set[Idea] = set()
+    names = _NameMatcher(fleet, groups)
+    ideas: set[Concept] = set()
     found = {service for it in named for service in releases[it].services}
     if len(found) == len(fleet.service):
         found.clear()  # A release shared by all services does not narrow the question.
@@ -298,10 +316,10 @@ def understand(
                 ideas.add(group[0])
                 found |= group[1]
                 break
-            idea = idea_of(word)
-            if word in told and idea in (None, Idea.FILLER, Idea.THING):
+            idea = concept_of(word)
+            if word in told and idea in (None, Concept.FILLER, Concept.THING):
                 heard.append(word)
-                idea = Idea.FILLER
+                idea = Concept.FILLER
             if idea is not None:
                 ideas.add(idea)
                 break
@@ -309,7 +327,7 @@ def understand(
             word, length = words[place], 1
             if name := names.like(word):
                 found.add(name)
-            elif (idea := idea_like(word)) is not None:
+            elif (idea := concept_of_misspelled(word)) is not None:
                 ideas.add(idea)
             elif len(parts := re.split(r"[-_.]+", word)) > 1 and any(map(names.has, parts)):
                 words[place : place + 1] = parts
@@ -317,10 +335,10 @@ def understand(
             else:
                 unknown.append(word)
         place += length
-    aim = next((aim for aim, needed in _AIMS if needed <= ideas), None)
+    aim = next((aim for aim, needed in _INTENT_RULES if needed <= ideas), None)
     promise = names.subject if names.subject in found and not names.is_service else ""
     services = tuple(it.name for it in fleet.service if it.name in found)
-    return Question(
+    return ParsedQuestion(
         text,
         services,
         promise,
@@ -329,42 +347,54 @@ def understand(
         aim,
         span.until_ms,
         span.said,
-        tuple(unknown[:MOST_UNKNOWN]),
-        Idea.FUTURE in ideas and aim is not Aim.TO_DO,
-        Idea.MONEY in ideas,
+        tuple(unknown[:MAX_UNKNOWN_WORDS]),
+        Concept.FUTURE in ideas and aim is not QuestionIntent.TO_DO,
+        Concept.MONEY in ideas,
         bool(words)
-        and _is_foreign(ideas, bool(found or number or heard), bool(span.since_ms), bool(unknown)),
+        and _is_off_topic(
+            ideas, bool(found or number or heard), bool(span.since_ms), bool(unknown)
+        ),
         tuple(heard),
-        aim is Aim.COUNT and not ideas.isdisjoint({Idea.OPEN, Idea.NOW}),
+        aim is QuestionIntent.COUNT and not ideas.isdisjoint({Concept.OPEN, Concept.NOW}),
         span.at_ms,
-        _is_of_users(ideas, aim, services, promise, names.used),
-        not span.since_ms and _is_present(words),
-        tuple(sorted(beneath(fleet, services) - set(services))),
-        aim is Aim.WHY and Idea.EVER in ideas and "ever" not in words,
-        Idea.REPAIR in ideas and aim is Aim.WHY and not (_is_present(words) or _NOT.search(text)),
+        _is_about_users(ideas, aim, services, promise, names.used),
+        not span.since_ms and _is_present_tense(words),
+        tuple(sorted(transitive_dependencies(fleet, services) - set(services))),
+        aim is QuestionIntent.WHY and Concept.EVER in ideas and "ever" not in words,
+        Concept.REPAIR in ideas
+        and aim is QuestionIntent.WHY
+        and not (_is_present_tense(words) or _NOT.search(text)),
     )
 
 
-def _is_of_users(
-    ideas: set[Idea], aim: Aim | None, services: Collection[str], promise: str, used: set[str]
+def _is_about_users(
+    ideas: set[Concept],
+    aim: QuestionIntent | None,
+    services: Collection[str],
+    promise: str,
+    used: set[str],
 ) -> bool:
     """Check whether the question is about user impact in general.
 
     "How many customers were hit by payments?" is about the payments service instead.
     """
     if services:
-        return aim in _OF_WHO_FEELS and Idea.REPAIR not in ideas and used.issuperset(services)
-    return bool(promise) or not ideas.isdisjoint({Idea.SITE, Idea.PEOPLE})
+        return (
+            aim in _USER_IMPACT_INTENTS
+            and Concept.REPAIR not in ideas
+            and used.issuperset(services)
+        )
+    return bool(promise) or not ideas.isdisjoint({Concept.SITE, Concept.PEOPLE})
 
 
-def _is_present(words: Sequence[str]) -> bool:
+def _is_present_tense(words: Sequence[str]) -> bool:
     """Check whether the question is in the present tense."""
     if not _PAST.isdisjoint(words):
         return False
     return not _PRESENT.isdisjoint(words) or not any(map(_PAST_FORM.fullmatch, words))
 
 
-class _Names:
+class _NameMatcher:
     """Matcher for the names in a question: services, aliases, groups and the SLO's subject."""
 
     def __init__(self, fleet: Manifest, groups: Mapping[str, Collection[str]]) -> None:
@@ -372,13 +402,13 @@ class _Names:
         self.subject = fleet.objective.subject
         self.is_service = self.subject in known
         listed = [*known.items(), *([] if self.is_service else [(self.subject, ())])]
-        self._spellings = Spellings(listed)
+        self._spellings = ServiceNameMatcher(listed)
         self._groups, self._fleet = groups, fleet.name
-        self.used = fronts(fleet)
+        self.used = user_facing_services(fleet)
         """The user-facing services."""
-        self._plain = {plain_word(it): name for name, more in listed for it in (name, *more)}
+        self._plain = {normalize_word(it): name for name, more in listed for it in (name, *more)}
 
-    def group(self, word: str) -> tuple[Idea, set[str]] | None:
+    def group(self, word: str) -> tuple[Concept, set[str]] | None:
         """Resolve the name of a namespace, a project or the fleet. Return None for other words.
 
         A group with a user-facing service refers to the whole site. Any other group refers to its services.
@@ -387,21 +417,23 @@ class _Names:
             return None
         group = set(self._groups.get(word, ()))
         is_site = word == self._fleet or not self.used.isdisjoint(group)
-        return (Idea.SITE, set()) if is_site else (Idea.PART, group)
+        return (Concept.SITE, set()) if is_site else (Concept.PART, group)
 
     def match(self, word: str, before: str, after: Sequence[str]) -> str:
         """Return the name that ``word`` refers to, or an empty string.
 
         In "any orders" and "orders lost", "orders" is an ordinary noun and not a service.
         """
-        if word.endswith("s") and (before in _COUNTED or not _LOST.isdisjoint((before, *after))):
+        if word.endswith("s") and (
+            before in _QUANTIFIERS or not _LOSS_WORDS.isdisjoint((before, *after))
+        ):
             return ""
         return self._spellings.match(word) or self._plain.get(word, "")
 
-    def beside(self, word: str) -> set[Idea]:
+    def beside(self, word: str) -> set[Concept]:
         """Return the extra concepts of a name: an SLO subject such as "customers" also means users."""
-        is_people = word == self.subject and idea_of(word) is Idea.PEOPLE
-        return {Idea.PEOPLE} if is_people else set()
+        is_people = word == self.subject and concept_of(word) is Concept.PEOPLE
+        return {Concept.PEOPLE} if is_people else set()
 
     def has(self, word: str) -> bool:
         """Check whether ``word`` is a known name."""
@@ -409,47 +441,49 @@ class _Names:
 
     def like(self, word: str) -> str:
         """Return the known name that ``word`` is a misspelling of, or an empty string."""
-        return self._plain.get(closest(word, list(self._plain)), "")
+        return self._plain.get(closest_spelling(word, list(self._plain)), "")
 
 
-_COUNTED = frozenset({"any", "many", "much", "no", "some", "more", "our", "viele", "keine"})
-_LOST = frozenset({"lose", "lost", "losing", "missed", "dropped", "verloren"})
-_ASIDE = frozenset(
+_QUANTIFIERS = frozenset({"any", "many", "much", "no", "some", "more", "our", "viele", "keine"})
+_LOSS_WORDS = frozenset({"lose", "lost", "losing", "missed", "dropped", "verloren"})
+_GENERIC_CONCEPTS = frozenset(
     {
-        Idea.EVERY,
-        Idea.FILLER,
-        Idea.HOW,
-        Idea.IS,
-        Idea.PART,
-        Idea.THING,
-        Idea.COUNT,
-        Idea.PEOPLE,
-        Idea.WHO,
-        Idea.ALTER,
-        Idea.MONEY,
-        Idea.DO,
+        Concept.EVERY,
+        Concept.FILLER,
+        Concept.HOW,
+        Concept.IS,
+        Concept.PART,
+        Concept.THING,
+        Concept.COUNT,
+        Concept.PEOPLE,
+        Concept.WHO,
+        Concept.ALTER,
+        Concept.MONEY,
+        Concept.DO,
     }
 )
 """Concepts that occur in questions on any topic, not only on incidents."""
-_OF_ANYTHING = frozenset({Idea.EVERY, Idea.FILLER, Idea.THING, Idea.IS, Idea.COUNT})
+_EMPTY_CONCEPTS = frozenset(
+    {Concept.EVERY, Concept.FILLER, Concept.THING, Concept.IS, Concept.COUNT}
+)
 """Concepts that do not form a question unless a name or a time accompanies them."""
 
 
-def _is_foreign(ideas: set[Idea], is_named: bool, is_timed: bool, has_unknown: bool) -> bool:
+def _is_off_topic(ideas: set[Concept], is_named: bool, is_timed: bool, has_unknown: bool) -> bool:
     """Check whether a question is unrelated to the incident history."""
     if is_named:
-        return has_unknown and ideas <= _ASIDE
-    return has_unknown or (not is_timed and ideas <= _OF_ANYTHING)
+        return has_unknown and ideas <= _GENERIC_CONCEPTS
+    return has_unknown or (not is_timed and ideas <= _EMPTY_CONCEPTS)
 
 
-def moment(at_ms: int, zone: tzinfo | None, now_ms: int) -> str:
+def format_short_time(at_ms: int, zone: tzinfo | None, now_ms: int) -> str:
     """Format a time, omitting the date if it is the same day as ``now_ms``."""
     at, now = (datetime.fromtimestamp(it / 1_000, zone) for it in (at_ms, now_ms))
     return f"{at:%H:%M:%S}" if at.date() == now.date() else f"{at:%Y-%m-%d %H:%M}"
 
 
-def about(
-    question: Question,
+def matching_incidents(
+    question: ParsedQuestion,
     rows: Iterable[PastIncident],
     now_ms: int = 0,
     felt: Collection[str] | None = None,
@@ -464,20 +498,22 @@ def about(
     """
     if not question.is_of_users or question.incident:
         felt = None
-    fitting = [row for row in rows if _fits(question, row, felt)]
+    fitting = [row for row in rows if _matches_question(question, row, felt)]
     named = question.services if felt is None else ()
     recent_ms = max((row.opened_ms for row in fitting), default=0) - RECENT_MS
 
     def order(row: PastIncident) -> tuple[int, ...]:
-        lasted_ms = (row.closed_ms or now_ms) - row.opened_ms if question.aim is Aim.WORST else 0
-        said = words_of(row) if question.words else ()
+        lasted_ms = (
+            (row.closed_ms or now_ms) - row.opened_ms if question.aim is QuestionIntent.WORST else 0
+        )
+        said = incident_keywords(row) if question.words else ()
         is_known = not row.is_vague and row.opened_ms >= recent_ms
         other = bool(named) and row.service not in named
         # "Did it help?" refers to the last incident in which an action was taken.
-        is_idle = question.aim in OF_DEEDS and not row.repair
+        is_idle = question.aim in ACTION_INTENTS and not row.repair
         # "Why was it restarted?" refers to an incident with a restart, unless another one is open.
         was_not = question.is_of_repair and not _has_repaired(row, named)
-        is_idle = is_idle or (question.aim is Aim.NOTED and not row.noted)
+        is_idle = is_idle or (question.aim is QuestionIntent.NOTED and not row.noted)
         heard = sum(it in said for it in question.words)
         at_ms = question.at_ms
         away_ms = max(row.opened_ms - at_ms, at_ms - (row.closed_ms or now_ms), 0) if at_ms else 0
@@ -496,14 +532,14 @@ def _has_repaired(row: PastIncident, services: Collection[str]) -> bool:
     return any(it in services for it in said) if services else bool(said)
 
 
-def words_of(row: PastIncident) -> set[str]:
+def incident_keywords(row: PastIncident) -> set[str]:
     """Return the keywords of an incident's description, without stop words and short words."""
     said = " ".join((row.title, *row.words))
-    found = _WORD.findall(plain_word(said))
-    return {it for it in found if len(it) > SHORTEST and not is_filler(it)}
+    found = _WORD.findall(normalize_word(said))
+    return {it for it in found if len(it) > MAX_IGNORED_WORD_LETTERS and not is_filler(it)}
 
 
-def alike(
+def similar_incidents_before(
     row: PastIncident | None, rows: Sequence[PastIncident], by_words: Collection[str] = ()
 ) -> tuple[PastIncident, ...]:
     """Return the closed incidents before ``row`` that are similar to it.
@@ -517,7 +553,7 @@ def alike(
     before = [
         it
         for it in rows
-        if it.closed_ms and it.opened_ms < row.opened_ms and it.status not in NOISE
+        if it.closed_ms and it.opened_ms < row.opened_ms and it.status not in UNCONFIRMED_STATUSES
     ]
     same = [it for it in before if it.service == row.service]
     others = [it for it in before if it.key in by_words and it.kind == row.kind]
@@ -526,24 +562,26 @@ def alike(
 
 
 def precedents(
-    question: Question, row: PastIncident | None, before: Sequence[PastIncident]
+    question: ParsedQuestion, row: PastIncident | None, before: Sequence[PastIncident]
 ) -> tuple[PastIncident, ...]:
     """Select the earlier incidents to mention in an answer.
 
     Unless the question asks about earlier incidents, only those with the same cause are kept,
     because the fix for a different fault would mislead.
     """
-    if row is None or question.aim is Aim.BEFORE:
+    if row is None or question.aim is QuestionIntent.BEFORE:
         return tuple(before)
     return tuple(it for it in before if (it.kind, it.told) == (row.kind, row.told))
 
 
-def _fits(question: Question, row: PastIncident, felt: Collection[str] | None = None) -> bool:
+def _matches_question(
+    question: ParsedQuestion, row: PastIncident, felt: Collection[str] | None = None
+) -> bool:
     if question.incident:
         return row.number == question.incident
     if row.closed_ms and (question.is_of_open or row.closed_ms < question.since_ms):
         return False
-    if row.status in NOISE:
+    if row.status in UNCONFIRMED_STATUSES:
         return False
     if question.until_ms and row.opened_ms >= question.until_ms:
         return False

@@ -4,10 +4,10 @@ import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from engine.incidents.ask.concepts import plain_word
-from engine.incidents.views.report import Run
+from engine.incidents.ask.concepts import normalize_word
+from engine.incidents.views.report import ProcessChange
 
-__all__ = ["Live", "releases_in"]
+__all__ = ["LiveRelease", "releases_in"]
 
 _NAME = re.compile(r"(?=.*\d)(?=.*\D).{3,}")
 """Matches names such as ``2.4.1``, ``v17`` and ``4f3efd4``.
@@ -16,14 +16,14 @@ A plain number or word is too ambiguous in a question.
 """
 
 
-class Live(NamedTuple):
+class LiveRelease(NamedTuple):
     """The services that ran a release, and the time when it first went live."""
 
     services: frozenset[str]
     since_ms: int
 
 
-def releases_in(runs: Iterable[Run]) -> dict[str, Live]:
+def releases_in(runs: Iterable[ProcessChange]) -> dict[str, LiveRelease]:
     """Index the releases in ``runs`` (oldest first) by each normalized name a user may type.
 
     The names include the image tag with and without a ``v``, so ``v2.4.1`` matches
@@ -32,12 +32,12 @@ def releases_in(runs: Iterable[Run]) -> dict[str, Live]:
     first: dict[tuple[str, str], int] = {}
     for run in runs:  # Most entries are restarts of the same release.
         first.setdefault((run.service, run.release), run.seen_ms)
-    found: dict[str, Live] = {}
+    found: dict[str, LiveRelease] = {}
     for (service, release), seen_ms in first.items():
-        whole = plain_word(release)
+        whole = normalize_word(release)
         tag = whole.partition("@")[0].rpartition("/")[2].rpartition(":")[2]
         for name in {whole, tag, tag.removeprefix("v"), f"v{tag}"}:
             if _NAME.fullmatch(name):
-                known = found.get(name, Live(frozenset(), seen_ms))
+                known = found.get(name, LiveRelease(frozenset(), seen_ms))
                 found[name] = known._replace(services=known.services | {service})
     return found

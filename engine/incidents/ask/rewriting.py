@@ -1,13 +1,13 @@
 """Merging of validated LLM text into a built-in answer or a postmortem. No I/O."""
 
-from engine.incidents.ask.answer import Answer, Part, Statement
-from engine.incidents.postmortem.escaping import markdown
+from engine.incidents.ask.answer import CitedAnswer, Part, Statement
+from engine.incidents.postmortem.escaping import escape_markdown
 from engine.incidents.postmortem.template import MARKDOWN
 from engine.llm.model import short_name
-from engine.llm.request import Written
+from engine.llm.request import LlmAnswer
 
 
-def rewritten(answer: Answer, written: Written) -> Answer:
+def merge_llm_text(answer: CitedAnswer, written: LlmAnswer) -> CitedAnswer:
     """Return ``answer`` with the LLM's text between the built-in first line and the sections."""
     ours = first_line(answer)
     told = [Statement(it.text, it.evidence) for it in written.sentences]
@@ -15,23 +15,29 @@ def rewritten(answer: Answer, written: Written) -> Answer:
     parts = answer.parts
     if written.line:
         parts = (Part("The line", (Statement(f"line {written.line}: {written.quote}"),)),)
-    return Answer(lead, parts, signature(written), written.marks)
+    return CitedAnswer(lead, parts, attribution_line(written), written.marks)
 
 
-def first_line(answer: Answer) -> str:
+def first_line(answer: CitedAnswer) -> str:
     """Return the answer's first line, which is kept even if an LLM writes the rest."""
     return answer.lead[0].text if answer.lead else ""
 
 
-def signature(written: Written) -> str:
+def attribution_line(written: LlmAnswer) -> str:
     """Return the line that names the LLM that wrote the text and its cost."""
     cost = f"{written.cost_usd:.4f} dollars" if written.cost_usd else "free"
     return f"written by {short_name(written.model)}, {cost}; --no-model gives our own words"
 
 
-def with_story(written: Written) -> str:
+def template_with_llm_story(written: LlmAnswer) -> str:
     """Return the Markdown postmortem template with the LLM's narrative below the summary."""
     said = " ".join(f"{it.text} ({', '.join(it.evidence)})" for it in written.sentences)
     drafted = f"Drafted by {short_name(written.model)} from the evidence in brackets; read it before you pass it on."
-    story = "\n\n".join([markdown(said), *map(markdown, written.marks), f"*{markdown(drafted)}*"])
+    story = "\n\n".join(
+        [
+            escape_markdown(said),
+            *map(escape_markdown, written.marks),
+            f"*{escape_markdown(drafted)}*",
+        ]
+    )
     return MARKDOWN.replace("$account", f"$account\n\n## Story\n\n{story.replace('$', '$$')}")

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 import msgspec
 from msgspec.structs import replace
 
-from engine.incidents.ask.time_words import in_digits
+from engine.incidents.ask.time_words import times_to_digits
 
 _MONTHS = {
     name: number
@@ -66,11 +66,11 @@ _BETWEEN = re.compile(
 )
 
 
-_BESIDE = re.compile(
+_RELATION_WORD = re.compile(
     r"\b(?P<how>since|seit|ab|after|nach|before|until|till|bis|vor)\s{1,3}(?:the\s|last\s|dem\s|den\s)?$"
 )
 _ENDS = re.compile(r"\s*(?:[^\w\s]|$)")
-_HOW = {
+_RELATIONS = {
     "seit": "since",
     "ab": "since",
     "nach": "after",
@@ -87,13 +87,13 @@ _PARTS_OF_DAY = {
     for name in names.split()
 }
 """Start and end hour of each named part of the day."""
-_SAID_OF_DAY = {0: "morning", 12: "afternoon", 18: "evening"}
+_PART_OF_DAY_NAMES = {0: "morning", 12: "afternoon", 18: "evening"}
 _PART_OF_DAY = re.compile(rf"(?<!good )\b(?P<this>this )?(?P<part>{'|'.join(_PARTS_OF_DAY)})\b")
-EVER_MS = 1
+EARLIEST_MS = 1
 """Start time of a range with no lower bound. It is not 0, because 0 means "no time given"."""
 
 
-class Span(msgspec.Struct, frozen=True):
+class QuestionTimeRange(msgspec.Struct, frozen=True):
     """The time range that a question refers to, in Unix milliseconds."""
 
     since_ms: int = 0
@@ -107,34 +107,36 @@ class Span(msgspec.Struct, frozen=True):
     """The point in time at the center of the range, or 0 if the question names a longer period."""
 
 
-def span_in(text: str, now: datetime) -> Span:
+def parse_time_range(text: str, now: datetime) -> QuestionTimeRange:
     """Return the time range that ``text`` mentions, in the time zone of ``now``.
 
     ``text`` must be in lower case and without accents.
     """
-    day, how = _day_in(in_digits(" ".join(text.split())), now)
-    day, how = _part_of(day, how, now)
+    day, how = _parse_days(times_to_digits(" ".join(text.split())), now)
+    day, how = _narrow_to_part_of_day(day, how, now)
     if between := _BETWEEN.search(day.rest):
-        return _between(between, day, now)
+        return _parse_between(between, day, now)
     clock = _CLOCK.search(day.rest)
     hour = int(next(filter(None, clock.group("at", "hour", "since")))) if clock else 0
     if clock is None or hour > 24:
-        return _beside(how, day)
+        return _apply_relation(how, day)
     minute = int(clock["minute"] or 0)
-    at = _at(day, now, _hour(hour, clock["half_of"]), minute)
-    if not day.since_ms and _is_of_twelve(hour, clock["half_of"]) and at + _HALF_DAY <= now:
+    at = _resolve_time_of_day(day, now, _to_24_hour(hour, clock["half_of"]), minute)
+    if not day.since_ms and _is_ambiguous_hour(hour, clock["half_of"]) and at + _HALF_DAY <= now:
         at += _HALF_DAY
     said = f"{at:%H:%M} on {at:%A}, {at:%Y-%m-%d}"
-    how = how or _how(day.rest, clock)
-    rest = _without(day.rest, clock, how)
+    how = how or _relation_to(day.rest, clock)
+    rest = _remove_time_phrase(day.rest, clock, how)
     if how:
-        moment = _beside(how, Span(_ms(at), _ms(at), said, rest))
+        moment = _apply_relation(how, QuestionTimeRange(_ms(at), _ms(at), said, rest))
         return replace(moment, since_ms=max(moment.since_ms, _ms(_midnight(at))))
     around = timedelta(minutes=AROUND_MIN if clock["minute"] else 2 * AROUND_MIN)
-    return Span(_ms(at - around), _ms(at + around), f"around {said}", rest, _ms(at))
+    return QuestionTimeRange(_ms(at - around), _ms(at + around), f"around {said}", rest, _ms(at))
 
 
-def _part_of(day: Span, how: str, now: datetime) -> tuple[Span, str]:
+def _narrow_to_part_of_day(
+    day: QuestionTimeRange, how: str, now: datetime
+) -> tuple[QuestionTimeRange, str]:
     """Narrow ``day`` to its morning, afternoon or evening if the question mentions one."""
     part = _PART_OF_DAY.search(day.rest)
     is_one = day.said in ("today", "yesterday") or day.said.startswith("on ")
@@ -146,66 +148,74 @@ def _part_of(day: Span, how: str, now: datetime) -> tuple[Span, str]:
     begins, ends = _PARTS_OF_DAY[part["part"]]
     since, until = (midnight + timedelta(hours=it) for it in (begins, ends))
     until_ms = _ms(until) if until <= now else 0
-    said = f"on the {_SAID_OF_DAY[begins]} of {since:%A}, {since:%Y-%m-%d}"
-    how = how or _how(day.rest, part)
-    return Span(_ms(since), until_ms, said, _without(day.rest, part, how)), how
+    said = f"on the {_PART_OF_DAY_NAMES[begins]} of {since:%A}, {since:%Y-%m-%d}"
+    how = how or _relation_to(day.rest, part)
+    return QuestionTimeRange(
+        _ms(since), until_ms, said, _remove_time_phrase(day.rest, part, how)
+    ), how
 
 
-def _how(text: str, found: re.Match[str]) -> str:
+def _relation_to(text: str, found: re.Match[str]) -> str:
     """Return ``since``, ``after`` or ``before`` if such a word qualifies the time ``found``.
 
     Otherwise return an empty string. "Before yesterday's outage" refers to that outage, not to the
     time before yesterday.
     """
-    beside = _BESIDE.search(text[: found.start()])
-    how = _HOW.get(beside["how"], beside["how"]) if beside is not None else ""
+    beside = _RELATION_WORD.search(text[: found.start()])
+    how = _RELATIONS.get(beside["how"], beside["how"]) if beside is not None else ""
     return how if how == "since" or _ENDS.match(text, found.end()) else ""
 
 
-def _without(text: str, found: re.Match[str], how: str) -> str:
+def _remove_time_phrase(text: str, found: re.Match[str], how: str) -> str:
     """Remove the time ``found``, its qualifier ``how`` and later matches from ``text``."""
     head = text[: found.start()]
-    return f"{_BESIDE.sub('', head) if how else head} {found.re.sub(' ', text[found.end() :])}"
+    return (
+        f"{_RELATION_WORD.sub('', head) if how else head} {found.re.sub(' ', text[found.end() :])}"
+    )
 
 
-def _beside(how: str, span: Span) -> Span:
+def _apply_relation(how: str, span: QuestionTimeRange) -> QuestionTimeRange:
     """Return the range before, after or since ``span``, as selected by ``how``."""
     named = re.sub("^(?:on|in|since) ", "", span.said)
     if how == "before":
-        return replace(span, since_ms=EVER_MS, until_ms=span.since_ms, said=f"before {named}")
+        return replace(span, since_ms=EARLIEST_MS, until_ms=span.since_ms, said=f"before {named}")
     if not how or not span.until_ms:
         return span
     since_ms = span.until_ms if how == "after" else span.since_ms
     return replace(span, since_ms=since_ms, until_ms=0, said=f"{how} {named}")
 
 
-def _between(found: re.Match[str], day: Span, now: datetime) -> Span:
+def _parse_between(
+    found: re.Match[str], day: QuestionTimeRange, now: datetime
+) -> QuestionTimeRange:
     first, last = int(found["hour"]), int(found["last"])
     if max(first, last) > 24:
         return day
     # In "between 10 and 11 pm", "pm" applies to both hours.
-    begins = _at(
-        day, now, _hour(first, found["half"] or found["half_of"]), int(found["minute"] or 0)
+    begins = _resolve_time_of_day(
+        day, now, _to_24_hour(first, found["half"] or found["half_of"]), int(found["minute"] or 0)
     )
-    ends = _at(day, now, _hour(last, found["half_of"]), int(found["last_minute"] or 0))
+    ends = _resolve_time_of_day(
+        day, now, _to_24_hour(last, found["half_of"]), int(found["last_minute"] or 0)
+    )
     ends += timedelta(days=ends <= begins)
-    is_of_twelve = _is_of_twelve(first, found["half"] or found["half_of"])
+    is_of_twelve = _is_ambiguous_hour(first, found["half"] or found["half_of"])
     if not day.since_ms and is_of_twelve and begins + _HALF_DAY <= now:
         begins, ends = begins + _HALF_DAY, ends + _HALF_DAY
     said = f"between {begins:%H:%M} and {ends:%H:%M} on {begins:%A}, {begins:%Y-%m-%d}"
-    return Span(_ms(begins), _ms(ends), said, _BETWEEN.sub(" ", day.rest))
+    return QuestionTimeRange(_ms(begins), _ms(ends), said, _BETWEEN.sub(" ", day.rest))
 
 
-def _is_of_twelve(hour: int, half: str | None) -> bool:
+def _is_ambiguous_hour(hour: int, half: str | None) -> bool:
     """Check whether ``hour`` could be a 12-hour time: in the afternoon, "since 3" means 15:00."""
     return 0 < hour < 12 and half in (None, "o'clock")
 
 
-def _hour(hour: int, half: str | None) -> int:
+def _to_24_hour(hour: int, half: str | None) -> int:
     return hour % 12 + 12 * (half[0] == "p") if half in ("am", "pm") else hour % 24
 
 
-def _at(day: Span, now: datetime, hour: int, minute: int) -> datetime:
+def _resolve_time_of_day(day: QuestionTimeRange, now: datetime, hour: int, minute: int) -> datetime:
     """Return the given time on ``day``, or its most recent occurrence if no day was named."""
     named = datetime.fromtimestamp(day.since_ms / 1_000, now.tzinfo) if day.since_ms else now
     at = _midnight(named) + timedelta(hours=hour, minutes=min(59, minute))
@@ -214,19 +224,21 @@ def _at(day: Span, now: datetime, hour: int, minute: int) -> datetime:
     return at - timedelta(days=at > now)
 
 
-def _day_in(text: str, now: datetime) -> tuple[Span, str]:
+def _parse_days(text: str, now: datetime) -> tuple[QuestionTimeRange, str]:
     """Return the days that ``text`` mentions and their qualifier, such as ``before``."""
-    for pattern, read in _TIMES:
+    for pattern, read in _TIME_PATTERNS:
         for found in pattern.finditer(text):
             try:
                 since, days, said = read(found, now)
                 until = since + timedelta(days=days)
             except (ValueError, OverflowError):
                 continue  # An invalid date, such as February 31.
-            how = _how(text, found)
+            how = _relation_to(text, found)
             until_ms = 0 if not days or until > now else _ms(until)
-            return Span(_ms(since), until_ms, said, _without(text, found, how)), how
-    return Span(rest=text), ""
+            return QuestionTimeRange(
+                _ms(since), until_ms, said, _remove_time_phrase(text, found, how)
+            ), how
+    return QuestionTimeRange(rest=text), ""
 
 
 def _ms(at: datetime) -> int:
@@ -237,22 +249,22 @@ def _midnight(now: datetime, days_ago: int = 0) -> datetime:
     return now.replace(hour=0, minute=0, second=0, microsecond=0) - timedelta(days=days_ago)
 
 
-Found = tuple[datetime, int, str]
+DayRange = tuple[datetime, int, str]
 """A start time, a number of days (0 means until now), and the wording for an answer."""
 
 
-def _on(day: datetime) -> Found:
+def _single_day(day: datetime) -> DayRange:
     return day, 1, f"on {day:%A}, {day:%Y-%m-%d}"
 
 
-def _ago(found: re.Match[str], now: datetime) -> Found:
+def _ago(found: re.Match[str], now: datetime) -> DayRange:
     count = int(found["count"] or 1)
     unit_s = 1 if _SECONDS.match(found["unit"]) else _UNITS[found["unit"][0]]
     span = timedelta(seconds=count * unit_s)
     return now - span, 0, "in that time"
 
 
-def _date(found: re.Match[str], now: datetime) -> Found:
+def _date(found: re.Match[str], now: datetime) -> DayRange:
     parts = found.groupdict()
     month = _MONTHS.get(parts["month"]) or int(parts["month"])
     year = int(parts.get("year") or now.year)
@@ -260,10 +272,10 @@ def _date(found: re.Match[str], now: datetime) -> Found:
     day = _midnight(now).replace(year=year, month=month, day=int(parts["day"]))
     if not parts.get("year") and day > now:
         day = day.replace(year=year - 1)
-    return _on(day)
+    return _single_day(day)
 
 
-def _month(found: re.Match[str], now: datetime) -> Found:
+def _month(found: re.Match[str], now: datetime) -> DayRange:
     number = _MONTHS[found["month"]]
     year = int(found["year"] or (now.year if number <= now.month else now.year - 1))
     begin = _midnight(now).replace(year=year, month=number, day=1)
@@ -271,31 +283,31 @@ def _month(found: re.Match[str], now: datetime) -> Found:
     return begin, (end - begin).days, f"in {begin:%B %Y}"
 
 
-def _year(found: re.Match[str], now: datetime) -> Found:
+def _year(found: re.Match[str], now: datetime) -> DayRange:
     begin = _midnight(now).replace(year=int(found["year"]), month=1, day=1)
     return begin, (begin.replace(year=begin.year + 1) - begin).days, f"in {begin.year}"
 
 
-def _weekday(found: re.Match[str], now: datetime) -> Found:
+def _weekday(found: re.Match[str], now: datetime) -> DayRange:
     back = (now.weekday() - _WEEKDAYS[found["weekday"]]) % 7
     is_past = re.match(r"last|past|previous|letzte|vorige", found[0]) is not None
-    return _on(_midnight(now, back or (7 if is_past else 0)))
+    return _single_day(_midnight(now, back or (7 if is_past else 0)))
 
 
-def _weekend(_: re.Match[str], now: datetime) -> Found:
+def _weekend(_: re.Match[str], now: datetime) -> DayRange:
     saturday = _midnight(now, (now.weekday() - 5) % 7)
     return saturday, 2, f"on the weekend of {saturday:%Y-%m-%d}"
 
 
-def _days(ago: int, length: int, said: str) -> Callable[[re.Match[str], datetime], Found]:
+def _days(ago: int, length: int, said: str) -> Callable[[re.Match[str], datetime], DayRange]:
     return lambda _, now: (_midnight(now, ago), length, said)
 
 
-def _night(_: re.Match[str], now: datetime) -> Found:
+def _night(_: re.Match[str], now: datetime) -> DayRange:
     return _midnight(now, 1) + timedelta(hours=18), 0, "since last evening"
 
 
-_TIMES = tuple(
+_TIME_PATTERNS = tuple(
     (re.compile(rf"(?<![\w.-])(?:{pattern})(?![\w-])"), read)
     for pattern, read in (
         (r"(?P<year>\d{4})-(?P<month>\d\d?)-(?P<day>\d\d?)", _date),

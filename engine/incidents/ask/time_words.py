@@ -48,19 +48,19 @@ _PARTS = (
     (r"midnight|mitternacht", "0:00"),
 )
 _PARTS_OF_HOURS = tuple((re.compile(rf"(?<![\w-])(?:{it})(?![\w-])"), said) for it, said in _PARTS)
-_BESIDE_HOUR = re.compile(
+_RELATIVE_TO_HOUR = re.compile(
     r"(?<![\w-])(?P<part>half|quarter|viertel|halb|\d\d?)\s(?P<how>past\s|to\s|nach\s|vor\s|)(?P<hour>\d\d?)(?![\w:.-])"
 )
 _MINUTES = {"half": 30, "halb": 30, "quarter": 15, "viertel": 15}
 
 
-def in_digits(text: str) -> str:
+def times_to_digits(text: str) -> str:
     """Replace the spelled-out times in ``text`` (lower case, no accents) with digits."""
     for pattern, said in _PARTS_OF_HOURS:
         text = pattern.sub(said, text)
     text = _COUNTED.sub(_count, text)
     text = _AT.sub(lambda it: f"{it['before']}{_NUMBERS[it['number']]}", text)
-    return _BESIDE_HOUR.sub(_clock, text)
+    return _RELATIVE_TO_HOUR.sub(_clock, text)
 
 
 def _count(found: re.Match[str]) -> str:

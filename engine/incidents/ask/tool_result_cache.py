@@ -14,51 +14,51 @@ import platformdirs
 
 from engine.core.codec import Malformed
 from engine.core.io.files import PRIVATE, replace_file
-from engine.llm.mcp.tool_results import Told
+from engine.llm.mcp.tool_results import ExternalToolResult
 
-MOST_KEPT = 64
+MAX_CACHED_RESULTS = 64
 """Maximum number of cached results per ledger. The oldest are dropped."""
 
 
-class Kept(msgspec.Struct, frozen=True, array_like=True):
+class CachedToolResult(msgspec.Struct, frozen=True, array_like=True):
     """A cached tool result and its evidence id."""
 
     id: str
-    told: Told
+    told: ExternalToolResult
 
 
-def keep(ledger: Path, answers: Sequence[Kept]) -> None:
+def cache_results(ledger: Path, answers: Sequence[CachedToolResult]) -> None:
     """Add tool results to the cache of ``ledger``.
 
     Write errors, such as a full disk, are ignored; the results then cannot be opened later.
     """
-    path = answers_of(ledger)
+    path = result_cache_path(ledger)
     with suppress(OSError):
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        known = [*_read(path), *answers][-MOST_KEPT:]
+        known = [*_read(path), *answers][-MAX_CACHED_RESULTS:]
         replace_file(path, msgspec.json.encode(known), mode=PRIVATE)
 
 
-def kept(ledger: Path, name: str) -> Told:
+def cached_result(ledger: Path, name: str) -> ExternalToolResult:
     """Return the cached tool result with the evidence id ``name``.
 
     Raises:
         Malformed: The result is no longer cached.
     """
-    for it in reversed(_read(answers_of(ledger))):
+    for it in reversed(_read(result_cache_path(ledger))):
         if it.id == name:
             return it.told
     raise Malformed(f"{name} is not kept any more; ask anew: main.py mcp ask")
 
 
-def answers_of(ledger: Path) -> Path:
+def result_cache_path(ledger: Path) -> Path:
     """Return the path of the tool result cache for ``ledger``."""
     name = sha256(str(ledger.resolve()).encode()).hexdigest()[:24]
     return platformdirs.user_cache_path("incident-commander") / "told" / f"{name}.json"
 
 
-def _read(path: Path) -> list[Kept]:
+def _read(path: Path) -> list[CachedToolResult]:
     try:
-        return msgspec.json.decode(path.read_bytes(), type=list[Kept])
+        return msgspec.json.decode(path.read_bytes(), type=list[CachedToolResult])
     except (OSError, msgspec.DecodeError):
         return []

@@ -7,9 +7,9 @@ from msgspec.structs import replace
 
 from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest
 from engine.core.types import ServiceName
-from engine.incidents.postmortem.impact import Bad
+from engine.incidents.postmortem.impact import FailurePeriod
 from engine.incidents.postmortem.probe_evidence import ProbeEvidence
-from engine.notify.summary.impact import CALM_MS, LEAST_PERMILLE, MOST_GAP_MS, failing_now
+from engine.notify.summary.impact import MAX_GAP_MS, MIN_IMPACT_PERMILLE, RECOVERY_MS, failing_now
 from engine.stream.past_incidents import PastIncident
 from engine.stream.state import LinkRow, ScreenState
 
@@ -18,20 +18,20 @@ FRESH_MS = 60_000
 """Maximum age of a state snapshot that still counts as current."""
 
 
-class Served(msgspec.Struct, frozen=True):
+class UserAvailability(msgspec.Struct, frozen=True):
     """The periods in which user requests failed, and the periods that were measured."""
 
-    bad: tuple[Bad, ...] = ()
+    bad: tuple[FailurePeriod, ...] = ()
     """Start and end of each outage, oldest first. The end is 0 if the outage is ongoing."""
-    measured: tuple[Bad, ...] = ()
+    measured: tuple[FailurePeriod, ...] = ()
     """Start and end of each period for which measurements exist."""
 
     def knows(self, row: PastIncident, now_ms: int) -> bool:
         """Check whether failures were measured during ``row``, or measurements cover all of it."""
         until_ms = row.closed_ms or now_ms
         unmeasured_ms = until_ms - row.opened_ms - self.measured_ms(row.opened_ms, until_ms)
-        is_covered = _meet(self.measured, row, now_ms) and unmeasured_ms <= MOST_GAP_MS
-        return is_covered or _meet(self.bad, row, now_ms)
+        is_covered = _overlaps_incident(self.measured, row, now_ms) and unmeasured_ms <= MAX_GAP_MS
+        return is_covered or _overlaps_incident(self.bad, row, now_ms)
 
     def measured_ms(self, since_ms: int, until_ms: int) -> int:
         """Return how much of the period from ``since_ms`` to ``until_ms`` has measurements."""
@@ -40,7 +40,9 @@ class Served(msgspec.Struct, frozen=True):
             for began_ms, ended_ms in self.measured
         )
 
-    def with_probes(self, incidents: Sequence[tuple[PastIncident, ProbeEvidence]]) -> "Served":
+    def with_probes(
+        self, incidents: Sequence[tuple[PastIncident, ProbeEvidence]]
+    ) -> "UserAvailability":
         """Return a copy that includes the probe results recorded in the ledger for ``incidents``."""
         spans = (bad for _, probes in incidents for bad in probes.bad)
         covered = ((it.opened_ms, it.closed_ms) for it, probes in incidents if probes.is_complete)
@@ -51,25 +53,27 @@ class Served(msgspec.Struct, frozen=True):
                 began <= it[1] and it[0] <= (ended or FOREVER_MS) for began, ended in self.bad
             )
         ]
-        return Served(_merged((*self.bad, *new)), _merged((*self.measured, *new, *covered)))
+        return UserAvailability(
+            _merged((*self.bad, *new)), _merged((*self.measured, *new, *covered))
+        )
 
-    def within(self, since_ms: int, until_ms: int) -> "Served":
+    def within(self, since_ms: int, until_ms: int) -> "UserAvailability":
         """Return a copy limited to a time range. An ``until_ms`` of 0 means no upper limit."""
         end_ms = until_ms or FOREVER_MS
 
-        def cut(spans: Iterable[Bad]) -> tuple[Bad, ...]:
+        def cut(spans: Iterable[FailurePeriod]) -> tuple[FailurePeriod, ...]:
             return tuple(
                 (max(began_ms, since_ms), ended_ms if 0 < ended_ms <= end_ms else until_ms)
                 for began_ms, ended_ms in spans
                 if began_ms < end_ms and (ended_ms or FOREVER_MS) > since_ms
             )
 
-        return Served(cut(self.bad), cut(self.measured))
+        return UserAvailability(cut(self.bad), cut(self.measured))
 
 
-def _merged(spans: Iterable[Bad]) -> tuple[Bad, ...]:
+def _merged(spans: Iterable[FailurePeriod]) -> tuple[FailurePeriod, ...]:
     """Return ``spans`` in order, with overlapping ones joined."""
-    found: list[Bad] = []
+    found: list[FailurePeriod] = []
     for began_ms, ended_ms in sorted(spans):
         if found and began_ms <= (found[-1][1] or FOREVER_MS):
             found[-1] = (found[-1][0], ended_ms and found[-1][1] and max(ended_ms, found[-1][1]))
@@ -78,28 +82,28 @@ def _merged(spans: Iterable[Bad]) -> tuple[Bad, ...]:
     return tuple(found)
 
 
-def served_in(states: Iterable[ScreenState], now_ms: int) -> Served:
+def availability_from_states(states: Iterable[ScreenState], now_ms: int) -> UserAvailability:
     """Compute user-facing availability from state snapshots, given oldest first.
 
     An outage counts as ongoing if it reaches the last snapshot and that snapshot is recent.
     """
-    bad: list[Bad] = []
-    measured: list[Bad] = []
+    bad: list[FailurePeriod] = []
+    measured: list[FailurePeriod] = []
     last_ms = 0
     for state in states:
         permille = failing_now(state)
         if permille is None:
             continue
         at_ms = state.at_ms
-        goes_on = 0 <= at_ms - last_ms <= MOST_GAP_MS
+        goes_on = 0 <= at_ms - last_ms <= MAX_GAP_MS
         measured[-1:] = [(measured[-1][0], at_ms)] if goes_on else [*measured[-1:], (at_ms, at_ms)]
-        if permille >= LEAST_PERMILLE:
-            is_same = bool(bad) and at_ms - bad[-1][1] < CALM_MS
+        if permille >= MIN_IMPACT_PERMILLE:
+            is_same = bool(bad) and at_ms - bad[-1][1] < RECOVERY_MS
             bad[-1:] = [(bad[-1][0], at_ms)] if is_same else [*bad[-1:], (at_ms, at_ms)]
         last_ms = at_ms
-    if bad and last_ms - bad[-1][1] < MOST_GAP_MS and now_ms - last_ms < FRESH_MS:
+    if bad and last_ms - bad[-1][1] < MAX_GAP_MS and now_ms - last_ms < FRESH_MS:
         bad[-1] = (bad[-1][0], 0)
-    return Served(tuple(bad), tuple(measured))
+    return UserAvailability(tuple(bad), tuple(measured))
 
 
 def with_links(fleet: Manifest, links: Iterable[LinkRow]) -> Manifest:
@@ -113,24 +117,28 @@ def with_links(fleet: Manifest, links: Iterable[LinkRow]) -> Manifest:
     return replace(fleet, call=(*fleet.call, *seen)) if seen else fleet
 
 
-def fronts(fleet: Manifest) -> set[str]:
+def user_facing_services(fleet: Manifest) -> set[str]:
     """Return the services that users call directly."""
     asked = {it.callee for it in fleet.call if fleet.spec(it.caller) is None}
     return asked | {it.service for it in fleet.promises if it.service}
 
 
-def beneath(fleet: Manifest, services: Iterable[str]) -> set[str]:
+def transitive_dependencies(fleet: Manifest, services: Iterable[str]) -> set[str]:
     """Return the direct and indirect dependencies of ``services``."""
     tops = set(services)
     return {it.name for it in fleet.service if not tops.isdisjoint(fleet.callers_of(it.name))}
 
 
-def felt_by_users(
-    rows: Sequence[PastIncident], served: Served, fleet: Manifest, now_ms: int
+def user_impacting_incidents(
+    rows: Sequence[PastIncident], served: UserAvailability, fleet: Manifest, now_ms: int
 ) -> frozenset[str]:
     """Return the keys of the incidents that affected users, or may have if nothing was measured."""
-    first = fronts(fleet)
-    serving = first | beneath(fleet, first) if first else {it.name for it in fleet.service}
+    first = user_facing_services(fleet)
+    serving = (
+        first | transitive_dependencies(fleet, first)
+        if first
+        else {it.name for it in fleet.service}
+    )
     outside = {it.caller for it in fleet.call if fleet.spec(it.caller) is None}
 
     def felt(row: PastIncident) -> bool:
@@ -139,12 +147,12 @@ def felt_by_users(
         spec = fleet.spec(row.service)
         if spec is not None and (spec.job or row.service not in serving):
             return False
-        return _meet(served.bad, row, now_ms) or not served.knows(row, now_ms)
+        return _overlaps_incident(served.bad, row, now_ms) or not served.knows(row, now_ms)
 
     return frozenset(row.key for row in rows if felt(row))
 
 
-def _meet(spans: Iterable[Bad], row: PastIncident, now_ms: int) -> bool:
+def _overlaps_incident(spans: Iterable[FailurePeriod], row: PastIncident, now_ms: int) -> bool:
     """Check whether any of ``spans`` overlaps the incident ``row`` in time."""
     ends_ms = row.closed_ms or now_ms
     return any(
@@ -152,7 +160,9 @@ def _meet(spans: Iterable[Bad], row: PastIncident, now_ms: int) -> bool:
     )
 
 
-def to_blame(bad: Bad, rows: Iterable[PastIncident], now_ms: int) -> PastIncident | None:
+def incident_behind_outage(
+    bad: FailurePeriod, rows: Iterable[PastIncident], now_ms: int
+) -> PastIncident | None:
     """Return the incident that best explains the outage ``bad``, or None.
 
     Incidents with a known cause are preferred, then the one with the longest overlap.

@@ -7,54 +7,62 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
-from engine.agents.sustained_anomalies import LOST_SHARE, has_slowed
-from engine.analysis.detection.detector import Detector, Sign
-from engine.analysis.detection.impact_filter import Harm
-from engine.analysis.detection.incidents import Incidents
-from engine.analysis.detection.multivariate import DELAY
+from engine.agents.sustained_anomalies import MIN_SLOWDOWN_SHARE, has_slowed
+from engine.analysis.detection.detector import AnomalyDetector, DetectedAnomaly
+from engine.analysis.detection.impact_filter import ImpactFilter
+from engine.analysis.detection.incidents import IncidentGrouper
+from engine.analysis.detection.multivariate import BASELINE_DELAY_STEPS
 from engine.analysis.diagnosis.culprit import NONE, blame
-from engine.analysis.diagnosis.evidence import Ground, Reason
-from engine.analysis.diagnosis.families import Measure
-from engine.analysis.diagnosis.finding import find
+from engine.analysis.diagnosis.evidence import CauseEvidence, EvidenceKind
+from engine.analysis.diagnosis.families import MetricCategory
+from engine.analysis.diagnosis.finding import find_root_cause
 from engine.analysis.diagnosis.onset import onset_s
-from engine.config.services import PROMISED_MS
-from engine.incidents.backtest.responses import Grid
-from engine.telemetry.context import Change
+from engine.config.services import DEFAULT_SLO_LATENCY_MS
+from engine.incidents.backtest.responses import SampleGrid
+from engine.telemetry.context import ChangeEvent
 from engine.telemetry.history import History
-from engine.telemetry.rates import rated
-from engine.telemetry.records import LogRecord, Point
+from engine.telemetry.rates import as_rate_series
+from engine.telemetry.records import LogRecord, MetricPoint
 
-__all__ = ["LEAST_STEPS", "Counted", "Fleet", "Noticed", "Suspected", "judge", "merged"]
+__all__ = [
+    "MIN_DETECTABLE_STEPS",
+    "BacktestFleet",
+    "BacktestIncident",
+    "BacktestSuspect",
+    "CountedLogLine",
+    "detect_incidents",
+    "merge_recurrences",
+]
 
-LEAST_STEPS = DELAY
+MIN_DETECTABLE_STEPS = BASELINE_DELAY_STEPS
 """An anomaly that lasts fewer samples than this cannot be distinguished from noise."""
 SETTLE_S, SETTLE_STEPS = 300.0, 5
 """Delay from an incident's start to its diagnosis; the longer of the two applies.
 
 Recordings are evaluated the same way.
 """
-LOST_MS = LOST_SHARE * PROMISED_MS
+LOST_MS = MIN_SLOWDOWN_SHARE * DEFAULT_SLO_LATENCY_MS
 """Extra latency per call that counts as user impact under the default SLO."""
 LULL_S, LULL_STEPS = 3_600.0, 15
 """A failure that recurs within the longer of these two is the same incident, so a permanent slowdown counts once."""
-MOST_SUSPECTS = 3
-MOST_EVIDENCE = 3
-MOST_SAMPLES = 8_000_000
+MAX_SUSPECTS = 3
+MAX_EVIDENCE = 3
+MAX_SAMPLES = 8_000_000
 """Maximum number of samples, over all series, kept for diagnosis."""
 
 
-class Suspected(msgspec.Struct, frozen=True):
+class BacktestSuspect(msgspec.Struct, frozen=True):
     """A service that may have caused an incident detected by the backtest."""
 
     service: str
     percent: int
-    grounds: tuple[Ground, ...]
+    grounds: tuple[EvidenceKind, ...]
     """The kinds of evidence against the service, strongest first."""
     evidence: tuple[str, ...]
     """Descriptions of the evidence, with the measured values."""
 
 
-class Noticed(msgspec.Struct, frozen=True):
+class BacktestIncident(msgspec.Struct, frozen=True):
     """An incident that the swarm would have opened."""
 
     at_s: float
@@ -65,7 +73,7 @@ class Noticed(msgspec.Struct, frozen=True):
     service: str
     """The service with the first anomaly."""
     signal: str
-    suspects: tuple[Suspected, ...] = ()
+    suspects: tuple[BacktestSuspect, ...] = ()
     """The suspected causes, most likely first. Empty if no cause was found."""
     change: str = ""
     """The release or change that probably caused the incident."""
@@ -78,21 +86,21 @@ class Noticed(msgspec.Struct, frozen=True):
     """
 
 
-class _Open:
+class _PendingIncident:
     """Mutable state of an incident whose end or cause is not yet known."""
 
     def __init__(self, at_s: float, since_s: float, service: str, signal: str) -> None:
         self.at_s, self.since_s, self.until_s = at_s, since_s, at_s
         self.service, self.signal = service, signal
         self.services = {service}
-        self.suspects: tuple[Suspected, ...] = ()
+        self.suspects: tuple[BacktestSuspect, ...] = ()
         self.change = ""
         self.is_asked = False
 
-    def told(self, *, is_call: bool) -> Noticed:
+    def told(self, *, is_call: bool) -> BacktestIncident:
         """Return the incident as an immutable result."""
         times = (self.at_s, self.since_s, self.until_s)
-        return Noticed(
+        return BacktestIncident(
             *times,
             self.service,
             self.signal,
@@ -103,10 +111,10 @@ class _Open:
         )
 
 
-def merged(found: Iterable[Noticed], step_s: float) -> list[Noticed]:
+def merge_recurrences(found: Iterable[BacktestIncident], step_s: float) -> list[BacktestIncident]:
     """Sort incidents by time and merge each quick recurrence into the earlier incident."""
     lull_s = max(LULL_S, LULL_STEPS * step_s)
-    whole = list[Noticed]()
+    whole = list[BacktestIncident]()
     for it in sorted(found, key=lambda it: it.at_s):
         place = next(
             (
@@ -128,14 +136,14 @@ def merged(found: Iterable[Noticed], step_s: float) -> list[Noticed]:
     return whole
 
 
-class Counted(NamedTuple):
+class CountedLogLine(NamedTuple):
     """A log line and the number of similar lines at about the same time."""
 
     record: LogRecord
     times: int
 
 
-class Fleet(NamedTuple):
+class BacktestFleet(NamedTuple):
     """The services that a backtest analyzes, and their call graph."""
 
     services: tuple[str, ...]
@@ -144,40 +152,40 @@ class Fleet(NamedTuple):
     """The metrics whose values are per-second rates."""
 
 
-class _Hurts:
+class _PagingFilter:
     """Filter for the signals that page people in production: significant errors and latency."""
 
     def __init__(self, step_s: float, rates: Collection[str], history: History) -> None:
-        self._harm, self._rates, self._history = Harm(step_s), rates, history
+        self._harm, self._rates, self._history = ImpactFilter(step_s), rates, history
 
     def wants(self, metric: str) -> bool:
         return self._harm.wants(metric)
 
-    def of(self, point: Point, *, is_rate: bool) -> Point | None:
+    def of(self, point: MetricPoint, *, is_rate: bool) -> MetricPoint | None:
         return self._harm.of(point, is_rate=is_rate or point.metric in self._rates)
 
-    def counts(self, sign: Sign) -> bool:
+    def counts(self, sign: DetectedAnomaly) -> bool:
         """Check whether an anomaly justifies a page.
 
         A latency increase must also be large enough.
         """
-        if self._harm.measure(sign.signal) is not Measure.LATENCY:
+        if self._harm.measure(sign.signal) is not MetricCategory.LATENCY:
             return True
         series = self._history.series.get((sign.service, sign.signal))
         return has_slowed(series, sign.signal, sign.since_s, LOST_MS)
 
 
-class _Track:
+class _DetectionTrack:
     """A detector and the incidents that it would have opened."""
 
     def __init__(
         self,
-        watch: Detector,
-        incidents: Incidents,
-        counts: Callable[[Sign], bool] | None = None,
+        watch: AnomalyDetector,
+        incidents: IncidentGrouper,
+        counts: Callable[[DetectedAnomaly], bool] | None = None,
     ) -> None:
         self._detector, self._incidents, self._counts = watch, incidents, counts
-        self.found: list[_Open] = []
+        self.found: list[_PendingIncident] = []
 
     def look(self, at_s: float) -> None:
         """Open a new incident or extend an existing one for each anomaly at ``at_s``."""
@@ -185,31 +193,34 @@ class _Track:
             self._counts, (*self._detector.metrics_off(), *self._detector.going_wrong(at_s))
         ):
             if self._incidents.opens(at_s, sign.service):
-                self.found.append(_Open(at_s, sign.since_s, sign.service, sign.signal))
+                self.found.append(_PendingIncident(at_s, sign.since_s, sign.service, sign.signal))
             elif self.found:
-                _went_on(self.found, sign.service, at_s)
+                _extend_incident(self.found, sign.service, at_s)
 
 
-def judge(
-    grids: Iterable[Grid],
-    lines: Sequence[Counted],
-    fleet: Fleet,
-    changes: Sequence[Change],
+def detect_incidents(
+    grids: Iterable[SampleGrid],
+    lines: Sequence[CountedLogLine],
+    fleet: BacktestFleet,
+    changes: Sequence[ChangeEvent],
     step_s: float,
     from_s: float,
-) -> list[Noticed]:
+) -> list[BacktestIncident]:
     """Return the incidents that the swarm would have detected from ``from_s`` on.
 
     Earlier samples in ``grids`` only establish the baseline. ``lines`` must be sorted by time. The
     detectors never see data from after the time being evaluated.
     """
     services, calls = fleet.services, fleet.calls
-    history = History(services, calls, changes, MOST_SAMPLES)
-    hurts = _Hurts(step_s, fleet.rates, history)
-    of_harm, of_all = Detector(services, calls, step_s, hurts), Detector(services, calls, step_s)
+    history = History(services, calls, changes, MAX_SAMPLES)
+    hurts = _PagingFilter(step_s, fleet.rates, history)
+    of_harm, of_all = (
+        AnomalyDetector(services, calls, step_s, hurts),
+        AnomalyDetector(services, calls, step_s),
+    )
     of_all.read_along(history)
-    calling = _Track(of_harm, Incidents(calls, step_s), hurts.counts)
-    noting = _Track(of_all, Incidents(calls, step_s))
+    calling = _DetectionTrack(of_harm, IncidentGrouper(calls, step_s), hurts.counts)
+    noting = _DetectionTrack(of_all, IncidentGrouper(calls, step_s))
     at_s, place = from_s, 0
     for grid in grids:
         for at_s, column in grid.columns():
@@ -217,7 +228,7 @@ def judge(
                 history.add(*lines[place])
                 place += 1
             for row in np.flatnonzero(np.isfinite(column)):
-                point = Point(at_s, *grid.signals[row], float(column[row]))
+                point = MetricPoint(at_s, *grid.signals[row], float(column[row]))
                 of_harm.take(point)
                 history.add(point)
             for track in (calling, noting):
@@ -226,62 +237,66 @@ def judge(
                     if not it.is_asked and at_s >= it.since_s + max(
                         SETTLE_S, SETTLE_STEPS * step_s
                     ):
-                        _ask(it, history, at_s, fleet.rates)
+                        _diagnose_incident(it, history, at_s, fleet.rates)
     for it in (*calling.found, *noting.found):
         if not it.is_asked:
-            _ask(it, history, at_s, fleet.rates)
+            _diagnose_incident(it, history, at_s, fleet.rates)
     called = [it.told(is_call=True) for it in calling.found]
     noted = [it.told(is_call=False) for it in noting.found]
     own = [it for it in noted if not any(_is_same(it, call) for call in called)]
     return [it for it in (*called, *own) if it.at_s >= from_s]
 
 
-def _is_same(noted: Noticed, call: Noticed) -> bool:
+def _is_same(noted: BacktestIncident, call: BacktestIncident) -> bool:
     """Check whether a non-paging incident overlaps a paging one in time."""
     return noted.since_s <= call.until_s and call.since_s <= noted.until_s
 
 
-def _went_on(found: Sequence[_Open], service: str, at_s: float) -> None:
+def _extend_incident(found: Sequence[_PendingIncident], service: str, at_s: float) -> None:
     """Add an anomaly to the newest incident that includes ``service``, or else to the newest."""
     mine = next((it for it in reversed(found) if service in it.services), found[-1])
     mine.services.add(service)
     mine.until_s = at_s
 
 
-def _ask(it: _Open, history: History, now_s: float, rates: Collection[str]) -> None:
+def _diagnose_incident(
+    it: _PendingIncident, history: History, now_s: float, rates: Collection[str]
+) -> None:
     """Diagnose an incident from the data available at ``now_s`` and store its suspects."""
     it.is_asked = True
-    answer = find(history, it.since_s, now_s, None, told=True)
+    answer = find_root_cause(history, it.since_s, now_s, None, told=True)
     suspects = answer.ranking.suspects
     shares = sum(suspect.probability for suspect in suspects) or 1.0
     percents = [round(100 * answer.confidence), *(0 for _ in suspects[1:])]
     for place, suspect in enumerate(suspects[1:], 1):
         percents[place] = round(100 * (1 - answer.confidence) * suspect.probability / shares)
     it.suspects = tuple(
-        Suspected(
+        BacktestSuspect(
             suspect.service,
             percent,
             tuple(reason.ground for reason in suspect.reasons),
-            tuple(_in_words(reason, history, it.since_s, rates) for reason in suspect.reasons)[
-                :MOST_EVIDENCE
-            ],
+            tuple(
+                _describe_evidence(reason, history, it.since_s, rates) for reason in suspect.reasons
+            )[:MAX_EVIDENCE],
         )
-        for suspect, percent in zip(suspects[:MOST_SUSPECTS], percents, strict=False)
+        for suspect, percent in zip(suspects[:MAX_SUSPECTS], percents, strict=False)
     )
     began_s = onset_s(history, suspects, None, answer.stretch)
     ref = blame(history, answer.ranking, None, began_s).ref
     it.change = ref if ref and ref != NONE else ""
 
 
-def _in_words(reason: Reason, history: History, since_s: float, rates: Collection[str]) -> str:
+def _describe_evidence(
+    reason: CauseEvidence, history: History, since_s: float, rates: Collection[str]
+) -> str:
     """Describe the measurement behind a reason, such as ``errors 4.2/s, usually 0.1``."""
-    if reason.ground is Ground.SILENT:
+    if reason.ground is EvidenceKind.SILENT:
         return f"{reason.signal} stopped"
     series = history.series.get((reason.witness or reason.service, reason.signal))
     series = series or history.series.get((reason.service, reason.signal))
     if series is None:
         return reason.signal
-    series = rated(reason.signal, series)
+    series = as_rate_series(reason.signal, series)
     times, values = np.array(series.times_s), np.array(series.values)
     before, after = values[times < since_s], values[times >= since_s]
     if not len(before) or not len(after):
@@ -289,10 +304,10 @@ def _in_words(reason: Reason, history: History, since_s: float, rates: Collectio
     usual = float(np.median(before))
     furthest = float(after[np.abs(after - usual).argmax()])
     unit = "/s" if reason.signal in rates else ""
-    return f"{reason.signal} {_short(furthest)}{unit}, usually {_short(usual)}"
+    return f"{reason.signal} {_format_number(furthest)}{unit}, usually {_format_number(usual)}"
 
 
-def _short(value: float) -> str:
+def _format_number(value: float) -> str:
     """Format a number with three significant digits and thousands separators."""
     if abs(value) >= 1_000:
         return f"{float(f'{value:.3g}'):,.0f}"

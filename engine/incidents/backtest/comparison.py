@@ -4,27 +4,27 @@ from collections import defaultdict
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from engine.incidents.backtest.analysis import Noticed
-from engine.incidents.backtest.past_alerts import Telling
-from engine.telemetry.context import Change
+from engine.incidents.backtest.analysis import BacktestIncident
+from engine.incidents.backtest.past_alerts import PastAlert
+from engine.telemetry.context import ChangeEvent
 
-__all__ = ["Alone", "Compared", "alone", "compared"]
+__all__ = ["ComparedIncident", "UnmatchedAlert", "match_with_alerts", "unmatched_alerts"]
 
-NEAR_S = 900.0
+MATCH_TOLERANCE_S = 900.0
 """An alert that starts within this time of an incident is matched to it, because alerts fire only after a delay of some minutes."""
 
 
-ANSWERED_S = 3_600.0
+RESPONSE_WINDOW_S = 3_600.0
 """A release or restart counts as a response to an incident only within this time after detection."""
 
 
-class Compared(NamedTuple):
+class ComparedIncident(NamedTuple):
     """An incident detected by the backtest, with the matching real alerts, pages and changes."""
 
-    noticed: Noticed
-    told: tuple[Telling, ...]
+    noticed: BacktestIncident
+    told: tuple[PastAlert, ...]
     """The matching alerts and pages, earliest first. Empty if there were none."""
-    done: tuple[Change, ...] = ()
+    done: tuple[ChangeEvent, ...] = ()
     """The releases and restarts of the affected services that followed the detection."""
 
     @property
@@ -40,7 +40,7 @@ class Compared(NamedTuple):
         return not self.told and not self.done
 
 
-class Alone(NamedTuple):
+class UnmatchedAlert(NamedTuple):
     """A real alert or page, possibly repeated, that matches no incident of the backtest."""
 
     name: str
@@ -52,12 +52,14 @@ class Alone(NamedTuple):
     is_page: bool
 
 
-def compared(
-    noticed: Sequence[Noticed], told: Sequence[Telling], changes: Sequence[Change] = ()
-) -> list[Compared]:
+def match_with_alerts(
+    noticed: Sequence[BacktestIncident],
+    told: Sequence[PastAlert],
+    changes: Sequence[ChangeEvent] = (),
+) -> list[ComparedIncident]:
     """Match each incident with the alerts, pages and changes for its services around its time."""
     return [
-        Compared(
+        ComparedIncident(
             it,
             tuple(
                 sorted(
@@ -68,27 +70,32 @@ def compared(
             tuple(
                 by
                 for by in changes
-                if 0 < by.at_s - it.at_s <= ANSWERED_S and _is_about(by.service, by.at_s, it)
+                if 0 < by.at_s - it.at_s <= RESPONSE_WINDOW_S and _is_about(by.service, by.at_s, it)
             ),
         )
         for it in noticed
     ]
 
 
-def _is_about(service: str, at_s: float, noticed: Noticed) -> bool:
+def _is_about(service: str, at_s: float, noticed: BacktestIncident) -> bool:
     there = {"", *noticed.services, *(it.service for it in noticed.suspects)}
-    return service in there and noticed.since_s - NEAR_S <= at_s <= noticed.until_s + NEAR_S
+    return (
+        service in there
+        and noticed.since_s - MATCH_TOLERANCE_S <= at_s <= noticed.until_s + MATCH_TOLERANCE_S
+    )
 
 
-def alone(found: Sequence[Compared], told: Sequence[Telling]) -> list[Alone]:
+def unmatched_alerts(
+    found: Sequence[ComparedIncident], told: Sequence[PastAlert]
+) -> list[UnmatchedAlert]:
     """Return the alerts and pages that match no incident: pages first, then the most frequent."""
     known = {telling for it in found for telling in it.told}
-    groups: dict[tuple[bool, str, str], list[Telling]] = defaultdict(list)
+    groups: dict[tuple[bool, str, str], list[PastAlert]] = defaultdict(list)
     for telling in told:
         if telling not in known:
             groups[telling.is_page, telling.name, telling.service].append(telling)
     rows = [
-        Alone(
+        UnmatchedAlert(
             name,
             service,
             len(group),

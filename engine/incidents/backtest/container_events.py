@@ -8,17 +8,17 @@ import msgspec
 from engine.core.codec import Malformed
 from engine.incidents.backtest.past_alerts import STARTED
 from engine.telemetry.adapters.log_prefixes import seconds_of
-from engine.telemetry.context import Change
+from engine.telemetry.context import ChangeEvent
 from engine.telemetry.records import LogRecord
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["Events", "of_docker", "of_kubernetes"]
+__all__ = ["ContainerEventHistory", "parse_docker_events", "parse_kubernetes_events"]
 
 
-class Events(NamedTuple):
+class ContainerEventHistory(NamedTuple):
     """The container starts and failures from an orchestrator, in the order reported."""
 
-    starts: list[Change]
+    starts: list[ChangeEvent]
     troubles: list[LogRecord]
     """The failures, converted to log records of the service."""
     first_s: float | None
@@ -29,7 +29,7 @@ class _Actor(msgspec.Struct):
     attributes: dict[str, str] = msgspec.field(default_factory=dict, name="Attributes")
 
 
-class _OfDocker(msgspec.Struct):
+class _DockerEvent(msgspec.Struct):
     time: float
     action: str = msgspec.field(default="", name="Action")
     actor: _Actor = msgspec.field(default_factory=_Actor, name="Actor")
@@ -40,7 +40,7 @@ class _Object(msgspec.Struct):
     name: str = ""
 
 
-class _OfKubernetes(msgspec.Struct, rename="camel"):
+class _KubernetesEvent(msgspec.Struct, rename="camel"):
     involved_object: _Object = msgspec.field(default_factory=_Object)
     type: str = ""
     reason: str = ""
@@ -50,29 +50,31 @@ class _OfKubernetes(msgspec.Struct, rename="camel"):
 
 
 class _List(msgspec.Struct):
-    items: list[_OfKubernetes] = []
+    items: list[_KubernetesEvent] = []
 
 
-def of_docker(text: str, names: ServiceNames) -> Events:
+def parse_docker_events(text: str, names: ServiceNames) -> ContainerEventHistory:
     """Parse the output of ``docker events --format '{{json .}}'``, skipping invalid lines."""
-    starts, troubles, times = list[Change](), list[LogRecord](), list[float]()
+    starts, troubles, times = list[ChangeEvent](), list[LogRecord](), list[float]()
     for line in text.splitlines():
         try:
-            event = msgspec.json.decode(line, type=_OfDocker)
+            event = msgspec.json.decode(line, type=_DockerEvent)
         except (msgspec.DecodeError, UnicodeEncodeError, RecursionError):
             continue
         times.append(event.time)
         said = event.actor.attributes
-        service = _named((said.get("com.docker.compose.service", ""), said.get("name", "")), names)
-        trouble = _trouble(event.action, said.get("exitCode", ""))
+        service = _match_service(
+            (said.get("com.docker.compose.service", ""), said.get("name", "")), names
+        )
+        trouble = _failure_message(event.action, said.get("exitCode", ""))
         if service and event.action == "start":
-            starts.append(Change(event.time, STARTED, "", service))
+            starts.append(ChangeEvent(event.time, STARTED, "", service))
         elif service and trouble:
             troubles.append(LogRecord(event.time, service, "error", trouble))
-    return Events(starts, troubles, min(times, default=None))
+    return ContainerEventHistory(starts, troubles, min(times, default=None))
 
 
-def _trouble(action: str, exit_code: str) -> str:
+def _failure_message(action: str, exit_code: str) -> str:
     match action:
         case "oom":
             return "the container ran out of memory"
@@ -85,7 +87,7 @@ def _trouble(action: str, exit_code: str) -> str:
             return ""
 
 
-def of_kubernetes(text: str, names: ServiceNames) -> Events:
+def parse_kubernetes_events(text: str, names: ServiceNames) -> ContainerEventHistory:
     """Parse the output of ``kubectl get events --output=json``.
 
     Raises:
@@ -95,20 +97,20 @@ def of_kubernetes(text: str, names: ServiceNames) -> Events:
         found = msgspec.json.decode(text, type=_List)
     except (msgspec.DecodeError, UnicodeEncodeError, RecursionError) as error:
         raise Malformed(f"kubectl prints what is no list of events: {error}") from None
-    starts, troubles, times = list[Change](), list[LogRecord](), list[float]()
+    starts, troubles, times = list[ChangeEvent](), list[LogRecord](), list[float]()
     for event in found.items:
         at_s = seconds_of(event.last_timestamp or event.event_time)
         if at_s is None:
             continue
         times.append(at_s)
-        service = _named((event.involved_object.name,), names)
+        service = _match_service((event.involved_object.name,), names)
         if service and event.type == "Warning":
             body = f"{event.reason}: {event.message}"
             troubles.append(LogRecord(at_s, service, "error", body))
         elif service and event.reason == "Started":
-            starts.append(Change(at_s, STARTED, "", service))
-    return Events(starts, troubles, min(times, default=None))
+            starts.append(ChangeEvent(at_s, STARTED, "", service))
+    return ContainerEventHistory(starts, troubles, min(times, default=None))
 
 
-def _named(texts: Iterable[str], names: ServiceNames) -> str:
+def _match_service(texts: Iterable[str], names: ServiceNames) -> str:
     return next(filter(None, (names.match_place(it) for it in texts if it)), None) or ""

@@ -20,26 +20,30 @@ from typing import IO, BinaryIO, Protocol
 from msgspec.structs import replace
 
 from engine.core.codec import Malformed
-from engine.core.process.parent_watch import dying_with
-from engine.incidents.backtest.container_events import Events, of_docker, of_kubernetes
-from engine.incidents.backtest.log_counts import Tally, is_predecessor, written_s
-from engine.incidents.backtest.source_coverage import Reached
-from engine.remediation.orchestrators.tool_query import Silent, ask
-from engine.telemetry.adapters.log_lines import MAX_LINE_BYTES, Format, LogReader
+from engine.core.process.parent_watch import die_with_parent_hook
+from engine.incidents.backtest.container_events import (
+    ContainerEventHistory,
+    parse_docker_events,
+    parse_kubernetes_events,
+)
+from engine.incidents.backtest.log_counts import LogLineCounter, is_rotated_file, parse_line_time_s
+from engine.incidents.backtest.source_coverage import SourceCoverage
+from engine.remediation.orchestrators.tool_query import ToolQueryError, query_tool
+from engine.telemetry.adapters.log_lines import MAX_LINE_BYTES, LogFormat, LogReader
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["events_of", "read_journal", "read_log"]
+__all__ = ["read_container_events", "read_journal", "read_log"]
 
-MOST_BYTES = 256 << 20
+MAX_LOG_BYTES = 256 << 20
 """Maximum uncompressed bytes read per log: about two million lines, or two minutes of work.
 
 Older files are skipped.
 """
-ASKED_WITHIN_S = 30.0
+COMMAND_TIMEOUT_S = 30.0
 _UNIT = re.compile(r"[\w@:.\\-]{1,255}\.service", re.ASCII)
 
 
-class Lines(Protocol):
+class LineReadable(Protocol):
     """A binary stream that can be read line by line."""
 
     def readline(self, size: int, /) -> bytes:
@@ -47,18 +51,18 @@ class Lines(Protocol):
         ...
 
 
-def parts_of(log: Path) -> list[Path]:
+def log_with_rotations(log: Path) -> list[Path]:
     """Return ``log`` and its rotated files, newest first.
 
     Raises:
         OSError: The log's directory cannot be read.
     """
-    rotated = [it for it in log.parent.iterdir() if is_predecessor(it.name, log.name)]
+    rotated = [it for it in log.parent.iterdir() if is_rotated_file(it.name, log.name)]
     times = {it: it.stat().st_mtime for it in rotated if it.is_file()}
     return [*([log] if log.is_file() else []), *sorted(times, key=times.__getitem__, reverse=True)]
 
 
-def _opened(part: Path) -> BinaryIO | gzip.GzipFile | lzma.LZMAFile | bz2.BZ2File:
+def _open_log_file(part: Path) -> BinaryIO | gzip.GzipFile | lzma.LZMAFile | bz2.BZ2File:
     match part.suffix:
         case ".gz":
             return gzip.open(part, "rb")
@@ -70,25 +74,25 @@ def _opened(part: Path) -> BinaryIO | gzip.GzipFile | lzma.LZMAFile | bz2.BZ2Fil
             return part.open("rb")
 
 
-def read_log(log: Path, service: str, from_s: float, tally: Tally) -> Reached:
+def read_log(log: Path, service: str, from_s: float, tally: LogLineCounter) -> SourceCoverage:
     """Count the lines of a log and its rotated files since ``from_s``."""
-    left, first_s, notes = MOST_BYTES, None, list[str]()
+    left, first_s, notes = MAX_LOG_BYTES, None, list[str]()
     try:
-        parts = parts_of(log)
+        parts = log_with_rotations(log)
     except OSError as error:
-        return Reached(str(log), None, error.strerror or str(error))
+        return SourceCoverage(str(log), None, error.strerror or str(error))
     for part in parts:
         last_s = part.stat().st_mtime
         if last_s < from_s:
             break
         if left <= 0:
             notes.append(
-                f"{part.name} and older ones are left out: more than {MOST_BYTES >> 20} MiB"
+                f"{part.name} and older ones are left out: more than {MAX_LOG_BYTES >> 20} MiB"
             )
             break
         try:
-            with _opened(part) as file:
-                size, began_s = _read(file, Format.PLAIN, service, last_s, left, tally)
+            with _open_log_file(part) as file:
+                size, began_s = _read(file, LogFormat.PLAIN, service, last_s, left, tally)
         except (OSError, EOFError, zlib.error, lzma.LZMAError) as error:
             notes.append(f"{part.name} cannot be read: {getattr(error, 'strerror', None) or error}")
             continue
@@ -98,11 +102,16 @@ def read_log(log: Path, service: str, from_s: float, tally: Tally) -> Reached:
         notes.append("there is no such file")
     elif first_s is None and not notes:
         notes.append("no line in it says when it was written, or none is of that time")
-    return Reached(f"{log} ({service})", first_s, "; ".join(notes))
+    return SourceCoverage(f"{log} ({service})", first_s, "; ".join(notes))
 
 
 def _read(
-    file: Lines, form: Format, service: str, last_s: float, most: int, tally: Tally
+    file: LineReadable,
+    form: LogFormat,
+    service: str,
+    last_s: float,
+    most: int,
+    tally: LogLineCounter,
 ) -> tuple[int, float | None]:
     """Count the lines in ``file``.
 
@@ -111,14 +120,14 @@ def _read(
     reader, at_s, size, first_s = LogReader(form, service), None, 0, None
     while size < most and (line := file.readline(MAX_LINE_BYTES)):
         size += len(line)
-        said_s = written_s(line[:256].decode(errors="replace"), last_s)
+        said_s = parse_line_time_s(line[:256].decode(errors="replace"), last_s)
         at_s = said_s or at_s
         record = reader.read(line, at_s or 0.0)
         if record is None:
             continue
         # The live log reader would guess a missing time zone from the current time, which is wrong
         # for old lines.
-        if said_s is not None and form is Format.PLAIN:
+        if said_s is not None and form is LogFormat.PLAIN:
             record = replace(record, t=said_s)
         at_s = record.t
         if tally.add(record) and first_s is None:
@@ -126,10 +135,12 @@ def _read(
     return size, first_s
 
 
-def read_journal(names: ServiceNames, from_s: int, to_s: int, tally: Tally) -> Reached:
+def read_journal(
+    names: ServiceNames, from_s: int, to_s: int, tally: LogLineCounter
+) -> SourceCoverage:
     """Count the journald lines of the systemd units that match known services."""
     try:
-        with _printing(["journalctl", "--quiet", "--field=_SYSTEMD_UNIT"]) as file:
+        with _stream_output(["journalctl", "--quiet", "--field=_SYSTEMD_UNIT"]) as file:
             units = file.read(1 << 20).decode(errors="replace").splitlines()
         first_s, known = None, 0
         for unit in filter(_UNIT.fullmatch, units):
@@ -138,18 +149,18 @@ def read_journal(names: ServiceNames, from_s: int, to_s: int, tally: Tally) -> R
                 continue
             known += 1
             span = (f"--since=@{from_s}", f"--until=@{to_s}", f"--unit={unit}")
-            with _printing(["journalctl", "--quiet", "--output=json", "--all", *span]) as file:
-                _, began_s = _read(file, Format.JOURNALD, service, to_s, MOST_BYTES, tally)
+            with _stream_output(["journalctl", "--quiet", "--output=json", "--all", *span]) as file:
+                _, began_s = _read(file, LogFormat.JOURNALD, service, to_s, MAX_LOG_BYTES, tally)
             first_s = min(filter(None, (first_s, began_s)), default=None)
     except OSError as error:
-        return Reached("journald", None, f"journalctl cannot be started: {error.strerror}")
-    return Reached(
+        return SourceCoverage("journald", None, f"journalctl cannot be started: {error.strerror}")
+    return SourceCoverage(
         "journald", first_s, "" if known else "it has no unit that is called like a service"
     )
 
 
 @contextmanager
-def _printing(argv: Sequence[str]) -> Generator[IO[bytes]]:
+def _stream_output(argv: Sequence[str]) -> Generator[IO[bytes]]:
     """Run ``argv`` and yield its stdout.
 
     The child is killed when the context or this process ends.
@@ -159,7 +170,7 @@ def _printing(argv: Sequence[str]) -> Generator[IO[bytes]]:
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.DEVNULL,
-        preexec_fn=dying_with(os.getpid()),
+        preexec_fn=die_with_parent_hook(os.getpid()),
     )
     assert process.stdout is not None
     try:
@@ -170,20 +181,24 @@ def _printing(argv: Sequence[str]) -> Generator[IO[bytes]]:
         process.wait()
 
 
-async def events_of(kind: str, names: ServiceNames, from_s: int, to_s: int) -> tuple[Events, str]:
+async def read_container_events(
+    kind: str, names: ServiceNames, from_s: int, to_s: int
+) -> tuple[ContainerEventHistory, str]:
     """Return the ``docker`` or ``kubernetes`` events since ``from_s``, and an error text if any."""
-    nothing = Events([], [], None)
+    nothing = ContainerEventHistory([], [], None)
     if kind == "docker":
         span = (f"--since={from_s}", f"--until={to_s}")
         argv = ["docker", "events", *span, "--filter=type=container", "--format={{json .}}"]
     else:
         argv = ["kubectl", "get", "events", "--all-namespaces", "--output=json"]
     try:
-        answer = await ask(*argv, within_s=ASKED_WITHIN_S)
+        answer = await query_tool(*argv, within_s=COMMAND_TIMEOUT_S)
         if answer.code:
             return nothing, f"{argv[0]} refuses; does this work: {' '.join(argv[:3])}"
-        return (of_docker if kind == "docker" else of_kubernetes)(answer.text, names), ""
+        return (parse_docker_events if kind == "docker" else parse_kubernetes_events)(
+            answer.text, names
+        ), ""
     except FileNotFoundError:
         return nothing, f"there is no {argv[0]} here"
-    except (Silent, Malformed) as error:
+    except (ToolQueryError, Malformed) as error:
         return nothing, str(error)

@@ -7,17 +7,17 @@ from functools import lru_cache
 from operator import itemgetter
 from pathlib import PurePath
 
-from engine.incidents.backtest.analysis import Counted
-from engine.telemetry.logs import UNEASY_LEVELS, mask_failure
+from engine.incidents.backtest.analysis import CountedLogLine
+from engine.telemetry.logs import PROBLEM_LEVELS, mask_failure
 from engine.telemetry.records import LogRecord
 
-__all__ = ["Tally", "between", "is_predecessor", "written_s"]
+__all__ = ["LogLineCounter", "is_rotated_file", "lines_between", "parse_line_time_s"]
 
 SLOT_S = 60
 """Width of the time bucket in which similar log lines are counted together."""
-MOST_KEPT = 1_000_000
+MAX_COUNTERS = 1_000_000
 """Maximum number of line counters over all logs."""
-MOST_HEAD = 160
+MAX_TIMESTAMP_OFFSET = 160
 """Number of leading characters searched for a timestamp.
 
 Proxies log addresses and users before it.
@@ -33,7 +33,7 @@ _TIME = re.compile(
 _ROTATED = re.compile(r"(?:[-_.]?[\dT:]+)*(?:\.(?:gz|xz|bz2))?")
 
 
-def is_predecessor(name: str, log: str) -> bool:
+def is_rotated_file(name: str, log: str) -> bool:
     """Check whether ``name`` is a rotated file of ``log``, such as ``app.log.2.gz``.
 
     Dated names such as ``app-20261201.log`` also match.
@@ -45,12 +45,12 @@ def is_predecessor(name: str, log: str) -> bool:
     return _ROTATED.fullmatch(rest.replace(end, "", 1) if end else rest) is not None
 
 
-def written_s(line: str, last_s: float) -> float | None:
+def parse_line_time_s(line: str, last_s: float) -> float | None:
     """Return the timestamp in a log line as Unix seconds, assuming local time if it has no zone.
 
     ``last_s`` is the file's modification time, which supplies the year if the line has none.
     """
-    found = _TIME.search(line, 0, MOST_HEAD)
+    found = _TIME.search(line, 0, MAX_TIMESTAMP_OFFSET)
     return (
         None
         if found is None
@@ -76,7 +76,7 @@ def _seconds(
         return None
 
 
-class Tally:
+class LogLineCounter:
     """Counter of log lines by service, time bucket and template.
 
     Informational lines lose their text.
@@ -93,24 +93,26 @@ class Tally:
         """Count a log record, and return whether it is within the time range."""
         if not self._from_s <= record.t <= self._to_s:
             return False
-        is_loud = record.severity in UNEASY_LEVELS
+        is_loud = record.severity in PROBLEM_LEVELS
         severity, body = (record.severity, mask_failure(record.body)) if is_loud else ("info", "")
         key = (int(record.t // SLOT_S), record.service, severity, body)
-        if key in self._counts or len(self._counts) < MOST_KEPT:
+        if key in self._counts or len(self._counts) < MAX_COUNTERS:
             self._counts[key] = self._counts.get(key, 0) + 1
         else:
             self.dropped += 1
         return True
 
-    def lines(self) -> Sequence[Counted]:
+    def lines(self) -> Sequence[CountedLogLine]:
         """Return the counted lines in time order, each stamped with the end of its time bucket."""
         rows = sorted(self._counts.items(), key=itemgetter(0))
         return [
-            Counted(LogRecord((slot + 1.0) * SLOT_S, service, severity, body), times)
+            CountedLogLine(LogRecord((slot + 1.0) * SLOT_S, service, severity, body), times)
             for (slot, service, severity, body), times in rows
         ]
 
 
-def between(lines: Iterable[Counted], from_s: float, to_s: float) -> tuple[Counted, ...]:
+def lines_between(
+    lines: Iterable[CountedLogLine], from_s: float, to_s: float
+) -> tuple[CountedLogLine, ...]:
     """Return the counted lines with timestamps from ``from_s`` to ``to_s``."""
     return tuple(it for it in lines if from_s <= it.record.t <= to_s)

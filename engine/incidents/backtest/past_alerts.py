@@ -5,24 +5,24 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from engine.config.discovery.prometheus_metrics import LABELS
-from engine.incidents.backtest.responses import Series
-from engine.telemetry.context import Change
+from engine.incidents.backtest.responses import PrometheusSeries
+from engine.telemetry.context import ChangeEvent
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["STARTED", "Firing", "Telling", "alerts_of", "firings", "starts_of"]
+__all__ = ["STARTED", "Firing", "PastAlert", "alerts_of", "parse_firings", "starts_of"]
 
-NO_TROUBLE = frozenset({"info", "none", "debug"})
+IGNORED_SEVERITIES = frozenset({"info", "none", "debug"})
 """Severities of alerts that do not indicate a failure, such as a dead man's switch."""
-APART_S = 600.0
+MAX_FLAP_GAP_S = 600.0
 """An alert has ended after a gap longer than this. A shorter gap counts as flapping."""
-MOST = 20_000
+MAX_ALERTS = 20_000
 
 
 STARTED = "start"
 """The change kind for a service restart without a new release."""
 
 
-class Telling(NamedTuple):
+class PastAlert(NamedTuple):
     """A real alert or page, with its start and end time."""
 
     name: str
@@ -42,13 +42,15 @@ class Firing(NamedTuple):
     at_s: tuple[float, ...]
 
 
-def firings(found: Iterable[Series], names: ServiceNames, label: str) -> list[Firing]:
+def parse_firings(
+    found: Iterable[PrometheusSeries], names: ServiceNames, label: str
+) -> list[Firing]:
     """Return the firing alerts in a query response, except informational ones."""
     fired = []
     for series in found:
         labels = series.metric
         if (
-            labels.get("severity", "").lower() in NO_TROUBLE
+            labels.get("severity", "").lower() in IGNORED_SEVERITIES
             or labels.get("alertname") == "Watchdog"
         ):
             continue
@@ -63,23 +65,23 @@ def _service(labels: Mapping[str, str], names: ServiceNames, label: str) -> str:
     return next(filter(None, said), "")
 
 
-def alerts_of(fired: Iterable[Firing], step_s: float) -> tuple[list[Telling], int]:
+def alerts_of(fired: Iterable[Firing], step_s: float) -> tuple[list[PastAlert], int]:
     """Merge firings into alerts, sorted by start time.
 
-    Return the newest ``MOST`` alerts and the number of older ones dropped.
+    Return the newest ``MAX_ALERTS`` alerts and the number of older ones dropped.
     """
     times: dict[tuple[str, str], set[float]] = defaultdict(set)
     for it in fired:
         times[it.name, it.service].update(it.at_s)
     told = []
     for (name, service), at_s in times.items():
-        for from_s, to_s in _runs(sorted(at_s), max(APART_S, 2 * step_s)):
-            told.append(Telling(name, service, from_s, to_s))
+        for from_s, to_s in _contiguous_ranges(sorted(at_s), max(MAX_FLAP_GAP_S, 2 * step_s)):
+            told.append(PastAlert(name, service, from_s, to_s))
     told.sort(key=lambda it: it.from_s)
-    return told[-MOST:], max(0, len(told) - MOST)
+    return told[-MAX_ALERTS:], max(0, len(told) - MAX_ALERTS)
 
 
-def _runs(times: Sequence[float], apart_s: float) -> Iterable[tuple[float, float]]:
+def _contiguous_ranges(times: Sequence[float], apart_s: float) -> Iterable[tuple[float, float]]:
     """Yield the time ranges in ``times`` that have no gap longer than ``apart_s``."""
     from_s = last_s = times[0] if times else 0.0
     for at_s in times[1:]:
@@ -91,11 +93,11 @@ def _runs(times: Sequence[float], apart_s: float) -> Iterable[tuple[float, float
         yield from_s, last_s
 
 
-def starts_of(found: Iterable[Series], label: str) -> list[Change]:
+def starts_of(found: Iterable[PrometheusSeries], label: str) -> list[ChangeEvent]:
     """Return the service starts found in process start time metrics. Their initiator is unknown."""
     starts = {
         (round(float(text)), series.metric.get(label, ""))
         for series in found
         for _, text in series.values
     }
-    return [Change(at_s, STARTED, "", service) for at_s, service in sorted(starts)]
+    return [ChangeEvent(at_s, STARTED, "", service) for at_s, service in sorted(starts)]

@@ -12,44 +12,54 @@ from typing import NamedTuple
 import aiohttp
 
 from engine.core.codec import Malformed
-from engine.core.io.bounded_json import TooMuch
+from engine.core.io.bounded_json import JsonLimitExceeded
 from engine.incidents.backtest import query_plan as questions
-from engine.incidents.backtest.query_plan import Asked, Plan, Stretch, halves
-from engine.incidents.backtest.response_cache import IN_HALVES, LEFT_OUT, MOST_ANSWER_BYTES, Kept
-from engine.incidents.backtest.responses import Series, names_in, objection_in, series_in
+from engine.incidents.backtest.query_plan import BacktestQuery, QueryPlan, TimeChunk, split_in_half
+from engine.incidents.backtest.response_cache import (
+    IN_HALVES,
+    LEFT_OUT,
+    MAX_RESPONSE_BYTES,
+    PrometheusResponseCache,
+)
+from engine.incidents.backtest.responses import (
+    PrometheusSeries,
+    error_message_in,
+    names_in,
+    series_in,
+)
 from engine.telemetry.adapters.prometheus_api import REFUSALS, headers_of, requires_tenant
-from engine.telemetry.adapters.prometheus_settings import Server
+from engine.telemetry.adapters.prometheus_settings import PrometheusConfig
 
-__all__ = ["Past", "gather"]
+__all__ = ["DownloadedHistory", "download_history"]
 
-LEAST_PAUSE_S = 0.2
+MIN_PAUSE_S = 0.2
 """Minimum pause between queries, for at most five per second.
 
 The pause is also at least as long as the previous query took.
 """
 TIMEOUT_S = 120.0
 BUSY = frozenset({429, 502})
-TOO_MUCH = frozenset({413, 422, 503, 504})
+TOO_LARGE_STATUSES = frozenset({413, 422, 503, 504})
 """HTTP statuses for a query that is too large: too long, not executable, or timed out."""
 LOGIN = frozenset({301, 302, 303, 307, 308, 401, 403})
 WAITS_S = (2.0, 10.0, 30.0)
-LONGEST_WAIT_S = 60.0
+MAX_RETRY_WAIT_S = 60.0
 
 
-_BEHIND = (
+_LOGIN_HINT = (
     "perhaps it is behind a login, or reached by https; --token-file names a file with a token"
 )
 
 
-class _TooMuch(Malformed):
+class _QueryTooLarge(Malformed):
     """The server could not answer the query, but might answer a smaller one."""
 
 
-class Past(NamedTuple):
+class DownloadedHistory(NamedTuple):
     """Description of a completed download: the query plan, time range, services and call graph."""
 
-    plan: Plan
-    span: Stretch
+    plan: QueryPlan
+    span: TimeChunk
     sample_s: float
     """The scrape interval of the metrics, in seconds."""
     services: tuple[str, ...]
@@ -58,14 +68,14 @@ class Past(NamedTuple):
     """The queries that failed for at least part of the time range."""
 
 
-Told = Callable[[int, int, float], None]
+DownloadProgressCallback = Callable[[int, int, float], None]
 """Progress callback.
 
 Its arguments are the completed queries, the total queries and the estimated seconds left.
 """
 
 
-class _Answer(NamedTuple):
+class _PrometheusResponse(NamedTuple):
     status: int
     body: bytes = b""
     after_s: float = 0.0
@@ -77,13 +87,13 @@ class _Answer(NamedTuple):
 
         A 503 with an error message is about the query. Without one, the server is starting.
         """
-        return self.status in BUSY or (self.status == 503 and not objection_in(self.body))
+        return self.status in BUSY or (self.status == 503 and not error_message_in(self.body))
 
 
-class _Asking:
+class _RateLimitedClient:
     """HTTP client for one Prometheus server, with pauses between queries and retries."""
 
-    def __init__(self, server: Server, session: aiohttp.ClientSession) -> None:
+    def __init__(self, server: PrometheusConfig, session: aiohttp.ClientSession) -> None:
         self._url = server.url.rstrip("/")
         self._session = session
         self._free_s = 0.0
@@ -93,10 +103,10 @@ class _Asking:
         """Send one API request and return the response body, retrying while the server is busy.
 
         Raises:
-            _TooMuch: The query is too large to be answered at once.
+            _QueryTooLarge: The query is too large to be answered at once.
             Malformed: The request was rejected, or the server is unreachable.
         """
-        answer = _Answer(429)
+        answer = _PrometheusResponse(429)
         for wait_s in (*WAITS_S, None):
             await asyncio.sleep(max(0.0, self._free_s - time.monotonic()))
             began_s = time.monotonic()
@@ -104,35 +114,35 @@ class _Asking:
                 answer = await self._once(path, data)
                 self._has_answered = True
             except TimeoutError:
-                raise _TooMuch(f"{self._url}: no answer within {TIMEOUT_S:.0f} s") from None
+                raise _QueryTooLarge(f"{self._url}: no answer within {TIMEOUT_S:.0f} s") from None
             except (aiohttp.ClientError, OSError) as error:
                 # Retry only if the server has responded before, since it may be restarting.
                 if wait_s is None or not self._has_answered:
                     raise Malformed(
                         f"{self._url}: {error}; does Prometheus listen there?"
                     ) from None
-                answer = _Answer(429)
+                answer = _PrometheusResponse(429)
             finally:
                 ended_s = time.monotonic()
-                self._free_s = ended_s + max(LEAST_PAUSE_S, ended_s - began_s)
+                self._free_s = ended_s + max(MIN_PAUSE_S, ended_s - began_s)
             if answer.status == 200:
                 return answer.body
             if not answer.is_busy or wait_s is None:
                 break
-            await asyncio.sleep(min(LONGEST_WAIT_S, answer.after_s or wait_s))
+            await asyncio.sleep(min(MAX_RETRY_WAIT_S, answer.after_s or wait_s))
         if requires_tenant(answer.body):
             raise Malformed(
                 f"{self._url} requires a tenant (X-Scope-OrgID). Name it with --tenant."
             )
         if answer.status in LOGIN:
-            raise Malformed(f"{self._url} does not answer (status {answer.status}): {_BEHIND}")
+            raise Malformed(f"{self._url} does not answer (status {answer.status}): {_LOGIN_HINT}")
         if answer.status in REFUSALS:
             raise Malformed(f"{self._url} refuses us: {REFUSALS[answer.status]}")
-        why = f"{self._url}: {objection_in(answer.body) or f'status {answer.status}'}"
-        is_too_much = answer.status in TOO_MUCH and not answer.is_busy
-        raise _TooMuch(why) if is_too_much else Malformed(why)
+        why = f"{self._url}: {error_message_in(answer.body) or f'status {answer.status}'}"
+        is_too_much = answer.status in TOO_LARGE_STATUSES and not answer.is_busy
+        raise _QueryTooLarge(why) if is_too_much else Malformed(why)
 
-    async def _once(self, path: str, data: Mapping[str, str | int]) -> _Answer:
+    async def _once(self, path: str, data: Mapping[str, str | int]) -> _PrometheusResponse:
         url = f"{self._url}/api/v1/{path}"
         # The label endpoint supports only GET.
         asked = (
@@ -144,22 +154,30 @@ class _Asking:
             body = bytearray()
             async for chunk in response.content.iter_any():
                 body += chunk
-                if len(body) > MOST_ANSWER_BYTES:
-                    raise _TooMuch(f"{url}: more than {MOST_ANSWER_BYTES >> 20} MiB")
+                if len(body) > MAX_RESPONSE_BYTES:
+                    raise _QueryTooLarge(f"{url}: more than {MAX_RESPONSE_BYTES >> 20} MiB")
             after = response.headers.get("Retry-After", "")
-            return _Answer(response.status, bytes(body), float(after) if after.isdecimal() else 0.0)
+            return _PrometheusResponse(
+                response.status, bytes(body), float(after) if after.isdecimal() else 0.0
+            )
 
-    async def at(self, promql: str, at_s: int) -> list[Series]:
+    async def at(self, promql: str, at_s: int) -> list[PrometheusSeries]:
         """Run an instant query at ``at_s`` and return the series with their labels."""
         return series_in(await self.ask("query", {"query": promql, "time": at_s}))
 
-    async def over(self, promql: str, stretch: Stretch, step_s: int) -> bytes:
+    async def over(self, promql: str, stretch: TimeChunk, step_s: int) -> bytes:
         """Run a range query for a time chunk and return the response body."""
         span = {"start": stretch.from_s, "end": stretch.to_s, "step": step_s}
         return await self.ask("query_range", {"query": promql, **span})
 
 
-async def gather(server: Server, span: Stretch, label: str, kept: Kept, told: Told) -> Past:
+async def download_history(
+    server: PrometheusConfig,
+    span: TimeChunk,
+    label: str,
+    kept: PrometheusResponseCache,
+    told: DownloadProgressCallback,
+) -> DownloadedHistory:
     """Download the metrics for ``span`` into the cache ``kept`` and describe what was fetched.
 
     Raises:
@@ -167,14 +185,16 @@ async def gather(server: Server, span: Stretch, label: str, kept: Kept, told: To
     """
     timeout = aiohttp.ClientTimeout(total=TIMEOUT_S)
     async with aiohttp.ClientSession(timeout=timeout, headers=headers_of(server)) as session:
-        asking = _Asking(server, session)
+        asking = _RateLimitedClient(server, session)
         within = {"start": span.from_s, "end": span.to_s}
         first = await asking.ask("label/__name__/values", within)
         try:
             there = names_in(first)
         except Malformed:
-            raise Malformed(f"{server.url} does not answer as Prometheus does: {_BEHIND}") from None
-        names = questions.worth_asking(there)[: questions.MOST_LOOKED_AT]
+            raise Malformed(
+                f"{server.url} does not answer as Prometheus does: {_LOGIN_HINT}"
+            ) from None
+        names = questions.relevant_metrics(there)[: questions.MAX_INSPECTED_METRICS]
         if not there:
             raise Malformed(f"{server.url} has no samples since then; --since 90d looks further")
         if not names:
@@ -182,55 +202,61 @@ async def gather(server: Server, span: Stretch, label: str, kept: Kept, told: To
                 f"{server.url} has only metrics of runtimes and of monitoring itself; "
                 "name the server that watches your services"
             )
-        span, sample_s = await _reach(asking, names, span)
-        looked, unlooked = await _look(asking, names, label, span.to_s)
-        plan = questions.plan(names, looked, span, sample_s, label)
-        plan = plan._replace(beside=questions.beside(there, plan.label, plan.step_s))
+        span, sample_s = await _available_range(asking, names, span)
+        looked, unlooked = await _discover_labels(asking, names, label, span.to_s)
+        plan = questions.plan_queries(names, looked, span, sample_s, label)
+        plan = plan._replace(beside=questions.auxiliary_queries(there, plan.label, plan.step_s))
         known, unanswered = await _fetch(asking, plan, kept, told)
         services = tuple(sorted(known))
         calls = set[tuple[str, str]]()
         for promql, caller, callee in questions.calls_queries(there):
             try:
                 found = [it.metric for it in await asking.at(promql, span.to_s)]
-            except (_TooMuch, TooMuch):
+            except (_QueryTooLarge, JsonLimitExceeded):
                 unanswered["who calls whom"] = None
                 continue
             calls |= {(it.get(caller, ""), it.get(callee, "")) for it in found}
         own = sorted((a, b) for a, b in calls if a != b and {a, b} <= known)
-        return Past(plan, span, sample_s, services, tuple(own), (*unlooked, *unanswered))
+        return DownloadedHistory(
+            plan, span, sample_s, services, tuple(own), (*unlooked, *unanswered)
+        )
 
 
-async def _look(
-    asking: _Asking, names: list[str], label: str, at_s: int
+async def _discover_labels(
+    asking: _RateLimitedClient, names: list[str], label: str, at_s: int
 ) -> tuple[list[dict[str, str]], list[str]]:
     """Return the label sets of the metrics ``names``, and the metrics too large to query."""
     try:
-        found = await asking.at(questions.look_query(names, label), at_s)
+        found = await asking.at(questions.label_discovery_query(names, label), at_s)
         return [it.metric for it in found], []
-    except (_TooMuch, TooMuch):
+    except (_QueryTooLarge, JsonLimitExceeded):
         if len(names) == 1:
             return [], names
     middle = len(names) // 2
-    first = await _look(asking, names[:middle], label, at_s)
-    second = await _look(asking, names[middle:], label, at_s)
+    first = await _discover_labels(asking, names[:middle], label, at_s)
+    second = await _discover_labels(asking, names[middle:], label, at_s)
     return first[0] + second[0], first[1] + second[1]
 
 
-async def _reach(asking: _Asking, names: list[str], span: Stretch) -> tuple[Stretch, float]:
+async def _available_range(
+    asking: _RateLimitedClient, names: list[str], span: TimeChunk
+) -> tuple[TimeChunk, float]:
     """Return the time range that has samples, and the scrape interval in seconds."""
-    step_s = max(3_600, (span.to_s - span.from_s) // questions.MOST_POINTS)
+    step_s = max(3_600, (span.to_s - span.from_s) // questions.MAX_POINTS_PER_SERIES)
     # Align the steps to the end of the range, so that the newest samples are included.
     from_s = span.to_s - (span.to_s - span.from_s) // step_s * step_s
-    hours = await _hours(asking, questions.pulse_query(names), Stretch(from_s, span.to_s), step_s)
+    hours = await _fetch_single_series(
+        asking, questions.sample_count_query(names), TimeChunk(from_s, span.to_s), step_s
+    )
     if not hours:
         raise Malformed("there are no samples since then; --since 90d looks further back")
     counts = sorted(float(text) for _, text in hours)
     first_s, last_s = round(hours[0][0]) - 3_600, round(hours[-1][0])
-    return Stretch(max(span.from_s, first_s), last_s), 3_600 / max(1.0, counts[len(counts) // 2])
+    return TimeChunk(max(span.from_s, first_s), last_s), 3_600 / max(1.0, counts[len(counts) // 2])
 
 
-async def _hours(
-    asking: _Asking, promql: str, stretch: Stretch, step_s: int
+async def _fetch_single_series(
+    asking: _RateLimitedClient, promql: str, stretch: TimeChunk, step_s: int
 ) -> list[tuple[float, str]]:
     """Fetch the values of a single series, splitting the range if the server rejects it.
 
@@ -239,15 +265,22 @@ async def _hours(
     try:
         body = await asking.over(promql, stretch, step_s)
         return [value for series in series_in(body) for value in series.values]
-    except (_TooMuch, TooMuch):
-        parts = halves(stretch, step_s)
+    except (_QueryTooLarge, JsonLimitExceeded):
+        parts = split_in_half(stretch, step_s)
         if parts is None:
             raise
-    return [value for part in parts for value in await _hours(asking, promql, part, step_s)]
+    return [
+        value
+        for part in parts
+        for value in await _fetch_single_series(asking, promql, part, step_s)
+    ]
 
 
 async def _fetch(
-    asking: _Asking, plan: Plan, kept: Kept, told: Told
+    asking: _RateLimitedClient,
+    plan: QueryPlan,
+    kept: PrometheusResponseCache,
+    told: DownloadProgressCallback,
 ) -> tuple[set[str], dict[str, None]]:
     """Fetch all responses that are not cached. Return the services found and the failed queries."""
     known, unanswered = set[str](), dict[str, None]()
@@ -255,7 +288,7 @@ async def _fetch(
     total, asked_for, took_s = len(left), 0, 0.0
     for done, (asked, stretch) in enumerate(left, 1):
         is_new, began_s = kept.get(asked, stretch, plan.step_s) is None, time.monotonic()
-        if not await _have(asking, asked, stretch, plan.step_s, kept):
+        if not await _ensure_cached(asking, asked, stretch, plan.step_s, kept):
             unanswered[asked.metric] = None
         if is_new:
             asked_for += 1
@@ -267,7 +300,13 @@ async def _fetch(
     return known - {""}, unanswered
 
 
-async def _have(asking: _Asking, asked: Asked, stretch: Stretch, step_s: int, kept: Kept) -> bool:
+async def _ensure_cached(
+    asking: _RateLimitedClient,
+    asked: BacktestQuery,
+    stretch: TimeChunk,
+    step_s: int,
+    kept: PrometheusResponseCache,
+) -> bool:
     """Fetch a response unless it is cached, and return whether the whole time chunk was answered."""
     body = kept.get(asked, stretch, step_s)
     # Retry a query that failed in an earlier backtest.
@@ -275,12 +314,13 @@ async def _have(asking: _Asking, asked: Asked, stretch: Stretch, step_s: int, ke
         try:
             body = await asking.over(asked.promql, stretch, step_s)
             series_in(body)
-        except (_TooMuch, TooMuch):
-            body = IN_HALVES if halves(stretch, step_s) else LEFT_OUT
+        except (_QueryTooLarge, JsonLimitExceeded):
+            body = IN_HALVES if split_in_half(stretch, step_s) else LEFT_OUT
         kept.put(asked, stretch, step_s, body)
     if body == IN_HALVES:
         found = [
-            await _have(asking, asked, it, step_s, kept) for it in halves(stretch, step_s) or ()
+            await _ensure_cached(asking, asked, it, step_s, kept)
+            for it in split_in_half(stretch, step_s) or ()
         ]
         return all(found)
     return body != LEFT_OUT

@@ -12,23 +12,23 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import accumulate
 from typing import NamedTuple
 
-from engine.analysis.diagnosis.families import Measure, family
-from engine.config.discovery.prometheus_metrics import LABELS, that_count_calls
+from engine.analysis.diagnosis.families import MetricCategory, family
+from engine.config.discovery.prometheus_metrics import LABELS, request_metrics
 from engine.core.codec import Malformed
 
 __all__ = [
     "ALERTS",
     "STARTS",
-    "Asked",
-    "Plan",
-    "Stretch",
-    "beside",
+    "BacktestQuery",
+    "QueryPlan",
+    "TimeChunk",
+    "auxiliary_queries",
     "calls_queries",
-    "halves",
-    "look_query",
-    "plan",
-    "pulse_query",
-    "worth_asking",
+    "label_discovery_query",
+    "plan_queries",
+    "relevant_metrics",
+    "sample_count_query",
+    "split_in_half",
 ]
 
 STATUS = (
@@ -40,38 +40,38 @@ PEERS = (
     "destination_canonical_service", "server_address", "target_service",
 )  # fmt: skip
 """Labels that hold the name of the called service."""
-MOST_LOOKED_AT = 200
+MAX_INSPECTED_METRICS = 200
 """Maximum number of metrics, most relevant first, whose labels are inspected."""
-MOST_QUERIES = 30
-MOST_SERIES = 1_000
-MOST_VALUES = 45_000_000
+MAX_QUERIES = 30
+MAX_SERIES = 1_000
+MAX_TOTAL_SAMPLES = 45_000_000
 """Maximum number of samples over all series.
 
 1,000 series of 30 days at one sample per minute take ten minutes to analyze on two cores.
 """
-MOST_OF_STRETCH = 2_000_000
+MAX_CHUNK_SAMPLES = 2_000_000
 """Maximum number of samples in one time chunk, which is held in memory as a whole."""
-MOST_POINTS = 10_000
+MAX_POINTS_PER_SERIES = 10_000
 """Maximum number of points per series in one query. Prometheus rejects more than 11,000."""
-LEAST_STEPS = 60
+MIN_CHUNK_STEPS = 60
 """A time chunk with fewer steps is not split again. If its query fails, the chunk is skipped."""
 STEPS_S = (60, 120, 300, 600, 900, 1_800, 3_600)
-STRETCHES_S = tuple(int(3_600 * hours) for hours in (168, 96, 48, 24, 12, 6, 3, 1))
-_OVER = "[over]"
+CHUNK_LENGTHS_S = tuple(int(3_600 * hours) for hours in (168, 96, 48, 24, 12, 6, 3, 1))
+_RANGE_PLACEHOLDER = "[over]"
 _NAME = re.compile(r"[A-Za-z_:][A-Za-z0-9_:]*", re.ASCII)
-_INSIDE = re.compile(
+_IGNORED_METRICS = re.compile(
     r"^(?:ALERTS|scrape_|prometheus_|alertmanager_|promhttp_|net_conntrack_|go_|python_|nodejs_|otelcol_|kube_)"
     r"|(?:_bucket|_created|_info|_timestamp|_timestamp_seconds|_time_seconds|_max_fds|_boot_time)$"
 )
 """Matches metrics of language runtimes, of the monitoring stack, and others that do not change when a service fails."""
 _ORDER = (
-    Measure.FAILURES,
-    Measure.AVAILABILITY,
-    Measure.LATENCY,
-    Measure.RESOURCE,
-    Measure.TRAFFIC,
-    Measure.ACTIVITY,
-    Measure.UNKNOWN,
+    MetricCategory.FAILURES,
+    MetricCategory.AVAILABILITY,
+    MetricCategory.LATENCY,
+    MetricCategory.RESOURCE,
+    MetricCategory.TRAFFIC,
+    MetricCategory.ACTIVITY,
+    MetricCategory.UNKNOWN,
 )
 
 
@@ -85,7 +85,7 @@ _CALLS = (
 """Metrics that identify both ends of a call, each with its caller and callee labels."""
 
 
-class Asked(NamedTuple):
+class BacktestQuery(NamedTuple):
     """A PromQL query and the metric name under which its results are reported."""
 
     metric: str
@@ -101,7 +101,7 @@ class Asked(NamedTuple):
         return self.promql.replace(f", {self.peer})", ")") if self.peer else self.promql
 
 
-class Stretch(NamedTuple):
+class TimeChunk(NamedTuple):
     """A time range whose samples are fetched and analyzed together."""
 
     from_s: int
@@ -109,47 +109,47 @@ class Stretch(NamedTuple):
     """Time of the last sample, inclusive."""
 
 
-def halves(stretch: Stretch, step_s: int) -> tuple[Stretch, Stretch] | None:
+def split_in_half(stretch: TimeChunk, step_s: int) -> tuple[TimeChunk, TimeChunk] | None:
     """Split a time chunk that is too large for one query, or return None if it is too short."""
     steps = (stretch.to_s - stretch.from_s) // step_s
-    if steps < LEAST_STEPS:
+    if steps < MIN_CHUNK_STEPS:
         return None
     middle_s = stretch.from_s + steps // 2 * step_s
-    return Stretch(stretch.from_s, middle_s), Stretch(middle_s + step_s, stretch.to_s)
+    return TimeChunk(stretch.from_s, middle_s), TimeChunk(middle_s + step_s, stretch.to_s)
 
 
-class Plan(NamedTuple):
+class QueryPlan(NamedTuple):
     """All the queries of a backtest, with their step and time chunks."""
 
     label: str
     """The label that identifies the service."""
-    queries: tuple[Asked, ...]
+    queries: tuple[BacktestQuery, ...]
     step_s: int
-    stretches: tuple[Stretch, ...]
+    stretches: tuple[TimeChunk, ...]
     left_out: int
     """Number of candidate metrics omitted because of the limits."""
-    beside: tuple[Asked, ...] = ()
+    beside: tuple[BacktestQuery, ...] = ()
     """Additional queries for firing alerts and service start times."""
 
 
-def worth_asking(names: Iterable[str]) -> list[str]:
+def relevant_metrics(names: Iterable[str]) -> list[str]:
     """Return the metric names that may indicate a failure, most relevant first."""
-    known = [it for it in names if _NAME.fullmatch(it) and not _INSIDE.search(it)]
-    calls = that_count_calls(known)
-    return sorted(known, key=lambda it: (it not in calls, it != "up", _place(it), it))
+    known = [it for it in names if _NAME.fullmatch(it) and not _IGNORED_METRICS.search(it)]
+    calls = request_metrics(known)
+    return sorted(known, key=lambda it: (it not in calls, it != "up", _metric_rank(it), it))
 
 
-def _place(name: str) -> int:
+def _metric_rank(name: str) -> int:
     return _ORDER.index(family(name).measure)
 
 
-def pulse_query(names: Sequence[str]) -> str:
+def sample_count_query(names: Sequence[str]) -> str:
     """Return a query for the number of samples per hour, using a metric with few series."""
     name = "up" if "up" in names else names[0]
     return f"max(count_over_time({name}{_range(3_600)}))"
 
 
-def look_query(names: Sequence[str], also: str = "") -> str:
+def label_discovery_query(names: Sequence[str], also: str = "") -> str:
     """Return a query that counts the series of the given metrics by their label values."""
     labels = ", ".join(
         dict.fromkeys(["__name__", *([also] if also else []), *LABELS, *STATUS, *PEERS])
@@ -166,13 +166,13 @@ def calls_queries(names: Sequence[str]) -> list[tuple[str, str, str]]:
     ]
 
 
-def plan(
+def plan_queries(
     names: Sequence[str],
     looked: Iterable[Mapping[str, str]],
-    span: Stretch,
+    span: TimeChunk,
     sample_s: float,
     label: str = "",
-) -> Plan:
+) -> QueryPlan:
     """Plan the queries from the label sets in ``looked`` and the scrape interval ``sample_s``.
 
     Raises:
@@ -184,7 +184,7 @@ def plan(
         for key, value in labels.items():
             if value:
                 values[labels.get("__name__", "")][key].add(value)
-    label = label or _telling(values, that_count_calls(names))
+    label = label or _best_service_label(values, request_metrics(names))
     having = [it for it in names if label in values[it]]
     if not having:
         raise Malformed(
@@ -198,17 +198,19 @@ def plan(
     sizes = list(
         accumulate(edges.get(it.metric, services) if it.peer else services for it in worded)
     )
-    count = min(len(worded), max(3, min(MOST_QUERIES, bisect_right(sizes, MOST_SERIES))))
+    count = min(len(worded), max(3, min(MAX_QUERIES, bisect_right(sizes, MAX_SERIES))))
     series = sizes[count - 1]
     step_s = _step(series, span.to_s - span.from_s, sample_s)
     # The range covers one step plus the preceding sample, so each increase is counted in exactly
     # one step.
     over = _range(step_s + sample_s)
-    return Plan(
+    return QueryPlan(
         label,
-        tuple(it._replace(promql=it.promql.replace(_OVER, over)) for it in worded[:count]),
+        tuple(
+            it._replace(promql=it.promql.replace(_RANGE_PLACEHOLDER, over)) for it in worded[:count]
+        ),
         step_s,
-        tuple(_stretches(span, step_s, series)),
+        tuple(_split_into_chunks(span, step_s, series)),
         len(worded) - count,
     )
 
@@ -224,7 +226,7 @@ def _edges(looked: Iterable[Mapping[str, str]], label: str) -> dict[str, int]:
     for labels in looked:
         peer = next((labels[it] for it in PEERS if it != label and labels.get(it)), "")
         if peer and labels.get(label):
-            found[_called(labels.get("__name__", ""))].add((labels[label], peer))
+            found[_display_name(labels.get("__name__", ""))].add((labels[label], peer))
     return {metric: len(pairs) for metric, pairs in found.items()}
 
 
@@ -232,7 +234,7 @@ def _base(name: str) -> str:
     return name.removesuffix("_sum").removesuffix("_count")
 
 
-def _called(name: str) -> str:
+def _display_name(name: str) -> str:
     """Return a metric's display name, adding ``_duration`` to timers that lack it.
 
     An example of such a timer is ``http_server_requests_seconds``.
@@ -243,7 +245,9 @@ def _called(name: str) -> str:
     return f"{base.removesuffix('_seconds')}_duration_seconds"
 
 
-def _telling(values: Mapping[str, Mapping[str, Collection[str]]], calls: Collection[str]) -> str:
+def _best_service_label(
+    values: Mapping[str, Mapping[str, Collection[str]]], calls: Collection[str]
+) -> str:
     """Return the label that distinguishes the most services, preferring request counters."""
     found = Counter[str]()
     for name in [it for it in values if it in calls] or list(values):
@@ -258,10 +262,10 @@ def _queries(
     label: str,
     values: Mapping[str, Mapping[str, Collection[str]]],
     edges: Collection[str],
-) -> Iterator[Asked]:
-    """Yield all candidate queries, with ``_OVER`` as a placeholder for the range."""
-    there, calls = set(names), that_count_calls(names)[:1]
-    by, over = f"by ({label})", _OVER
+) -> Iterator[BacktestQuery]:
+    """Yield all candidate queries, with ``_RANGE_PLACEHOLDER`` as a placeholder for the range."""
+    there, calls = set(names), request_metrics(names)[:1]
+    by, over = f"by ({label})", _RANGE_PLACEHOLDER
     for name in calls:
         asked = f"sum {by} (rate({name}{over}))"
         status = next((it for it in STATUS if it in values[name]), "")
@@ -269,55 +273,64 @@ def _queries(
             # Fill in 0 for a service without a 5xx series, so that its first failure has a
             # baseline.
             failed = f'sum {by} (rate({name}{{{status}=~"5.."}}{over}))'
-            yield Asked("errors", f"{failed} or 0 * {asked}", True)
-        yield Asked("requests", asked, True)
+            yield BacktestQuery("errors", f"{failed} or 0 * {asked}", True)
+        yield BacktestQuery("requests", asked, True)
     for name in names:
         base = _base(name)
         # Split latency by callee, because one slow dependency disappears in the caller's average.
-        is_edge = _called(name) in edges and family(_called(name)).measure is Measure.LATENCY
+        is_edge = (
+            _display_name(name) in edges
+            and family(_display_name(name)).measure is MetricCategory.LATENCY
+        )
         peer = next((it for it in PEERS if is_edge and it != label and values[name][it]), "")
         by = f"by ({label}, {peer})" if peer else f"by ({label})"
         if base != name and {f"{base}_sum", f"{base}_count"} <= there:
             if name.endswith("_sum"):
                 took = f"sum {by} (rate({name}{over}))"
-                yield Asked(
-                    _called(name), f"{took} / sum {by} (rate({base}_count{over}))", peer=peer
+                yield BacktestQuery(
+                    _display_name(name), f"{took} / sum {by} (rate({base}_count{over}))", peer=peer
                 )
         elif name.endswith("_total"):
             if name not in calls:
-                yield Asked(name.removesuffix("_total"), f"sum {by} (rate({name}{over}))", True)
+                yield BacktestQuery(
+                    name.removesuffix("_total"), f"sum {by} (rate({name}{over}))", True
+                )
         else:
-            yield Asked(name, f"avg {by} (last_over_time({name}{over}))", peer=peer)
+            yield BacktestQuery(name, f"avg {by} (last_over_time({name}{over}))", peer=peer)
 
 
 def _step(series: int, span_s: int, sample_s: float) -> int:
     """Return the smallest step that fits the scrape interval and the total sample limit."""
-    fitting = (it for it in STEPS_S if it >= 0.9 * sample_s and series * span_s / it <= MOST_VALUES)
+    fitting = (
+        it for it in STEPS_S if it >= 0.9 * sample_s and series * span_s / it <= MAX_TOTAL_SAMPLES
+    )
     return next(fitting, STEPS_S[-1])
 
 
-def _stretches(span: Stretch, step_s: int, series: int) -> Iterator[Stretch]:
+def _split_into_chunks(span: TimeChunk, step_s: int, series: int) -> Iterator[TimeChunk]:
     """Split ``span`` into chunks with fixed boundaries, so that repeated backtests get the same chunks."""
     length_s = next(
         (
             it
-            for it in STRETCHES_S
-            if it // step_s <= MOST_POINTS and series * it // step_s <= MOST_OF_STRETCH
+            for it in CHUNK_LENGTHS_S
+            if it // step_s <= MAX_POINTS_PER_SERIES and series * it // step_s <= MAX_CHUNK_SAMPLES
         ),
-        STRETCHES_S[-1],
+        CHUNK_LENGTHS_S[-1],
     )
     begin_s = span.from_s // length_s * length_s
     for from_s in range(begin_s, span.to_s + 1, length_s):
         first_s = max(from_s, math.ceil(span.from_s / step_s) * step_s)
         last_s = min(from_s + length_s - step_s, span.to_s // step_s * step_s)
         if first_s <= last_s:
-            yield Stretch(first_s, last_s)
+            yield TimeChunk(first_s, last_s)
 
 
-def beside(there: Collection[str], label: str, step_s: int) -> tuple[Asked, ...]:
+def auxiliary_queries(there: Collection[str], label: str, step_s: int) -> tuple[BacktestQuery, ...]:
     """Return the queries for firing alerts and, if ``there`` has such a metric, start times."""
     starts = next((it for it in _STARTS if it in there), "")
     # Include alerts that fired between two steps, and drop labels that only distinguish replicas.
     firing = f'last_over_time(ALERTS{{alertstate="firing"}}{_range(step_s)})'
-    alerts = Asked(ALERTS, f"count by (alertname, severity, {', '.join(LABELS)}) ({firing})")
-    return (alerts, *([Asked(STARTS, f"max by ({label}) ({starts})")] if starts else []))
+    alerts = BacktestQuery(
+        ALERTS, f"count by (alertname, severity, {', '.join(LABELS)}) ({firing})"
+    )
+    return (alerts, *([BacktestQuery(STARTS, f"max by ({label}) ({starts})")] if starts else []))

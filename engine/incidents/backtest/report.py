@@ -11,22 +11,35 @@ from statistics import median
 
 import msgspec
 
-from engine.analysis.detection.multivariate import WARM_UP
-from engine.incidents.backtest.analysis import LEAST_STEPS
-from engine.incidents.backtest.comparison import Alone, Compared
+from engine.analysis.detection.multivariate import WARM_UP_STEPS
+from engine.incidents.backtest.analysis import MIN_DETECTABLE_STEPS
+from engine.incidents.backtest.comparison import ComparedIncident, UnmatchedAlert
 from engine.incidents.backtest.past_alerts import STARTED
-from engine.incidents.backtest.proposals import NOTED, Proposal, proposal
-from engine.incidents.backtest.source_coverage import Reached
+from engine.incidents.backtest.proposals import NO_IMPACT_PROPOSAL, BacktestProposal, propose_fix
+from engine.incidents.backtest.source_coverage import SourceCoverage
 from engine.incidents.postmortem import as_html, as_markdown
-from engine.incidents.postmortem.blocks import Block, Folded, Items, Paragraph, Table
-from engine.incidents.postmortem.escaping import markdown
-from engine.notify.summary.formatting import span
-from engine.remediation.orchestrators.discovered import counted
-from engine.telemetry.context import Change
+from engine.incidents.postmortem.blocks import (
+    Block,
+    CollapsibleBlock,
+    ListBlock,
+    Paragraph,
+    TableBlock,
+)
+from engine.incidents.postmortem.escaping import escape_markdown
+from engine.notify.summary.formatting import format_time_span
+from engine.remediation.orchestrators.discovered import pluralize
+from engine.telemetry.context import ChangeEvent
 
-__all__ = ["Basis", "Report", "as_json", "headline", "in_html", "in_markdown"]
+__all__ = [
+    "BacktestDataBasis",
+    "BacktestReport",
+    "as_json",
+    "headline",
+    "render_html",
+    "render_markdown",
+]
 
-MOST_ROWS = 200
+MAX_TABLE_ROWS = 200
 """Maximum number of rows in a table. The JSON report has all rows."""
 WEEK_S = 7 * 86_400.0
 _STYLE = """
@@ -35,8 +48,8 @@ _STYLE = """
   body { color: #E6EDF3; background: #0D1117 } code { background: #21262D }
   h2 { border-color: #3D444D } td, th { border-color: #262C36 }
 }"""
-_NEXT = "Watch these services from now on"
-_HOW = Items(
+_NEXT_STEPS_TITLE = "Watch these services from now on"
+_NEXT_STEPS = ListBlock(
     (
         (
             "The settings below are in hindsight.toml, unless that was there before, or where --settings said. This takes them, and looks for what runs here:",
@@ -50,7 +63,7 @@ _HOW = Items(
 )
 
 
-class Basis(msgspec.Struct, frozen=True):
+class BacktestDataBasis(msgspec.Struct, frozen=True):
     """The data sources, time range and queries that a backtest used."""
 
     url: str
@@ -64,33 +77,33 @@ class Basis(msgspec.Struct, frozen=True):
     """Pairs of a metric's display name and its PromQL query."""
     left_out: tuple[str, ...] = ()
     """Descriptions of the data that was skipped because it was too large or unreadable."""
-    reached: tuple[Reached, ...] = ()
+    reached: tuple[SourceCoverage, ...] = ()
     """How far back each source other than the metrics goes."""
     asked_s: float = 0.0
     """The requested length of history, if the server has less than that."""
 
 
-class Report(msgspec.Struct, frozen=True):
+class BacktestReport(msgspec.Struct, frozen=True):
     """The complete result of a backtest."""
 
-    basis: Basis
-    incidents: tuple[Compared, ...]
-    alone: tuple[Alone, ...]
+    basis: BacktestDataBasis
+    incidents: tuple[ComparedIncident, ...]
+    alone: tuple[UnmatchedAlert, ...]
     """The real alerts and pages that match no detected incident."""
-    changes: tuple[Change, ...] = ()
+    changes: tuple[ChangeEvent, ...] = ()
     settings: str = ""
     """The text of a settings file for monitoring these services."""
 
     @property
-    def proposals(self) -> list[Proposal]:
+    def proposals(self) -> list[BacktestProposal]:
         """The proposed fix for each incident. Incidents that would not have paged get none."""
         return [
-            proposal(it.noticed, self.changes) if it.noticed.is_call else NOTED
+            propose_fix(it.noticed, self.changes) if it.noticed.is_call else NO_IMPACT_PROPOSAL
             for it in self.incidents
         ]
 
 
-def headline(report: Report) -> list[str]:
+def headline(report: BacktestReport) -> list[str]:
     """Return the six summary lines at the top of the report."""
     basis = report.basis
     calls = [it for it in report.incidents if it.noticed.is_call]
@@ -102,24 +115,27 @@ def headline(report: Report) -> list[str]:
         in_vain = f"Of these calls {lone} had no alert, page, release or start near: trouble that nobody saw, or in vain."
     elif calls:
         in_vain = "Each of these calls had an alert, page, release or start near."
-    services, step = counted(len(basis.services), "service"), _long(basis.step_s)
-    over, least = _long(basis.to_s - basis.from_s), _long(LEAST_STEPS * basis.step_s)
+    services, step = pluralize(len(basis.services), "service"), _format_duration(basis.step_s)
+    over, least = (
+        _format_duration(basis.to_s - basis.from_s),
+        _format_duration(MIN_DETECTABLE_STEPS * basis.step_s),
+    )
     if basis.asked_s:
-        over += f" (of {_long(basis.asked_s)} the server has no more)"
-    noted = counted(len(report.incidents) - len(calls), "smaller thing")
-    called = counted(len(calls), "incident")
+        over += f" (of {_format_duration(basis.asked_s)} the server has no more)"
+    noted = pluralize(len(report.incidents) - len(calls), "smaller thing")
+    called = pluralize(len(calls), "incident")
     called += f", {len(calls) / weeks:.1f} a week" if weeks > 1 else ""
     return [
         f"{services} over {over}, with a value every {step}: it sees what lasts {least} or longer.",
         f"It would have called people for {called}, and noted {noted} without a call.",
-        _who_was_first(report),
+        _describe_lead_time(report),
         in_vain,
         f"{alone or 'No'} {'alert or page' if alone < 2 else 'alerts and pages'} began while it saw nothing.",
-        f"It would have proposed {counted(repairs, 'repair')}, and asked before each. Whether that helps, no past shows.",
+        f"It would have proposed {pluralize(repairs, 'repair')}, and asked before each. Whether that helps, no past shows.",
     ]
 
 
-def _who_was_first(report: Report) -> str:
+def _describe_lead_time(report: BacktestReport) -> str:
     ahead = [it.ahead_s for it in report.incidents if it.ahead_s is not None]
     if not ahead:
         if report.alone:
@@ -130,24 +146,28 @@ def _who_was_first(report: Report) -> str:
     earlier, later = [it for it in ahead if it > 0], [-it for it in ahead if it <= 0]
     parts = []
     if earlier:
-        parts.append(f"{len(earlier)} earlier than the first of them, by {_long(median(earlier))}")
+        parts.append(
+            f"{len(earlier)} earlier than the first of them, by {_format_duration(median(earlier))}"
+        )
     if later:
-        parts.append(f"{len(later)} later, by {_long(median(later))}")
+        parts.append(f"{len(later)} later, by {_format_duration(median(later))}")
     return f"Alerts or pages told of {len(ahead)} too: it would have called {' and '.join(parts)} (median)."
 
 
-def _long(seconds: float) -> str:
+def _format_duration(seconds: float) -> str:
     """Format a duration, rounded to whole minutes from two minutes up."""
-    return span(60_000 * round(seconds / 60) if seconds >= 120 else round(1_000 * seconds))
+    return format_time_span(
+        60_000 * round(seconds / 60) if seconds >= 120 else round(1_000 * seconds)
+    )
 
 
 # --- report details -------------------------------------------------------------------------------
 
 
-class _Words:
+class _ReportSections:
     """Builder of the report's sections, with times in ``zone`` (None for local time)."""
 
-    def __init__(self, report: Report, zone: tzinfo | None) -> None:
+    def __init__(self, report: BacktestReport, zone: tzinfo | None) -> None:
         self._report, self._zone = report, zone
 
     @property
@@ -181,18 +201,24 @@ class _Words:
         if calls:
             yield (
                 "Why",
-                [Folded("Suspects and evidence", (self._evidence([it for it, _ in calls]),))],
+                [
+                    CollapsibleBlock(
+                        "Suspects and evidence", (self._evidence([it for it, _ in calls]),)
+                    )
+                ],
             )
         if noted:
-            told = Folded(
-                counted(len(noted), "smaller thing"), (self._noted([it for it, _ in noted]),)
+            told = CollapsibleBlock(
+                pluralize(len(noted), "smaller thing"), (self._noted([it for it, _ in noted]),)
             )
             yield "What it would have noted without a call", [told]
         if self._report.alone:
             yield "What people were told while it saw nothing", [self._alone()]
         yield "What this rests on", list(self._basis())
 
-    def _incidents(self, incidents: Iterable[tuple[Compared, Proposal]]) -> Table:
+    def _incidents(
+        self, incidents: Iterable[tuple[ComparedIncident, BacktestProposal]]
+    ) -> TableBlock:
         rows = [
             (
                 self._at(it.noticed.at_s),
@@ -210,9 +236,9 @@ class _Words:
             "it would have proposed",
             "and not done it alone, since",
         )
-        return Table(titles, tuple(self._cut(rows, len(titles))))
+        return TableBlock(titles, tuple(self._cut(rows, len(titles))))
 
-    def _told(self, it: Compared) -> str:
+    def _told(self, it: ComparedIncident) -> str:
         """Describe the first alert, page and change of an incident, each with its delay."""
         alerts = [by for by in it.told if not by.is_page]
         pages = [by for by in it.told if by.is_page]
@@ -226,24 +252,24 @@ class _Words:
             what = f"{change.service} {'started anew' if is_start else f'{change.ref} released'}"
             firsts.append((what.strip(), change.at_s - it.noticed.at_s, len(it.done) - 1))
         parts = [
-            f"{what}, {_when(after_s)}" + (f" (and {more} more)" if more else "")
+            f"{what}, {_format_offset(after_s)}" + (f" (and {more} more)" if more else "")
             for what, after_s, more in firsts
         ]
         return "; ".join(parts) or "nothing"
 
-    def _noted(self, incidents: Iterable[Compared]) -> Table:
+    def _noted(self, incidents: Iterable[ComparedIncident]) -> TableBlock:
         rows = [
             (self._at(it.noticed.at_s), it.noticed.service, it.noticed.signal, self._told(it))
             for it in incidents
         ]
         titles = ("noticed", "at", "by", "what people were told and did")
-        return Table(titles, tuple(self._cut(rows, len(titles))))
+        return TableBlock(titles, tuple(self._cut(rows, len(titles))))
 
-    def _evidence(self, incidents: Iterable[Compared]) -> Table:
+    def _evidence(self, incidents: Iterable[ComparedIncident]) -> TableBlock:
         rows = [
             (
                 self._at(it.noticed.at_s),
-                _long(it.noticed.until_s - it.noticed.since_s),
+                _format_duration(it.noticed.until_s - it.noticed.since_s),
                 f"{suspect.service} ({suspect.percent} %)",
                 "; ".join(suspect.evidence)
                 + (f"; since {it.noticed.change}" if it.noticed.change else ""),
@@ -252,32 +278,34 @@ class _Words:
             for suspect in it.noticed.suspects
             if suspect.percent
         ]
-        return Table(("noticed", "seen for", "suspect", "why"), tuple(self._cut(rows, 4)))
+        return TableBlock(("noticed", "seen for", "suspect", "why"), tuple(self._cut(rows, 4)))
 
-    def _alone(self) -> Table:
+    def _alone(self) -> TableBlock:
         rows = [
             (
                 it.name,
                 it.service or "not said",
                 "page" if it.is_page else "alert",
                 str(it.times),
-                _long(it.lasted_s) if it.lasted_s else "",
+                _format_duration(it.lasted_s) if it.lasted_s else "",
                 self._at(it.first_s),
             )
             for it in self._report.alone
         ]
-        return Table(("what", "service", "", "times", "in all", "first"), tuple(self._cut(rows, 6)))
+        return TableBlock(
+            ("what", "service", "", "times", "in all", "first"), tuple(self._cut(rows, 6))
+        )
 
     def _cut(self, rows: Sequence[tuple[str, ...]], width: int) -> list[tuple[str, ...]]:
-        more = len(rows) - MOST_ROWS
+        more = len(rows) - MAX_TABLE_ROWS
         last = [(f"and {more} more", *[""] * (width - 1))] if more > 0 else []
-        return [*rows[:MOST_ROWS], *last]
+        return [*rows[:MAX_TABLE_ROWS], *last]
 
     def _basis(self) -> Iterator[Block]:
         basis = self._report.basis
         yield Paragraph(
-            f"{basis.url} has a sample every {_long(basis.sample_s)} in that time, and tells services apart by the label "
-            f"{basis.label}. The first {_long(WARM_UP * basis.step_s)} are learnt from and not judged. Traces and health pages, "
+            f"{basis.url} has a sample every {_format_duration(basis.sample_s)} in that time, and tells services apart by the label "
+            f"{basis.label}. The first {_format_duration(WARM_UP_STEPS * basis.step_s)} are learnt from and not judged. Traces and health pages, "
             "at which the swarm also looks, are in no Prometheus; logs are read where somebody names them."
         )
         rows = [
@@ -289,43 +317,47 @@ class _Words:
             for it in basis.reached
         ]
         if rows:
-            yield Table(("beside them", "goes back to", ""), tuple(rows))
+            yield TableBlock(("beside them", "goes back to", ""), tuple(rows))
         if basis.left_out:
-            yield Items(tuple((it, "") for it in basis.left_out))
-        yield Folded("Queries", (Table(("called", "asked for"), basis.queries),))
+            yield ListBlock(tuple((it, "") for it in basis.left_out))
+        yield CollapsibleBlock("Queries", (TableBlock(("called", "asked for"), basis.queries),))
 
 
-def _when(after_s: float) -> str:
+def _format_offset(after_s: float) -> str:
     if not after_s:
         return "at the same time"
-    return f"{_long(abs(after_s))} {'later' if after_s > 0 else 'earlier'}"
+    return f"{_format_duration(abs(after_s))} {'later' if after_s > 0 else 'earlier'}"
 
 
-def _suspected(it: Compared) -> str:
+def _suspected(it: ComparedIncident) -> str:
     best = next(iter(it.noticed.suspects), None)
     return (
         f"{best.service} ({best.percent} %)" if best else f"none; it showed at {it.noticed.service}"
     )
 
 
-def in_markdown(report: Report, zone: tzinfo | None) -> str:
+def render_markdown(report: BacktestReport, zone: tzinfo | None) -> str:
     """Render the report as Markdown for GitHub and GitLab."""
-    words = _Words(report, zone)
-    lines = [f"# {markdown(words.title)}", as_markdown.render([_lines(report)])]
+    words = _ReportSections(report, zone)
+    lines = [f"# {escape_markdown(words.title)}", as_markdown.render([_lines(report)])]
     for title, blocks in words.sections():
         lines += [f"## {title}", as_markdown.render(blocks)]
     # Names in the settings are quoted, so no line can start with a code fence.
-    lines += [f"## {_NEXT}", as_markdown.render([_HOW]), f"```toml\n{report.settings}\n```"]
+    lines += [
+        f"## {_NEXT_STEPS_TITLE}",
+        as_markdown.render([_NEXT_STEPS]),
+        f"```toml\n{report.settings}\n```",
+    ]
     return "\n\n".join(lines) + "\n"
 
 
-def in_html(report: Report, zone: tzinfo | None) -> str:
+def render_html(report: BacktestReport, zone: tzinfo | None) -> str:
     """Render the report as a self-contained HTML page."""
-    words = _Words(report, zone)
+    words = _ReportSections(report, zone)
     parts = [as_html.render([_lines(report)])]
     for title, blocks in words.sections():
         parts += [f"<h2>{title}</h2>", as_html.render(blocks)]
-    parts += [f"<h2>{_NEXT}</h2>", as_html.render([_HOW])]
+    parts += [f"<h2>{_NEXT_STEPS_TITLE}</h2>", as_html.render([_NEXT_STEPS])]
     parts.append(
         f"<details><summary>Settings</summary><pre>{escape(report.settings)}</pre></details>"
     )
@@ -334,11 +366,11 @@ def in_html(report: Report, zone: tzinfo | None) -> str:
     )
 
 
-def _lines(report: Report) -> Items:
-    return Items(tuple((line, "") for line in headline(report)))
+def _lines(report: BacktestReport) -> ListBlock:
+    return ListBlock(tuple((line, "") for line in headline(report)))
 
 
-def as_json(report: Report) -> str:
+def as_json(report: BacktestReport) -> str:
     """Render the complete report as JSON, with times in Unix seconds."""
     incidents = [
         {

@@ -13,17 +13,17 @@ import msgspec
 
 from engine.core.codec import Malformed
 from engine.core.io.files import PRIVATE, replace_file
-from engine.incidents.backtest.query_plan import Asked, Stretch, halves
-from engine.incidents.backtest.responses import Series, series_in
+from engine.incidents.backtest.query_plan import BacktestQuery, TimeChunk, split_in_half
+from engine.incidents.backtest.responses import PrometheusSeries, series_in
 
-__all__ = ["IN_HALVES", "LEFT_OUT", "Kept"]
+__all__ = ["IN_HALVES", "LEFT_OUT", "PrometheusResponseCache"]
 
 IN_HALVES, LEFT_OUT = b"halves", b"nothing"
 """Markers stored instead of a response: the time chunk was split in half, or the server could not answer it."""
-MOST_ANSWER_BYTES = 64 << 20
-KEPT_S = 7 * 86_400.0
+MAX_RESPONSE_BYTES = 64 << 20
+CACHE_TTL_S = 7 * 86_400.0
 UNFINISHED = "unfinished.json"
-SAME_S = 60
+SAME_RANGE_TOLERANCE_S = 60
 
 
 class _Unfinished(msgspec.Struct):
@@ -31,26 +31,26 @@ class _Unfinished(msgspec.Struct):
     from_s: int
     to_s: int
 
-    def is_meant(self, label: str, span: Stretch) -> bool:
+    def is_meant(self, label: str, span: TimeChunk) -> bool:
         """Check whether ``span`` repeats this request within a day, with the same start or length."""
-        is_same_day = abs(span.from_s - self.from_s) < SAME_S
-        is_as_long = abs(span.to_s - span.from_s - self.to_s + self.from_s) < SAME_S
+        is_same_day = abs(span.from_s - self.from_s) < SAME_RANGE_TOLERANCE_S
+        is_as_long = abs(span.to_s - span.from_s - self.to_s + self.from_s) < SAME_RANGE_TOLERANCE_S
         is_of_today = span.to_s - 86_400 < self.to_s <= span.to_s
         return label == self.label and is_of_today and (is_same_day or is_as_long)
 
 
-class Kept:
+class PrometheusResponseCache:
     """The cached responses of one Prometheus server."""
 
     def __init__(self, folder: Path, server: str) -> None:
         """Use a subdirectory of ``folder`` that is specific to ``server``."""
         self.folder = folder / hashlib.sha256(server.encode()).hexdigest()[:16]
 
-    def begin(self, label: str, span: Stretch) -> Stretch:
+    def begin(self, label: str, span: TimeChunk) -> TimeChunk:
         """Return the time range to query: that of a matching interrupted backtest, or else ``span``."""
         self.folder.mkdir(parents=True, exist_ok=True, mode=0o700)
         for path in self.folder.iterdir():
-            if path.stat().st_mtime < span.to_s - KEPT_S:
+            if path.stat().st_mtime < span.to_s - CACHE_TTL_S:
                 path.unlink(missing_ok=True)
         note = self.folder / UNFINISHED
         try:
@@ -58,7 +58,7 @@ class Kept:
         except (OSError, msgspec.DecodeError, UnicodeDecodeError):
             found = None
         if found is not None and found.is_meant(label, span):
-            return Stretch(found.from_s, found.to_s)
+            return TimeChunk(found.from_s, found.to_s)
         replace_file(note, msgspec.json.encode(_Unfinished(label, *span)), mode=PRIVATE)
         return span
 
@@ -66,25 +66,27 @@ class Kept:
         """Mark the download as complete, so that the next backtest uses a new time range."""
         (self.folder / UNFINISHED).unlink(missing_ok=True)
 
-    def _place(self, asked: Asked, stretch: Stretch, step_s: int) -> Path:
+    def _place(self, asked: BacktestQuery, stretch: TimeChunk, step_s: int) -> Path:
         key = msgspec.json.encode([asked.promql, *stretch, step_s])
         return self.folder / f"{hashlib.sha256(key).hexdigest()[:32]}.gz"
 
-    def get(self, asked: Asked, stretch: Stretch, step_s: int) -> bytes | None:
+    def get(self, asked: BacktestQuery, stretch: TimeChunk, step_s: int) -> bytes | None:
         """Return the cached response, or None if it is missing or damaged."""
         try:
             with gzip.open(self._place(asked, stretch, step_s)) as file:
-                body = file.read(MOST_ANSWER_BYTES + 1)
+                body = file.read(MAX_RESPONSE_BYTES + 1)
         except (OSError, EOFError, zlib.error):
             return None
-        return body if len(body) <= MOST_ANSWER_BYTES else None
+        return body if len(body) <= MAX_RESPONSE_BYTES else None
 
-    def put(self, asked: Asked, stretch: Stretch, step_s: int, body: bytes) -> None:
+    def put(self, asked: BacktestQuery, stretch: TimeChunk, step_s: int, body: bytes) -> None:
         """Store a response in the cache."""
         packed = gzip.compress(body, compresslevel=1)
         replace_file(self._place(asked, stretch, step_s), packed, mode=PRIVATE)
 
-    def series(self, asked: Asked, stretch: Stretch, step_s: int) -> Iterator[list[Series]]:
+    def series(
+        self, asked: BacktestQuery, stretch: TimeChunk, step_s: int
+    ) -> Iterator[list[PrometheusSeries]]:
         """Yield the cached series of a query, one list for each response it was split into.
 
         Raises:
@@ -94,7 +96,7 @@ class Kept:
         if body is None:
             raise Malformed(f"an answer in {self.folder} is gone; run the same command again")
         if body == IN_HALVES:
-            for half in halves(stretch, step_s) or ():
+            for half in split_in_half(stretch, step_s) or ():
                 yield from self.series(asked, half, step_s)
         elif body != LEFT_OUT:
             yield series_in(body)

@@ -10,16 +10,23 @@ from numpy.typing import NDArray
 
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
-from engine.incidents.backtest.query_plan import Asked, Stretch
+from engine.incidents.backtest.query_plan import BacktestQuery, TimeChunk
 
-__all__ = ["Grid", "Series", "names_in", "objection_in", "on_grid", "series_in"]
+__all__ = [
+    "PrometheusSeries",
+    "SampleGrid",
+    "build_sample_grid",
+    "error_message_in",
+    "names_in",
+    "series_in",
+]
 
-MOST_VALUES = 6_000_000
+MAX_JSON_VALUES = 6_000_000
 """Maximum number of JSON values in a response: three for each sample that a time chunk may hold."""
-MOST_NAME = 200
+MAX_NAME_LENGTH = 200
 
 
-class Series(msgspec.Struct):
+class PrometheusSeries(msgspec.Struct):
     """One time series in a response to ``query_range`` or ``query``."""
 
     metric: dict[str, str]
@@ -27,7 +34,7 @@ class Series(msgspec.Struct):
 
 
 class _Data(msgspec.Struct):
-    result: list[Series]
+    result: list[PrometheusSeries]
 
 
 class _Matrix(msgspec.Struct):
@@ -38,17 +45,17 @@ class _Names(msgspec.Struct):
     data: list[str]
 
 
-class _Refusal(msgspec.Struct):
+class _ErrorResponse(msgspec.Struct):
     error: str = ""
 
 
-def series_in(body: bytes) -> list[Series]:
+def series_in(body: bytes) -> list[PrometheusSeries]:
     """Parse the time series in a query response.
 
     Raises:
         Malformed: The body is not a query response, or is larger than any expected response.
     """
-    return bounded_json.read(body, _Matrix, MOST_VALUES).data.result
+    return bounded_json.read(body, _Matrix, MAX_JSON_VALUES).data.result
 
 
 def names_in(body: bytes) -> list[str]:
@@ -57,18 +64,18 @@ def names_in(body: bytes) -> list[str]:
     Raises:
         Malformed: The body is not such a list.
     """
-    return bounded_json.read(body, _Names, MOST_VALUES).data
+    return bounded_json.read(body, _Names, MAX_JSON_VALUES).data
 
 
-def objection_in(body: bytes) -> str:
+def error_message_in(body: bytes) -> str:
     """Return the server's error message in a response, or an empty string."""
     try:
-        return bounded_json.read(body, _Refusal, MOST_VALUES).error[:300]
+        return bounded_json.read(body, _ErrorResponse, MAX_JSON_VALUES).error[:300]
     except Malformed:
         return ""
 
 
-class Grid(NamedTuple):
+class SampleGrid(NamedTuple):
     """The samples of one time chunk as a matrix, with a row per series and a column per step."""
 
     signals: tuple[tuple[str, str], ...]
@@ -82,23 +89,26 @@ class Grid(NamedTuple):
         for place, at_s in enumerate(self.times_s):
             yield float(at_s), self.values[:, place]
 
-    def end(self, steps: int) -> "Grid":
+    def end(self, steps: int) -> "SampleGrid":
         """Return a grid with only the last ``steps`` columns."""
-        return Grid(self.signals, self.times_s[-steps:], self.values[:, -steps:])
+        return SampleGrid(self.signals, self.times_s[-steps:], self.values[:, -steps:])
 
 
-def on_grid(
-    answers: Iterable[tuple[Asked, Sequence[Series]]], label: str, stretch: Stretch, step_s: int
-) -> Grid:
+def build_sample_grid(
+    answers: Iterable[tuple[BacktestQuery, Sequence[PrometheusSeries]]],
+    label: str,
+    stretch: TimeChunk,
+    step_s: int,
+) -> SampleGrid:
     """Arrange the query results for one time chunk in a grid, skipping series without a service."""
     times_s = np.arange(stretch.from_s, stretch.to_s + 1, step_s, dtype=np.float64)
     places, rows = dict[tuple[str, str], int](), list[NDArray[np.float64]]()
     for asked, found in answers:
         for series in found:
-            peer = series.metric.get(asked.peer, "")[:MOST_NAME]
+            peer = series.metric.get(asked.peer, "")[:MAX_NAME_LENGTH]
             metric = f"{asked.metric}.to.{peer}" if peer else asked.metric
             service = series.metric.get(label, "")
-            if not 0 < len(service) <= MOST_NAME:
+            if not 0 < len(service) <= MAX_NAME_LENGTH:
                 continue
             place = places.setdefault((service, metric), len(rows))
             if place == len(rows):
@@ -109,7 +119,7 @@ def on_grid(
                 if 0 <= step < len(row) and math.isfinite(value):
                     row[step] = value
     values = np.vstack(rows) if rows else np.zeros((0, len(times_s)))
-    return Grid(tuple(places), times_s, values)
+    return SampleGrid(tuple(places), times_s, values)
 
 
 def _number(text: str) -> float:

@@ -6,25 +6,33 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from engine.config.services import internal_name, toml
-from engine.incidents.backtest.comparison import Compared
-from engine.incidents.backtest.past_alerts import Telling
-from engine.incidents.backtest.proposals import keeps_data
-from engine.incidents.backtest.query_plan import Plan
-from engine.remediation.orchestrators.discovered import counted, kind_of
-from engine.telemetry.context import Change
+from engine.incidents.backtest.comparison import ComparedIncident
+from engine.incidents.backtest.past_alerts import PastAlert
+from engine.incidents.backtest.proposals import looks_stateful
+from engine.incidents.backtest.query_plan import QueryPlan
+from engine.remediation.orchestrators.discovered import kind_of, pluralize
+from engine.telemetry.context import ChangeEvent
 
-__all__ = ["Limit", "Watched", "kept_permille", "limit_of", "noisy", "restarted", "settings_text"]
+__all__ = [
+    "SuggestedFleet",
+    "SuggestedLimit",
+    "achieved_slo_permille",
+    "harmless_restarts",
+    "limit_of",
+    "noisy_metrics",
+    "settings_text",
+]
 
-PROMISES = (999, 995, 990, 980, 950, 900)
+SLO_TARGETS_PERMILLE = (999, 995, 990, 980, 950, 900)
 """Candidate availability targets, in per mille of requests."""
 
-NOISY = 3
+NOISY_PAGE_COUNT = 3
 """Number of false alarms from which a metric is commented out in the settings."""
-WORTH_A_LIMIT = 0.5
+MIN_USAGE_FOR_LIMIT = 0.5
 """Fraction of a resource that must have been in use for a limit to be suggested."""
-AFTER_S = 900.0
+RESTART_OBSERVATION_S = 900.0
 """A restart counts as harmless if no page or alert follows within this time."""
-_USED_UP = {
+_RESOURCE_KEYWORDS = {
     "memory": {"memory", "mem", "heap"},
     "disk": {"disk", "filesystem", "volume", "storage"},
     "files": {"files", "fds", "descriptors"},
@@ -46,17 +54,17 @@ high = "observe"
 """
 
 
-def kept_permille(requests: float, failed: float) -> int:
+def achieved_slo_permille(requests: float, failed: float) -> int:
     """Return the strictest availability target that was met over the whole backtest.
 
     Return 0 if none was met or there are no request counts.
     """
     if not requests:
         return 0
-    return next((it for it in PROMISES if failed <= requests * (1 - it / 1_000)), 0)
+    return next((it for it in SLO_TARGETS_PERMILLE if failed <= requests * (1 - it / 1_000)), 0)
 
 
-def noisy(found: Sequence[Compared]) -> dict[str, int]:
+def noisy_metrics(found: Sequence[ComparedIncident]) -> dict[str, int]:
     """Return the metrics that repeatedly caused only false alarms, with their page counts.
 
     The result is empty if no real alert, page or restart is known, because noise then cannot be
@@ -67,16 +75,18 @@ def noisy(found: Sequence[Compared]) -> dict[str, int]:
     calls = [it for it in found if it.noticed.is_call]
     counts = Counter(it.noticed.signal for it in calls)
     heard = {it.noticed.signal for it in calls if it.told or it.done}
-    return {it: times for it, times in counts.items() if times >= NOISY and it not in heard}
+    return {
+        it: times for it, times in counts.items() if times >= NOISY_PAGE_COUNT and it not in heard
+    }
 
 
-def restarted(
-    starts: Iterable[Change], found: Sequence[Compared], told: Sequence[Telling]
+def harmless_restarts(
+    starts: Iterable[ChangeEvent], found: Sequence[ComparedIncident], told: Sequence[PastAlert]
 ) -> dict[str, int]:
     """Count the restarts of each stateless service that never had an alert soon after a restart."""
     times, harmed = Counter[str](), set[str]()
     for start in starts:
-        if start.service and not keeps_data(start.service):
+        if start.service and not looks_stateful(start.service):
             times[start.service] += 1
             troubles = [
                 *(
@@ -86,7 +96,7 @@ def restarted(
                 ),
                 *(it.from_s for it in told if it.service == start.service),
             ]
-            if any(0 <= it - start.at_s < AFTER_S for it in troubles):
+            if any(0 <= it - start.at_s < RESTART_OBSERVATION_S for it in troubles):
                 harmed.add(start.service)
     return {it: count for it, count in times.items() if it not in harmed}
 
@@ -97,14 +107,14 @@ def limit_of(metric: str, most: float) -> tuple[str, float] | None:
     Return None if the metric is not a utilization ratio or its peak was too low.
     """
     words = set(re.split(r"[^a-z]+", metric.lower()))
-    kind = next((it for it, named in _USED_UP.items() if words & named), "")
+    kind = next((it for it, named in _RESOURCE_KEYWORDS.items() if words & named), "")
     if not kind or not words & _SHARE or not 0 < most <= 100:
         return None
     limit = 1.0 if most <= 1 else 100.0
-    return (kind, limit) if most >= WORTH_A_LIMIT * limit else None
+    return (kind, limit) if most >= MIN_USAGE_FOR_LIMIT * limit else None
 
 
-class Limit(NamedTuple):
+class SuggestedLimit(NamedTuple):
     """A resource limit to write into the generated settings."""
 
     service: str
@@ -113,7 +123,7 @@ class Limit(NamedTuple):
     limit: float
 
 
-class Watched(NamedTuple):
+class SuggestedFleet(NamedTuple):
     """The facts about a fleet from which its settings file is generated."""
 
     url: str
@@ -127,18 +137,18 @@ class Watched(NamedTuple):
     """The metrics to comment out, with their numbers of false alarms."""
     restarted: Mapping[str, int] = {}
     """The services that were restarted without harm, with their restart counts."""
-    limits: Sequence[Limit] = ()
+    limits: Sequence[SuggestedLimit] = ()
     tenant: str = ""
 
 
-def settings_text(fleet: Watched, plan: Plan) -> str:
+def settings_text(fleet: SuggestedFleet, plan: QueryPlan) -> str:
     """Return a complete settings file with the backtest's metrics, services and call graph."""
     promise = f"[objective]             # as kept in this past\navailability_permille = {fleet.kept_permille}\n"
     parts = [_HEAD, *([promise] if fleet.kept_permille else [])]
     return "\n".join([*parts, *_metrics(fleet, plan), *_limits(fleet.limits), *_services(fleet)])
 
 
-def _metrics(fleet: Watched, plan: Plan) -> Iterator[str]:
+def _metrics(fleet: SuggestedFleet, plan: QueryPlan) -> Iterator[str]:
     yield f"[[prometheus]]\nurl = {toml(fleet.url)}"
     if fleet.token_file:
         yield f"token_file = {toml(fleet.token_file)}"
@@ -160,26 +170,24 @@ def _is_of(signal: str, metric: str) -> bool:
     return signal == metric or signal.startswith(f"{metric}.to.")
 
 
-def _limits(limits: Iterable[Limit]) -> Iterator[str]:
+def _limits(limits: Iterable[SuggestedLimit]) -> Iterator[str]:
     for it in limits:
         yield f"[[limit]]\nservice = {toml(it.service)}\nmetric = {toml(it.metric)}"
         yield f"kind = {toml(it.kind)}\nlimit = {it.limit:g}\n"
 
 
-def _services(fleet: Watched) -> Iterator[str]:
+def _services(fleet: SuggestedFleet) -> Iterator[str]:
     # Names such as "Payments" and "payments" are the same service.
     for name in {internal_name(it): it for it in fleet.services}.values():
         yield f"[[service]]\nname = {toml(name)}"
         kind = kind_of(name)[0]
         if kind != "http":
             yield f"kind = {toml(kind)}"
-        if keeps_data(name):
+        if looks_stateful(name):
             yield "stateful = true"
         times = fleet.restarted.get(name, 0)
         if times:
-            why = (
-                f"started anew {counted(times, 'time')} in this past, and nobody was called for it"
-            )
+            why = f"started anew {pluralize(times, 'time')} in this past, and nobody was called for it"
             yield f'may = {{ restart-service = "ask" }} # {why}'
         callees = [callee for caller, callee in fleet.calls if caller == name]
         if callees:

@@ -2,10 +2,10 @@
 
 import msgspec
 
-__all__ = ["Reached"]
+__all__ = ["SourceCoverage"]
 
 
-class Reached(msgspec.Struct, frozen=True):
+class SourceCoverage(msgspec.Struct, frozen=True):
     """How far back the data of one source goes."""
 
     source: str

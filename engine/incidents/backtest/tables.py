@@ -15,12 +15,12 @@ from typing import NamedTuple
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
 from engine.core.io.text_encoding import encoding_of
-from engine.incidents.backtest.past_alerts import Telling
-from engine.incidents.backtest.timestamps import moment_s, order_of, zone_suffix
-from engine.telemetry.context import Change
+from engine.incidents.backtest.past_alerts import PastAlert
+from engine.incidents.backtest.timestamps import detect_date_order, parse_timestamp_s, zone_suffix
+from engine.telemetry.context import ChangeEvent
 from engine.telemetry.service_names import ServiceNames
 
-__all__ = ["Releases", "changes_in", "pages_in", "text_of"]
+__all__ = ["ImportedReleases", "changes_in", "pages_in", "text_of"]
 
 BEGAN = (
     "created_at", "created_on", "created", "started_at", "started_on", "start_time", "start", "began", "opened_at",
@@ -67,14 +67,14 @@ RELEASE = (
     "id",
 )
 KNOWN = frozenset({*RELEASED, *ENDED, *SERVICE, *TITLE, *RELEASE})
-MOST_ROWS = 20_000
-MOST_VALUES = 2_000_000
-MOST_ABOVE = 20
+MAX_ROWS = 20_000
+MAX_JSON_VALUES = 2_000_000
+MAX_PREAMBLE_ROWS = 20
 """Maximum number of rows before the header, such as the export's name, author and date."""
-MOST_TITLE = 200
-_SIGNS = re.compile(r"[^a-z0-9]+")
-_HUMPS = re.compile(r"(?<=[a-z0-9])(?=[A-Z])")
-_OF_ZONE = re.compile(
+MAX_CELL_LENGTH = 200
+_NON_ALPHANUMERIC = re.compile(r"[^a-z0-9]+")
+_CAMEL_CASE_BOUNDARY = re.compile(r"(?<=[a-z0-9])(?=[A-Z])")
+_TITLE_WITH_ZONE = re.compile(
     r"(.+?)(?:\s*[(\[]([^()\[\]]+)[)\]]|[\s_]+((?:UTC|GMT)?[+-]\d\d?(?::?\d\d)?|[A-Z]{3,4}))",
     re.IGNORECASE,
 )
@@ -94,18 +94,18 @@ _ZONE_AFTER_OFFSET = re.compile(r"(Z|[+-]\d\d:\d\d)\[[\w/+-]+\]$")
 Row = Mapping[str, object]
 
 
-class Pages(NamedTuple):
+class ImportedPages(NamedTuple):
     """The pages or incidents imported from a table."""
 
-    found: list[Telling]
+    found: list[PastAlert]
     notes: tuple[str, ...]
     """Notes on the rows that were skipped and the formats that were guessed."""
 
 
-class Releases(NamedTuple):
+class ImportedReleases(NamedTuple):
     """The releases imported from a table, with notes on skipped rows."""
 
-    found: list[Change]
+    found: list[ChangeEvent]
     notes: tuple[str, ...]
 
 
@@ -118,7 +118,7 @@ def text_of(data: bytes) -> str:
     return text.removeprefix("\ufeff")
 
 
-def pages_in(text: str, names: ServiceNames, zone: tzinfo | None) -> Pages:
+def pages_in(text: str, names: ServiceNames, zone: tzinfo | None) -> ImportedPages:
     """Parse a table of pages or incidents.
 
     ``zone`` applies to times without a time zone. None means local time.
@@ -126,18 +126,20 @@ def pages_in(text: str, names: ServiceNames, zone: tzinfo | None) -> Pages:
     Raises:
         Malformed: No row is usable.
     """
-    rows, left_out = _of_production(list(_rows(text)))
+    rows, left_out = _production_rows(list(_rows(text)))
     began, notes = _times(rows, BEGAN, zone)
     found = []
     for row, from_s, to_s in zip(rows, began, _times(rows, ENDED, zone)[0], strict=True):
         if from_s is not None:
-            title = _words(_first(row, TITLE)) or "an incident"
-            service = names.match(_words(_first(row, SERVICE))) or ""
-            found.append(Telling(title, service, from_s, max(from_s, to_s or from_s), is_page=True))
-    return Pages(sorted(found, key=lambda it: it.from_s), (*left_out, *notes))
+            title = _cell_text(_first(row, TITLE)) or "an incident"
+            service = names.match(_cell_text(_first(row, SERVICE))) or ""
+            found.append(
+                PastAlert(title, service, from_s, max(from_s, to_s or from_s), is_page=True)
+            )
+    return ImportedPages(sorted(found, key=lambda it: it.from_s), (*left_out, *notes))
 
 
-def changes_in(text: str, names: ServiceNames, zone: tzinfo | None) -> Releases:
+def changes_in(text: str, names: ServiceNames, zone: tzinfo | None) -> ImportedReleases:
     """Parse a table of releases.
 
     ``zone`` applies to times without a time zone. None means local time.
@@ -145,27 +147,29 @@ def changes_in(text: str, names: ServiceNames, zone: tzinfo | None) -> Releases:
     Raises:
         Malformed: No row is usable.
     """
-    rows, left_out = _of_production(list(_rows(text)))
+    rows, left_out = _production_rows(list(_rows(text)))
     times, notes = _times(rows, RELEASED, zone)
     if unreleased := sum(map(_is_unreleased, rows)):
         notes += (f"{unreleased} of {len(rows)} rows are drafts or were never deployed.",)
     found = []
     for row, at_s in zip(rows, times, strict=True):
         if at_s is not None and not _is_unreleased(row):
-            written = _words(_first(row, SERVICE))
-            ref = _words(_first(row, RELEASE)) or "a release"
-            summary = _words(_first(row, TITLE))
-            found.append(Change(at_s, "deploy", ref, names.match(written) or written, summary))
-    return Releases(sorted(found, key=lambda it: it.at_s), (*left_out, *notes))
+            written = _cell_text(_first(row, SERVICE))
+            ref = _cell_text(_first(row, RELEASE)) or "a release"
+            summary = _cell_text(_first(row, TITLE))
+            found.append(ChangeEvent(at_s, "deploy", ref, names.match(written) or written, summary))
+    return ImportedReleases(sorted(found, key=lambda it: it.at_s), (*left_out, *notes))
 
 
-def _of_production(rows: list[Row]) -> tuple[list[Row], tuple[str, ...]]:
+def _production_rows(rows: list[Row]) -> tuple[list[Row], tuple[str, ...]]:
     """Return ``rows`` without those of staging and test environments, and a note that counts them.
 
     A table that has only such rows is kept whole, because the user chose that environment.
     """
     kept = [
-        it for it in rows if not _NOT_PRODUCTION.search(_plain(_words(_first(it, ENVIRONMENT))))
+        it
+        for it in rows
+        if not _NOT_PRODUCTION.search(_normalize_name(_cell_text(_first(it, ENVIRONMENT))))
     ]
     if len(kept) == len(rows):
         return rows, ()
@@ -176,8 +180,11 @@ def _of_production(rows: list[Row]) -> tuple[list[Row], tuple[str, ...]]:
 
 
 def _is_unreleased(row: Row) -> bool:
-    status = _plain(_words(_first(row, ("status", "state"))))
-    return status in _NEVER_DEPLOYED or _words(_first(row, ("draft", "is_draft"))).lower() == "true"
+    status = _normalize_name(_cell_text(_first(row, ("status", "state"))))
+    return (
+        status in _NEVER_DEPLOYED
+        or _cell_text(_first(row, ("draft", "is_draft"))).lower() == "true"
+    )
 
 
 def _times(
@@ -189,8 +196,8 @@ def _times(
         Malformed: No row has a start time.
     """
     cells = [_time_cell(row, keys) for row in rows]
-    order = order_of(cells)
-    times = [moment_s(it, order, zone) if it else None for it in cells]
+    order = detect_date_order(cells)
+    times = [parse_timestamp_s(it, order, zone) if it else None for it in cells]
     missing = sum(it is None for it in times)
     if keys is not ENDED and missing == len(times):
         written = next(filter(None, cells), "")
@@ -207,13 +214,13 @@ def _times(
 
 
 def _time_cell(row: Row, keys: Sequence[str]) -> str:
-    written = _ZONE_AFTER_OFFSET.sub(r"\1", _words(_first(row, keys)))
-    zone = _words(_first(row, ("timezone", "time_zone", "tz")))
+    written = _ZONE_AFTER_OFFSET.sub(r"\1", _cell_text(_first(row, keys)))
+    zone = _cell_text(_first(row, ("timezone", "time_zone", "tz")))
     if zone and ":" in written and not _HAS_ZONE.search(written):
         # An unknown zone makes the time unreadable, which is better than one that is hours off.
         written = f"{written} {zone_suffix(zone) or zone}"
     if _CLOCK_ONLY.fullmatch(written):  # The date is in a separate column.
-        return f"{_words(_first(row, ('date', 'start_date', 'day')))} {written}"
+        return f"{_cell_text(_first(row, ('date', 'start_date', 'day')))} {written}"
     return written
 
 
@@ -221,11 +228,11 @@ def _first(row: Row, keys: Iterable[str]) -> object:
     return next((row[key] for key in keys if row.get(key) not in (None, "")), "")
 
 
-def _words(value: object) -> str:
+def _cell_text(value: object) -> str:
     """Return a cell as text. For a JSON object, return its summary, name or id."""
     if isinstance(value, dict):
-        value = _first(_plainly_named(value), ("summary", "name", "id"))
-    return " ".join(str(value).split())[:MOST_TITLE]
+        value = _first(_normalize_columns(value), ("summary", "name", "id"))
+    return " ".join(str(value).split())[:MAX_CELL_LENGTH]
 
 
 # --- rows ------------------------------------------------------------------------------------------
@@ -235,39 +242,39 @@ def _rows(text: str) -> Iterator[Row]:
     """Yield the rows of a CSV or JSON table, with normalized column names."""
     found = _json_rows(text) if text.lstrip()[:1] in ("{", "[") else _csv_rows(text)
     for place, row in enumerate(found):
-        if place == MOST_ROWS:
+        if place == MAX_ROWS:
             raise Malformed(
-                f"more than {MOST_ROWS:,} rows; leave out what is older than you ask for"
+                f"more than {MAX_ROWS:,} rows; leave out what is older than you ask for"
             )
-        yield _plainly_named(row)
+        yield _normalize_columns(row)
 
 
-def _plainly_named(row: Mapping[str, object]) -> Row:
+def _normalize_columns(row: Mapping[str, object]) -> Row:
     named = dict[str, object]()
     for title, value in row.items():
-        key = _plain(title)
-        of_zone = None if key in KNOWN else _OF_ZONE.fullmatch(title.strip())
-        if of_zone and _plain(of_zone[1]) in (*RELEASED, *ENDED):
+        key = _normalize_name(title)
+        of_zone = None if key in KNOWN else _TITLE_WITH_ZONE.fullmatch(title.strip())
+        if of_zone and _normalize_name(of_zone[1]) in (*RELEASED, *ENDED):
             zone = zone_suffix(of_zone[2] or of_zone[3])
             if zone is None and of_zone[2] and _ABBREVIATION.fullmatch(of_zone[2]):
                 raise Malformed(
                     f"the time zone in the column {title.strip()!r} is unknown or ambiguous. "
                     "Write its offset or its name, as in (UTC+05:30) or (Asia/Kolkata)."
                 )
-            key = key if zone is None else _plain(of_zone[1])
+            key = key if zone is None else _normalize_name(of_zone[1])
             if zone and value and not _HAS_ZONE.search(str(value).strip()):
                 value = f"{value} {zone}"
         named.setdefault(key, value)
     return named
 
 
-def _plain(title: str) -> str:
-    return _SIGNS.sub("_", _HUMPS.sub("_", title).casefold()).strip("_")
+def _normalize_name(title: str) -> str:
+    return _NON_ALPHANUMERIC.sub("_", _CAMEL_CASE_BOUNDARY.sub("_", title).casefold()).strip("_")
 
 
 def _json_rows(text: str) -> list[dict[str, object]]:
     """Parse JSON rows: a list of objects, a wrapper like ``{"incidents": […]}``, or JSON Lines."""
-    bounded_json.check(text.encode(errors="replace"), MOST_VALUES)
+    bounded_json.check(text.encode(errors="replace"), MAX_JSON_VALUES)
     try:
         found = json.loads(text)
     except ValueError:
@@ -282,7 +289,7 @@ def _json_rows(text: str) -> list[dict[str, object]]:
 
 def _csv_rows(text: str) -> Iterator[dict[str, object]]:
     try:
-        separator, place = _titles_of(text)
+        separator, place = _find_header(text)
         records = csv.reader(io.StringIO(text, newline=""), delimiter=separator)
         titles: Sequence[str] = ()
         for at, cells in enumerate(records):
@@ -294,15 +301,15 @@ def _csv_rows(text: str) -> Iterator[dict[str, object]]:
         raise Malformed(f"no CSV: {error}") from None
 
 
-def _titles_of(text: str) -> tuple[str, int]:
+def _find_header(text: str) -> tuple[str, int]:
     """Return the CSV separator and header row index that give the most known column names."""
     if text.startswith("PK\x03\x04"):
         raise Malformed("this is a workbook; save the sheet as CSV")
     best, found = 0, None
     for separator in ",;\t|":
         records = csv.reader(io.StringIO(text, newline=""), delimiter=separator)
-        for place, cells in zip(range(MOST_ABOVE), records, strict=False):
-            titles = _plainly_named(dict.fromkeys(cells)).keys()
+        for place, cells in zip(range(MAX_PREAMBLE_ROWS), records, strict=False):
+            titles = _normalize_columns(dict.fromkeys(cells)).keys()
             if len(titles & KNOWN) > best and titles & set(RELEASED):
                 best, found = len(titles & KNOWN), (separator, place)
     if found is None:

@@ -10,9 +10,9 @@ from datetime import datetime, timedelta, timezone, tzinfo
 from typing import NamedTuple
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-__all__ = ["Order", "moment_s", "order_of", "zone_in", "zone_suffix"]
+__all__ = ["DateFieldOrder", "detect_date_order", "parse_timestamp_s", "zone_in", "zone_suffix"]
 
-_HOURS = {
+_ZONE_OFFSET_HOURS = {
     "z": 0, "utc": 0, "gmt": 0, "wet": 0, "west": 1, "bst": 1, "cet": 1, "mez": 1, "cest": 2, "mesz": 2, "eet": 2,
     "eest": 3, "msk": 3, "jst": 9, "kst": 9, "aest": 10, "aedt": 11, "nzst": 12, "nzdt": 13,
     "est": -5, "edt": -4, "cst": -6, "cdt": -5, "mst": -7, "mdt": -6, "pst": -8, "pdt": -7,
@@ -41,15 +41,15 @@ _CLOCK = re.compile(
     re.IGNORECASE,
 )
 _WORDS = re.compile(r"[^\W\d_]+")
-_MEANS_NOTHING = re.compile(
+_IGNORED_WORDS = re.compile(
     r"(?:mon|tue|wed|thu|fri|sat|sun)(?:[a-z]*day)?|mo|di|mi|do|fr|sa|so|[a-zä]+tag|mittwoch|at|um|uhr|t|st|nd|rd|th|h"
 )
 _NUMBERS = re.compile(r"(\d{1,4})([./-])(\d\d?)\2(\d{1,4})\.?")
-_DAYS_OF_SHEETS = datetime(1899, 12, 30)  # noqa: DTZ001 - a sheet knows no zone
+_SPREADSHEET_EPOCH = datetime(1899, 12, 30)  # noqa: DTZ001 - a sheet knows no zone
 """Day 0 of the date serial numbers in Excel and compatible spreadsheets."""
 
 
-class Order(NamedTuple):
+class DateFieldOrder(NamedTuple):
     """Whether the dates in a column have the day or the month first."""
 
     has_day_first: bool
@@ -60,7 +60,7 @@ class Order(NamedTuple):
     """
 
 
-def order_of(cells: Sequence[str]) -> Order:
+def detect_date_order(cells: Sequence[str]) -> DateFieldOrder:
     """Determine from a column's cells whether a date like ``01/05/2026`` has the day first."""
     firsts, seconds = list[int](), list[int]()
     for cell in cells:
@@ -68,14 +68,16 @@ def order_of(cells: Sequence[str]) -> Order:
         if found is None or len(found[1]) == 4:
             continue
         if found[2] == ".":
-            return Order(has_day_first=True)
+            return DateFieldOrder(has_day_first=True)
         firsts.append(int(found[1]))
         seconds.append(int(found[3]))
     if not firsts:
-        return Order(has_day_first=False)
+        return DateFieldOrder(has_day_first=False)
     if (max(firsts) > 12) != (max(seconds) > 12):
-        return Order(max(firsts) > 12)
-    return Order(not any(re.search(r"[ap]\.?m\b", it, re.IGNORECASE) for it in cells), False)
+        return DateFieldOrder(max(firsts) > 12)
+    return DateFieldOrder(
+        not any(re.search(r"[ap]\.?m\b", it, re.IGNORECASE) for it in cells), False
+    )
 
 
 def zone_in(text: str) -> tzinfo | None:
@@ -86,12 +88,12 @@ def zone_in(text: str) -> tzinfo | None:
         if minutes >= 24 * 60:
             return None
         return timezone(timedelta(minutes=minutes if found[1] == "+" else -minutes))
-    hours = _HOURS.get(text.strip().lower())
+    hours = _ZONE_OFFSET_HOURS.get(text.strip().lower())
     return None if hours is None else timezone(timedelta(hours=hours))
 
 
 def zone_suffix(text: str) -> str | None:
-    """Convert the time zone in a column title to a suffix that ``moment_s`` can parse.
+    """Convert the time zone in a column title to a suffix that ``parse_timestamp_s`` can parse.
 
     Return None if the zone is unknown. An offset takes precedence over an abbreviation: ``IST
     +5.5`` gives ``+05:30``.
@@ -114,7 +116,7 @@ def _named_zone(name: str) -> tzinfo | None:
         return None
 
 
-def moment_s(text: str, order: Order, zone: tzinfo | None) -> float | None:
+def parse_timestamp_s(text: str, order: DateFieldOrder, zone: tzinfo | None) -> float | None:
     """Parse ``text`` as a timestamp and return Unix seconds, or None if it is not one.
 
     ``zone`` applies if the text has no time zone. None means local time.
@@ -124,10 +126,10 @@ def moment_s(text: str, order: Order, zone: tzinfo | None) -> float | None:
     if rest and (named := _named_zone(last)):
         text, zone = rest, named
     try:
-        return _of_number(float(text.replace(",", ".")), zone)
+        return _parse_numeric_time(float(text.replace(",", ".")), zone)
     except ValueError:
         pass
-    found = _iso(text) or _written(text, order)
+    found = _iso(text) or _parse_free_form(text, order)
     return None if found is None else _seconds(found, zone)
 
 
@@ -145,17 +147,17 @@ def _seconds(found: datetime, zone: tzinfo | None) -> float | None:
         return None
 
 
-def _of_number(number: float, zone: tzinfo | None) -> float | None:
+def _parse_numeric_time(number: float, zone: tzinfo | None) -> float | None:
     """Convert a Unix time in s, ms, µs or ns, or a spreadsheet date number, to Unix seconds."""
     if 30_000 < number < 80_000:
-        return _seconds(_DAYS_OF_SHEETS + timedelta(seconds=round(86_400 * number)), zone)
+        return _seconds(_SPREADSHEET_EPOCH + timedelta(seconds=round(86_400 * number)), zone)
     for parts in (1, 1_000, 1_000_000, 1_000_000_000):
         if 1e8 < number / parts < 1e10:
             return number / parts
     return None
 
 
-def _written(text: str, order: Order) -> datetime | None:
+def _parse_free_form(text: str, order: DateFieldOrder) -> datetime | None:
     """Parse a date with an optional time and time zone in any common format."""
     offset, zone = _OFFSET.search(text), None
     # Do not mistake the year in 1-5-2026 for an offset.
@@ -174,9 +176,9 @@ def _written(text: str, order: Order) -> datetime | None:
     for word in _WORDS.findall(text.lower()):
         if word in _MONTHS:
             month = _MONTHS[word]
-        elif word in _HOURS:
+        elif word in _ZONE_OFFSET_HOURS:
             zone = zone or zone_in(word)
-        elif not _MEANS_NOTHING.fullmatch(word):
+        elif not _IGNORED_WORDS.fullmatch(word):
             return None  # It may be an unknown time zone. No time is better than one that is hours off.
     date = _date(text, month, order)
     try:
@@ -185,7 +187,7 @@ def _written(text: str, order: Order) -> datetime | None:
         return None
 
 
-def _date(text: str, month: int, order: Order) -> tuple[int, int, int] | None:
+def _date(text: str, month: int, order: DateFieldOrder) -> tuple[int, int, int] | None:
     """Return the year, month and day in ``text``, or None."""
     found = _NUMBERS.search(text)
     if found is not None:

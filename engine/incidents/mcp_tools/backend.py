@@ -10,33 +10,41 @@ import msgspec
 
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
-from engine.core.paths import SIGHTINGS
-from engine.incidents.ask.answer import Answer, Statement, in_words
-from engine.incidents.ask.builtin_answer import answer
-from engine.incidents.ask.evidence_ids import parse
-from engine.incidents.ask.lookup import Library
-from engine.incidents.mcp_tools.formatting import commands_for, evidence_of, state_in_words
-from engine.incidents.mcp_tools.structured_results import Helping, helps, incidents_of
+from engine.core.paths import STATE_HISTORY_FILE_NAME
+from engine.incidents.ask.answer import CitedAnswer, Statement, format_answer
+from engine.incidents.ask.builtin_answer import build_answer
+from engine.incidents.ask.evidence_ids import parse_evidence_id
+from engine.incidents.ask.lookup import EvidenceLookup
+from engine.incidents.mcp_tools.formatting import (
+    format_evidence,
+    format_fleet_state,
+    suggested_commands,
+)
+from engine.incidents.mcp_tools.structured_results import (
+    RunbookSearchResult,
+    incident_list_result,
+    runbook_search_item,
+)
 from engine.incidents.postmortem.escaping import plain
-from engine.incidents.postmortem.history import Past
-from engine.incidents.postmortem.template import Format, write
-from engine.incidents.runbooks.entry import Question, Source
-from engine.incidents.runbooks.incident_entries import is_real
-from engine.incidents.runbooks.instance_search import RunLibrary
+from engine.incidents.postmortem.history import IncidentHistory
+from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
+from engine.incidents.runbooks.entry import RunbookQuery, SearchEntrySource
+from engine.incidents.runbooks.incident_entries import is_confirmed_incident
+from engine.incidents.runbooks.instance_search import InstanceRunbookSearch
 from engine.incidents.state_history import read_between
-from engine.llm.mcp.server import Answered
-from engine.stream.past_incidents import PastIncident, Wanted
+from engine.llm.mcp.server import StructuredToolResult
+from engine.stream.past_incidents import PastIncident, PastIncidentFilter
 from engine.telemetry.redaction import redact
 
 S = TypeVar("S", bound=msgspec.Struct)
 LIVE_MS = 15_000
 """The engine is considered stopped if it has stored no state snapshot for this long."""
 WIDTH = 160
-MOST_NAMED = 50
+MAX_LISTED_SERVICES = 50
 """Maximum number of services listed in the error for an unknown service name."""
 
 
-class Looking:
+class LedgerToolBackend:
     """MCP tool backend that reads an instance's ledger.
 
     The instance may start after the assistant.
@@ -49,50 +57,60 @@ class Looking:
         """
         self._ledger = ledger
 
-    def ask(self, question: str) -> Answered:
+    def ask(self, question: str) -> StructuredToolResult:
         """Answer a natural-language question, or open an evidence id. No LLM is used."""
-        named = parse(question)
-        with closing(Library(self._ledger())) as library:
+        named = parse_evidence_id(question)
+        with closing(EvidenceLookup(self._ledger())) as library:
             if named is not None and not named.is_incident:
-                found = Answer(tuple(Statement(it) for it in library.open(named)))
-                return Answered(_safe([it.text for it in found.lead]), _clean(found))
+                found = CitedAnswer(tuple(Statement(it) for it in library.open(named)))
+                return StructuredToolResult(
+                    _sanitize_lines([it.text for it in found.lead]), _sanitize_struct(found)
+                )
             asked = f"incident {named.incident}" if named is not None else question
             now = SystemClock().unix_ms() / 1_000
             known = library.look_up(asked, datetime.fromtimestamp(now).astimezone(), lambda _: None)
-        found = answer(known)
-        return Answered(_safe(in_words(found, WIDTH).splitlines()), _clean(found))
+        found = build_answer(known)
+        return StructuredToolResult(
+            _sanitize_lines(format_answer(found, WIDTH).splitlines()), _sanitize_struct(found)
+        )
 
-    def incidents(self, wanted: Wanted, most: int) -> Answered:
+    def incidents(self, wanted: PastIncidentFilter, most: int) -> StructuredToolResult:
         """List the newest incidents that match ``wanted``, one per line."""
         with self._past() as past:
             _check_service(past, wanted.service)
-            rows = [it for it in past.all() if is_real(it) and wanted.fits(it)]
-        values = _clean(incidents_of(rows, most))
+            rows = [it for it in past.all() if is_confirmed_incident(it) and wanted.fits(it)]
+        values = _sanitize_struct(incident_list_result(rows, most))
         if not rows:
-            return Answered("no incident fits", values)
+            return StructuredToolResult("no incident fits", values)
         more = [f"and {len(rows) - most} older ones"] if len(rows) > most else []
-        return Answered(_safe([*map(_line, rows[:most]), *more]), values)
+        return StructuredToolResult(_sanitize_lines([*map(_line, rows[:most]), *more]), values)
 
     def story(self, incident: str) -> str:
         """Return the full postmortem of an incident."""
         with self._past() as past:
-            told = past.postmortem(chosen(past.all(), incident).key)
-        return _safe(write(told, Format.TEXT, UTC, width=WIDTH).splitlines())
+            told = past.postmortem(select_incident(past.all(), incident).key)
+        return _sanitize_lines(
+            render_postmortem(told, DocumentFormat.TEXT, UTC, width=WIDTH).splitlines()
+        )
 
     def evidence(self, incident: str) -> str:
         """Return the evidence for an incident's suspected cause, and the causes ruled out."""
         with self._past() as past:
-            return _safe(evidence_of(past.postmortem(chosen(past.all(), incident).key)))
+            return _sanitize_lines(
+                format_evidence(past.postmortem(select_incident(past.all(), incident).key))
+            )
 
     def commands(self, incident: str) -> str:
         """Return the commands that an operator could run for an incident."""
         with self._past() as past:
-            return _safe(commands_for(past.postmortem(chosen(past.all(), incident).key)))
+            return _sanitize_lines(
+                suggested_commands(past.postmortem(select_incident(past.all(), incident).key))
+            )
 
     def fleet(self) -> str:
         """Return the open incidents and the current state of every service."""
         now_ms = SystemClock().unix_ms()
-        sightings = self._ledger().with_name(SIGHTINGS)
+        sightings = self._ledger().with_name(STATE_HISTORY_FILE_NAME)
         seen = read_between(sightings, now_ms - LIVE_MS, now_ms) if sightings.is_file() else []
         if not seen:
             raise Malformed(
@@ -100,69 +118,77 @@ class Looking:
             )
         # State snapshots omit the incidents, which are in the ledger.
         waiting = [f"open: {_line(it)}" for it in self.newest() if not it.closed_ms]
-        return _safe([*waiting, *state_in_words(seen[-1])])
+        return _sanitize_lines([*waiting, *format_fleet_state(seen[-1])])
 
-    def runbooks(self, question: Question) -> Answered:
+    def runbooks(self, question: RunbookQuery) -> StructuredToolResult:
         """Search runbooks and past incidents. The best runbook is returned in full."""
         ledger = self._ledger()
         with self._past() as past:
             _check_service(past, question.service)
             incidents = past.all()
-        library = RunLibrary(ledger)
+        library = InstanceRunbookSearch(ledger)
         try:
             library.take_incidents(incidents)
             found = library.find(question)
             lines: list[str] = []
-            best = next((it for it in found if it.entry.source is Source.RUNBOOK), None)
+            best = next((it for it in found if it.entry.source is SearchEntrySource.RUNBOOK), None)
             for it in found:
                 lines += [f"{it.entry.source}: {it.entry.title} ({library.place_of(it.entry)})"]
                 text = it.entry.text if it is best else it.excerpt
                 lines += [f"| {line}" for line in text.splitlines()]
-            them = tuple(helps(it, library.place_of(it.entry), is_whole=it is best) for it in found)
-            return Answered(_safe(lines) if lines else "nothing fits", _clean(Helping(them)))
+            them = tuple(
+                runbook_search_item(it, library.place_of(it.entry), is_whole=it is best)
+                for it in found
+            )
+            return StructuredToolResult(
+                _sanitize_lines(lines) if lines else "nothing fits",
+                _sanitize_struct(RunbookSearchResult(them)),
+            )
         finally:
             library.close()
 
     def newest(self) -> Sequence[PastIncident]:
         """Return the confirmed incidents, newest first."""
         with self._past() as past:
-            return list(filter(is_real, past.all()))
+            return list(filter(is_confirmed_incident, past.all()))
 
     @contextmanager
-    def _past(self) -> Generator[Past]:
-        past = Past(self._ledger())
+    def _past(self) -> Generator[IncidentHistory]:
+        past = IncidentHistory(self._ledger())
         try:
             yield past
         finally:
             past.close()
 
 
-def _check_service(past: Past, name: str) -> None:
+def _check_service(past: IncidentHistory, name: str) -> None:
     """Reject an unknown service name, so that a misspelled name does not look like a healthy service."""
     known = [it.name for it in past.fleet.service]
     if name and name not in known and not any(name in it.services for it in past.all()):
-        raise Malformed(f"{name}: no such service here; these are: {', '.join(known[:MOST_NAMED])}")
+        raise Malformed(
+            f"{name}: no such service here; these are: {', '.join(known[:MAX_LISTED_SERVICES])}"
+        )
 
 
-def _safe(lines: Sequence[str]) -> str:
+def _sanitize_lines(lines: Sequence[str]) -> str:
     """Join lines after removing secrets and terminal control sequences."""
     return "\n".join(plain(redact(line)) for line in lines)
 
 
-def _clean(values: S) -> S:
+def _sanitize_struct(values: S) -> S:
     """Return ``values`` with secrets and terminal control sequences removed from all strings."""
-    clean: S = msgspec.convert(_cleaned(msgspec.to_builtins(values)), type(values))
+    clean: S = msgspec.convert(_sanitize_value(msgspec.to_builtins(values)), type(values))
     return clean
 
 
-def _cleaned(found: object) -> object:
+def _sanitize_value(found: object) -> object:
     match found:
         case str():
             return "\n".join(plain(redact(line)) for line in found.splitlines())
         case dict():
-            return {key: _cleaned(it) for key, it in found.items()}
+            return {key: _sanitize_value(it) for key, it in found.items()}
         case list() | tuple():
-            return [_cleaned(it) for it in found]
+            return [_sanitize_value(it) for it in found]
         case _:
             return found
 
@@ -173,13 +199,13 @@ def _line(it: PastIncident) -> str:
     return f"{it.key}  {began:%Y-%m-%d %H:%M:%SZ}  {it.status}  {it.title}  {done}"
 
 
-def chosen(rows: Sequence[PastIncident], wanted: str) -> PastIncident:
+def select_incident(rows: Sequence[PastIncident], wanted: str) -> PastIncident:
     """Return the incident with the key or number ``wanted``, or the newest if it is empty.
 
     Raises:
         Malformed: There is no such incident.
     """
-    real = list(filter(is_real, rows))
+    real = list(filter(is_confirmed_incident, rows))
     found = [it for it in rows if wanted.lstrip("#") in (it.key, it.number)] if wanted else real[:1]
     if found:
         return found[0]

@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 
 from engine.consensus.state_machine import IncidentStatus
-from engine.incidents.postmortem.model import Postmortem, Suspect
+from engine.incidents.postmortem.model import Postmortem, PostmortemSuspect
 from engine.stream.past_incidents import NOTHING_DONE
 from engine.stream.state import Health, ScreenState
 
-_MAY_ACT = frozenset(
+_AUTOMATIC_STATUSES = frozenset(
     {
         IncidentStatus.OPEN,
         IncidentStatus.DIAGNOSED,
@@ -19,7 +19,7 @@ _MAY_ACT = frozenset(
 )
 
 
-def evidence_of(told: Postmortem) -> list[str]:
+def format_evidence(told: Postmortem) -> list[str]:
     """Return lines that list an incident's suspected and ruled-out causes with their evidence."""
     cause = told.cause
     lines = [f"{told.incident}, {told.status}: {told.summary}"]
@@ -39,13 +39,13 @@ def evidence_of(told: Postmortem) -> list[str]:
     return lines
 
 
-def _suspect(it: Suspect, how: str) -> Iterator[str]:
+def _suspect(it: PostmortemSuspect, how: str) -> Iterator[str]:
     yield f"{how}: {it.text} ({100 * it.probability:.0f} %)"
     for reason in it.reasons:
         yield f"  {reason.weight:+.1f}  {reason.text}"
 
 
-def commands_for(told: Postmortem) -> list[str]:
+def suggested_commands(told: Postmortem) -> list[str]:
     """Return the commands that an operator could run for an incident. Nothing is executed."""
     lines = [f"{told.incident}, {told.status}. Only a person may run these, after reading them:"]
     plan = told.tries[-1] if told.tries else None
@@ -54,7 +54,7 @@ def commands_for(told: Postmortem) -> list[str]:
         lines.append(
             f"approve or refuse “{plan.plan}” ({plan.risk} risk): main.py console, then a or r"
         )
-    elif told.status in _MAY_ACT:
+    elif told.status in _AUTOMATIC_STATUSES:
         lines.append("the swarm is at work; watch it: main.py console")
         lines.append("stop all automation: main.py freeze")
     elif not told.ended_ms and suspect is not None:
@@ -70,7 +70,7 @@ def commands_for(told: Postmortem) -> list[str]:
     return lines
 
 
-def state_in_words(state: ScreenState) -> list[str]:
+def format_fleet_state(state: ScreenState) -> list[str]:
     """Return one line for the state of each service, failed services first."""
     lines = [f"notice: {it}" for it in state.notices]
     order = list(Health)

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 import msgspec
 
-from engine.incidents.runbooks.entry import Found
+from engine.incidents.runbooks.entry import SearchMatch
 from engine.stream.past_incidents import PastIncident
 
 
@@ -25,7 +25,7 @@ class Incident(msgspec.Struct, frozen=True):
     done: str
 
 
-class Incidents(msgspec.Struct, frozen=True):
+class IncidentListResult(msgspec.Struct, frozen=True):
     """Result of the ``incidents`` tool: the newest matching incidents."""
 
     incidents: tuple[Incident, ...]
@@ -44,18 +44,18 @@ class Helps(msgspec.Struct, frozen=True):
     """The full text of the best runbook, or the matching excerpt of other results (untrusted text)."""
 
 
-class Helping(msgspec.Struct, frozen=True):
+class RunbookSearchResult(msgspec.Struct, frozen=True):
     """Result of the ``runbooks`` tool: the search results, best first."""
 
     found: tuple[Helps, ...]
 
 
-def incidents_of(rows: Sequence[PastIncident], most: int) -> Incidents:
+def incident_list_result(rows: Sequence[PastIncident], most: int) -> IncidentListResult:
     """Build the structured result for the first ``most`` incidents of ``rows``."""
-    return Incidents(tuple(map(_incident, rows[:most])), max(0, len(rows) - most))
+    return IncidentListResult(tuple(map(_incident, rows[:most])), max(0, len(rows) - most))
 
 
-def helps(found: Found, place: str, *, is_whole: bool) -> Helps:
+def runbook_search_item(found: SearchMatch, place: str, *, is_whole: bool) -> Helps:
     """Build the structured form of a search result, with its full text if ``is_whole``."""
     entry = found.entry
     return Helps(entry.source, entry.title, place, entry.text if is_whole else found.excerpt)

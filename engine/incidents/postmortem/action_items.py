@@ -2,19 +2,19 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from engine.consensus.state_machine.state import Incident, IncidentStatus
+from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
 from engine.core.types import FaultKind, RollBack
-from engine.incidents.postmortem.model import Alike, Task
-from engine.incidents.postmortem.wording import done_by, listed, span_in_words
+from engine.incidents.postmortem.model import ActionItem, EarlierIncident
+from engine.incidents.postmortem.wording import completed_actions, format_elapsed, join_with_and
 from engine.incidents.views.blockers import not_done_because
-from engine.notify.summary.formatting import sentence
+from engine.notify.summary.formatting import capitalize_first
 from engine.telemetry.known_causes import CAUSES
 
 REPLACE = "main.py agent replace"
 """The command that gives a Byzantine agent a new key."""
 SLOW_TO_NOTICE_MS = 60_000
 """If detection took at least this long, an action item suggests better alerting."""
-_MEND = {
+_FOLLOW_UP_BY_KIND = {
     FaultKind.CRASH: "Find out why {} crashed, and keep it from happening again.",
     FaultKind.HANG: "Find out what {} was waiting for when it stopped answering.",
     FaultKind.BAD_DEPLOY: "Find out why the new release of {} passed its tests, and mend it before it goes live again.",
@@ -32,9 +32,9 @@ _MEND = {
 }
 
 
-def tasks_of(
-    incident: Incident,
-    alike: Sequence[Alike],
+def derive_action_items(
+    incident: IncidentLifecycleState,
+    alike: Sequence[EarlierIncident],
     notice_ms: int | None,
     liars: Iterable[str],
     *,
@@ -42,7 +42,7 @@ def tasks_of(
     told: str = "",
     meanwhile: Sequence[str] = (),
     is_frozen: bool = False,
-) -> Iterator[Task]:
+) -> Iterator[ActionItem]:
     """Yield the action items for an incident: first what unblocks it, then the follow-ups on its cause.
 
     ``is_sure`` means that the suspect is the cause. ``told`` is the ID of the cause found in the
@@ -50,61 +50,65 @@ def tasks_of(
     Byzantine and have no new key yet.
     """
     if is_frozen:
-        yield Task(text="Let automation go on, or mend it yourself.", command="main.py thaw")
+        yield ActionItem(text="Let automation go on, or mend it yourself.", command="main.py thaw")
     diagnosis = incident.told_diagnosis
     suspect = diagnosis.hypotheses[0] if diagnosis is not None and diagnosis.hypotheses else None
     if suspect is not None and is_sure:
         known = CAUSES.get(told)
-        exactly = f"{sentence(suspect.service)}: {known.remedy}." if known is not None else ""
+        exactly = (
+            f"{capitalize_first(suspect.service)}: {known.remedy}." if known is not None else ""
+        )
         if exactly and incident.status.is_closed:
             # Somebody may already have done this without recording it.
             exactly = f"{exactly} If that is done, keep it from coming back."
-        yield Task(text=exactly or _MEND[suspect.kind].format(suspect.service))
+        yield ActionItem(text=exactly or _FOLLOW_UP_BY_KIND[suspect.kind].format(suspect.service))
     elif suspect is None and meanwhile:
-        others = listed(meanwhile)
-        yield Task(text=f"Find out whether it was because {others}: the agents did not.")
+        others = join_with_and(meanwhile)
+        yield ActionItem(text=f"Find out whether it was because {others}: the agents did not.")
     else:
-        yield Task(text=f"Find out what was wrong with {incident.subject}: the agents did not.")
+        yield ActionItem(
+            text=f"Find out what was wrong with {incident.subject}: the agents did not."
+        )
     if alike:
         times = len(alike) + 1
-        keys = listed([it.key for it in alike[-3:]])
-        yield Task(
+        keys = join_with_and([it.key for it in alike[-3:]])
+        yield ActionItem(
             text=f"Mend the cause for good: it has happened {times} times by now, before in {keys}."
         )
     yield from _after_a_roll_back(incident)
-    yield from _after_people(incident, suspect.service if suspect else incident.subject)
+    yield from _after_escalation(incident, suspect.service if suspect else incident.subject)
     for attempt in incident.attempts:
         if why_not := not_done_because(attempt):
-            yield Task(text=f"Find out why a repair could not be done: {why_not}")
+            yield ActionItem(text=f"Find out why a repair could not be done: {why_not}")
         if attempt.undo_outcomes:
-            yield Task(text="Find out why a repair made it worse and had to be undone.")
+            yield ActionItem(text="Find out why a repair made it worse and had to be undone.")
     if notice_ms is not None and notice_ms >= SLOW_TO_NOTICE_MS:
-        took = span_in_words(notice_ms)
-        yield Task(text=f"Find what would have told of it sooner: nobody noticed for {took}.")
+        took = format_elapsed(notice_ms)
+        yield ActionItem(text=f"Find what would have told of it sooner: nobody noticed for {took}.")
     for name in liars:
-        yield Task(
+        yield ActionItem(
             text=f"Give {name} a new key: it was proven to have lied.",
             command=f"{REPLACE} {name}",
         )
 
 
-def _after_a_roll_back(incident: Incident) -> Iterator[Task]:
+def _after_a_roll_back(incident: IncidentLifecycleState) -> Iterator[ActionItem]:
     for attempt in incident.attempts:
-        for action in () if attempt.undo_outcomes else done_by(attempt):
+        for action in () if attempt.undo_outcomes else completed_actions(attempt):
             if isinstance(action, RollBack):
                 release = action.generation.release
-                yield Task(
+                yield ActionItem(
                     text=f"Keep release {release} of {action.service} from going live again."
                 )
 
 
-def _after_people(incident: Incident, service: str) -> Iterator[Task]:
+def _after_escalation(incident: IncidentLifecycleState, service: str) -> Iterator[ActionItem]:
     if incident.status in (IncidentStatus.OBSERVED, IncidentStatus.UNAIDED):
-        yield Task(
+        yield ActionItem(
             text=f"Decide whether the swarm may repair {service} next time, after asking you.",
             command=f"main.py trust {service} ask",
         )
     elif incident.status is IncidentStatus.HANDED_OVER:
-        tried = any(map(done_by, incident.attempts))
+        tried = any(map(completed_actions, incident.attempts))
         why = "has no repair left to try" if tried else "has repaired nothing"
-        yield Task(text=f"Mend it: the swarm {why}.")
+        yield ActionItem(text=f"Mend it: the swarm {why}.")

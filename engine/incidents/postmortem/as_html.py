@@ -5,16 +5,16 @@ from collections.abc import Iterable
 from html import escape
 
 from engine.incidents.postmortem.blocks import (
+    AttachmentsBlock,
     Block,
     Code,
-    Folded,
-    Items,
+    CollapsibleBlock,
+    ListBlock,
     Paragraph,
     Plot,
-    Proofs,
-    Table,
+    TableBlock,
 )
-from engine.incidents.postmortem.escaping import cell, plain
+from engine.incidents.postmortem.escaping import escape_cell, plain
 from engine.incidents.postmortem.plots import svg
 
 SHORT = 12
@@ -66,17 +66,17 @@ def _block(block: Block) -> str:
             return f"<p>{text(said)}</p>"
         case Code(code):
             return '<pre style="white-space: pre-wrap">' + "\n".join(map(text, code)) + "</pre>"
-        case Table(titles, rows):
+        case TableBlock(titles, rows):
             return _table(titles, rows)
-        case Items(items, to_do):
+        case ListBlock(items, to_do):
             mark = ' class="todo"' if to_do else ""
             lines = "".join(f"<li>{text(said)}{_command(command)}</li>" for said, command in items)
             return f"<ul{mark}>{lines}</ul>"
         case Plot(title):
             return f"<figure><figcaption>{text(title)}</figcaption>{svg(block)}</figure>"
-        case Proofs(files):
+        case AttachmentsBlock(files):
             return "".join(f"<p>{_file(name, content)}</p>" for name, content in files)
-        case Folded(title, inner):
+        case CollapsibleBlock(title, inner):
             return f"<details><summary>{text(title)}</summary>{render(inner)}</details>"
         case _:
             return ""
@@ -104,4 +104,4 @@ def _table(titles: tuple[str, ...], rows: tuple[tuple[str, ...], ...]) -> str:
 def _cell(said: str) -> str:
     """Render a table cell. Short text, such as a time or a number, does not wrap."""
     short = ' class="short"' if len(said) <= SHORT else ""
-    return f"<td{short}>{escape(cell(said))}</td>"
+    return f"<td{short}>{escape(escape_cell(said))}</td>"

@@ -2,9 +2,17 @@
 
 from collections.abc import Iterable
 
-from engine.incidents.postmortem.blocks import Block, Code, Folded, Items, Paragraph, Plot, Table
-from engine.incidents.postmortem.escaping import cell, markdown, plain
-from engine.incidents.postmortem.plots import bars
+from engine.incidents.postmortem.blocks import (
+    Block,
+    Code,
+    CollapsibleBlock,
+    ListBlock,
+    Paragraph,
+    Plot,
+    TableBlock,
+)
+from engine.incidents.postmortem.escaping import escape_cell, escape_markdown, plain
+from engine.incidents.postmortem.plots import sparkline
 
 
 def render(blocks: Iterable[Block]) -> str:
@@ -15,28 +23,28 @@ def render(blocks: Iterable[Block]) -> str:
 def _block(block: Block) -> str:
     match block:
         case Paragraph(text):
-            return markdown(text)
+            return escape_markdown(text)
         case Code(said):
             fence = "```"
             while any(fence in it for it in said):
                 fence += "`"
             return "\n".join([f"{fence}text", *map(plain, said), fence])
-        case Table(titles, rows):
+        case TableBlock(titles, rows):
             return _table(titles, rows)
-        case Items(items, to_do):
+        case ListBlock(items, to_do):
             box = "[ ] " if to_do else ""
             return "\n".join(f"- {box}{_item(text, command)}" for text, command in items)
         case Plot(title, lines):
-            drawn = (f"- {markdown(line.name)}: `{bars(line)}`" for line in lines)
-            return "\n".join([f"{markdown(title)}, from 0 to 100 %:\n", *drawn])
-        case Folded(title, inner):
-            return f"<details><summary>{markdown(title)}</summary>\n\n{render(inner)}\n\n</details>"
+            drawn = (f"- {escape_markdown(line.name)}: `{sparkline(line)}`" for line in lines)
+            return "\n".join([f"{escape_markdown(title)}, from 0 to 100 %:\n", *drawn])
+        case CollapsibleBlock(title, inner):
+            return f"<details><summary>{escape_markdown(title)}</summary>\n\n{render(inner)}\n\n</details>"
         case _:
             return ""  # Markdown cannot embed attached files.
 
 
 def _item(text: str, command: str) -> str:
-    return f"{markdown(text)} {code(command)}" if command else markdown(text)
+    return f"{escape_markdown(text)} {code(command)}" if command else escape_markdown(text)
 
 
 def code(text: str) -> str:
@@ -53,5 +61,5 @@ def _table(titles: tuple[str, ...], rows: tuple[tuple[str, ...], ...]) -> str:
     head = titles or ("",) * width
     lines = [head, ("---",) * width]
     # Cells are escaped so that a spreadsheet does not read them as formulas.
-    said = [tuple(markdown(cell(it)) for it in row) for row in rows]
+    said = [tuple(escape_markdown(escape_cell(it)) for it in row) for row in rows]
     return "\n".join(f"| {' | '.join(cells)} |" for cells in (*lines, *said))

@@ -3,12 +3,20 @@
 import textwrap
 from collections.abc import Iterable
 
-from engine.incidents.postmortem.blocks import Block, Code, Folded, Items, Paragraph, Plot, Table
+from engine.incidents.postmortem.blocks import (
+    Block,
+    Code,
+    CollapsibleBlock,
+    ListBlock,
+    Paragraph,
+    Plot,
+    TableBlock,
+)
 from engine.incidents.postmortem.escaping import plain
-from engine.incidents.postmortem.plots import bars
+from engine.incidents.postmortem.plots import sparkline
 
 WIDTH = 100
-LEAST = 30
+MIN_COLUMN_WIDTH = 30
 """Minimum width, in characters, of the table column that wraps."""
 
 
@@ -24,18 +32,18 @@ def _block(block: Block, width: int) -> str:
         case Code(code):
             wrapped = (textwrap.wrap(plain(it), width - 4, subsequent_indent="  ") for it in code)
             return "\n".join(f"    {part}" for parts in wrapped for part in parts)
-        case Table(titles, rows):
+        case TableBlock(titles, rows):
             return _table([titles, *rows] if titles else list(rows), width)
-        case Items(items):
+        case ListBlock(items):
             said = (
                 f"{plain(text)}{f' {plain(command)}' if command else ''}" for text, command in items
             )
             return "\n".join(textwrap.fill(f"- {it}", width, subsequent_indent="  ") for it in said)
         case Plot(title, lines):
             size = max(len(line.name) for line in lines)
-            drawn = (f"{plain(line.name):<{size}}  {bars(line)}" for line in lines)
+            drawn = (f"{plain(line.name):<{size}}  {sparkline(line)}" for line in lines)
             return "\n".join([f"{plain(title)}, from 0 to 100 %", *drawn])
-        case Folded(title, inner):
+        case CollapsibleBlock(title, inner):
             return f"{plain(title)}\n\n{render(inner, width)}"
         case _:
             return ""
@@ -47,7 +55,7 @@ def _table(rows: list[tuple[str, ...]], width: int) -> str:
     sizes = [max(map(len, column)) for column in zip(*cells, strict=True)]
     widest = sizes.index(max(sizes))
     rest = sum(size + 2 for place, size in enumerate(sizes) if place != widest)
-    sizes[widest] = min(sizes[widest], max(LEAST, width - rest))
+    sizes[widest] = min(sizes[widest], max(MIN_COLUMN_WIDTH, width - rest))
     lines = []
     for row in cells:
         for number, part in enumerate(textwrap.wrap(row[widest], sizes[widest]) or [""]):

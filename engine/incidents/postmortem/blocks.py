@@ -19,7 +19,7 @@ class Code(Block, frozen=True):
     lines: tuple[str, ...]
 
 
-class Table(Block, frozen=True):
+class TableBlock(Block, frozen=True):
     """A table with optional column titles."""
 
     titles: tuple[str, ...]
@@ -27,7 +27,7 @@ class Table(Block, frozen=True):
     rows: tuple[tuple[str, ...], ...]
 
 
-class Items(Block, frozen=True):
+class ListBlock(Block, frozen=True):
     """A bulleted list, or a checklist if ``to_do`` is set."""
 
     items: tuple[tuple[str, str], ...]
@@ -35,7 +35,7 @@ class Items(Block, frozen=True):
     to_do: bool = False
 
 
-class Line(msgspec.Struct, frozen=True):
+class PlotLine(msgspec.Struct, frozen=True):
     """One line of a graph."""
 
     name: str
@@ -47,19 +47,19 @@ class Plot(Block, frozen=True):
     """A graph of percentages over time."""
 
     title: str
-    lines: tuple[Line, ...]
+    lines: tuple[PlotLine, ...]
     marks: tuple[tuple[int, str], ...] = ()
     """Labelled moments, as pairs of a time and a label."""
 
 
-class Proofs(Block, frozen=True):
+class AttachmentsBlock(Block, frozen=True):
     """Files that are embedded in the document, if its format supports that."""
 
     files: tuple[tuple[str, str], ...]
     """Pairs of a file name and its content."""
 
 
-class Folded(Block, frozen=True):
+class CollapsibleBlock(Block, frozen=True):
     """A collapsed section with details that most readers skip."""
 
     title: str

@@ -5,55 +5,62 @@ from itertools import islice, pairwise
 
 from msgspec.structs import replace
 
-from engine.agents.recovery import is_outside
+from engine.agents.recovery import is_external_caller
 from engine.consensus.cluster.certificate import certificate_digest, plan_digest
-from engine.consensus.cluster.fleet_manifest import OUTSIDE
-from engine.consensus.state_machine.state import Attempt, Incident, Proposal
-from engine.core.types import Hypothesis, IncidentKey, OutcomeKind, SignalKind, Verdict
+from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
+from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState, ProposalState
+from engine.core.types import AssessmentVerdict, Hypothesis, IncidentKey, OutcomeKind, SignalKind
 from engine.incidents.postmortem import impact
-from engine.incidents.postmortem.action_items import tasks_of
-from engine.incidents.postmortem.collector import Gathering
-from engine.incidents.postmortem.final_summary import account_in
+from engine.incidents.postmortem.action_items import derive_action_items
+from engine.incidents.postmortem.collector import IncidentCollector
+from engine.incidents.postmortem.final_summary import build_final_summary
 from engine.incidents.postmortem.model import (
-    Alike,
-    Cause,
+    CertificateRecord,
+    EarlierIncident,
+    EvidenceItem,
+    FixAttempt,
     Impact,
-    Moment,
     Postmortem,
-    Proof,
-    Reason,
-    Suspect,
-    Times,
-    Try,
+    PostmortemSuspect,
+    RootCauseAnalysis,
+    StageDurations,
+    TimelineMoment,
 )
 from engine.incidents.postmortem.probe_evidence import NO_EVIDENCE, ProbeEvidence, covers
-from engine.incidents.postmortem.timeline import moments_of
+from engine.incidents.postmortem.timeline import build_timeline
 from engine.incidents.postmortem.wording import (
-    done_by,
-    reason_in_words,
-    sign_in_words,
+    completed_actions,
+    describe_observed_anomaly,
+    describe_reason,
 )
-from engine.incidents.views.incident import hurts
+from engine.incidents.views.incident import affects_users
 from engine.incidents.views.operation_text import actions_in_words
-from engine.incidents.views.summaries import agreed_signs
-from engine.notify.summary.builder import cause_of, suspects_of
-from engine.notify.summary.formatting import broke, promised, span, summary, told_by, what
-from engine.notify.summary.impact import MOST_GAP_MS
-from engine.notify.summary.model import Account
+from engine.incidents.views.summaries import agreed_anomalies
+from engine.notify.summary.builder import describe_hypothesis, suspects_of
+from engine.notify.summary.formatting import (
+    broke,
+    describe_problem,
+    format_time_span,
+    logged_cause_id,
+    slo_subject_name,
+    summary_text,
+)
+from engine.notify.summary.impact import MAX_GAP_MS
+from engine.notify.summary.model import IncidentSummary
 from engine.stream.state import ScreenState
 
-MAX_SIGNS = 6
+MAX_ANOMALIES = 6
 DUE_MS = 7 * 86_400_000
 """Action items are proposed to be due one week after the incident closes."""
-MAX_ALIKE = 20
-MAX_MEANWHILE = 3
-MAX_SPANS = 4
+MAX_SIMILAR = 20
+MAX_CONCURRENT = 3
+MAX_FAILURE_PERIODS = 4
 """Maximum number of failure periods in the timeline. If there are more, it shows the first and the last."""
 
 
-def tell(
-    gathered: Gathering,
-    colours: Sequence[impact.Colour] = (),
+def build_postmortem(
+    gathered: IncidentCollector,
+    colours: Sequence[impact.ProbeStateChange] = (),
     seen: Sequence[ScreenState] = (),
     doubts: Sequence[str] = (),
     probes: ProbeEvidence = NO_EVIDENCE,
@@ -69,25 +76,25 @@ def tell(
     """
     incident = gathered.incident
     assert incident is not None, "an incident that the log does not have cannot be told"
-    before = _may_hurt(gathered, gathered.before, seen)
+    before = _possibly_affecting_users(gathered, gathered.before, seen)
     felt = _impact(gathered, incident, colours, seen, before, probes)
     began_ms = min([gathered.opened_ms, *(since_ms for since_ms, _ in felt.bad)])
-    account = account_in(gathered, felt, seen)
+    account = build_final_summary(gathered, felt, seen)
     has_helped = any(it.helped for it in account.deeds)
     times = _times(gathered, incident, felt, began_ms, has_helped=has_helped, is_alone=not before)
     cause = replace(_cause(incident, gathered), is_sure=account.cause is not None)
-    meanwhile = tuple(islice(_meanwhile(gathered), MAX_MEANWHILE))
-    tries = tuple(_tries(gathered, incident, account))
-    alike = tuple(_alike(gathered, cause.suspect))
-    served = impact.served(seen)
+    meanwhile = tuple(islice(_concurrent_causes(gathered), MAX_CONCURRENT))
+    tries = tuple(_fix_attempts(gathered, incident, account))
+    alike = tuple(_similar_incidents(gathered, cause.suspect))
+    served = impact.success_graph(seen)
     due_ms = gathered.closed_ms + DUE_MS if gathered.closed_ms else 0
-    noticed = span(times.notice_ms) if times.notice_ms is not None else ""
+    noticed = format_time_span(times.notice_ms) if times.notice_ms is not None else ""
     return Postmortem(
         incident=incident.key,
         cluster=gathered.council.cluster.hex(),
-        title=what(account),
+        title=describe_problem(account),
         status=incident.status,
-        summary=summary(account, noticed),
+        summary=summary_text(account, noticed),
         began_ms=began_ms,
         ended_ms=gathered.closed_ms,
         entries=(gathered.first, gathered.last),
@@ -99,7 +106,7 @@ def tell(
         alike=alike,
         tasks=tuple(
             replace(it, owner=next(iter(account.looked_after_by), ""), due_ms=due_ms)
-            for it in tasks_of(
+            for it in derive_action_items(
                 incident,
                 alike,
                 times.notice_ms,
@@ -114,14 +121,14 @@ def tell(
         record=tuple(gathered.record),
         left_out=gathered.left_out,
         served=(served,) if served is not None else (),
-        failing=impact.failing(seen, cause.suspect.service if cause.suspect else ""),
+        failing=impact.error_graphs(seen, cause.suspect.service if cause.suspect else ""),
         doubts=tuple(doubts),
         account=account,
         meanwhile=meanwhile,
     )
 
 
-def _meanwhile(gathered: Gathering) -> Iterator[str]:
+def _concurrent_causes(gathered: IncidentCollector) -> Iterator[str]:
     """Yield a text such as ``mariadb crashed (shop/mariadb#1)`` per concurrent incident with a known cause."""
     for key in (*gathered.before, *gathered.meanwhile):
         other = gathered.council.incidents.get(IncidentKey(key))
@@ -134,9 +141,9 @@ def _meanwhile(gathered: Gathering) -> Iterator[str]:
 
 
 def _impact(
-    gathered: Gathering,
-    incident: Incident,
-    colours: Sequence[impact.Colour],
+    gathered: IncidentCollector,
+    incident: IncidentLifecycleState,
+    colours: Sequence[impact.ProbeStateChange],
     seen: Sequence[ScreenState],
     before: Sequence[str],
     probes: ProbeEvidence,
@@ -144,15 +151,17 @@ def _impact(
     seen_by_agents = (it for found in incident.witnesses.values() for it in found)
     # Several agents report the same signal. Keep the first report of each.
     by_signal = {it.signal: it for it in reversed([*incident.anomalies, *seen_by_agents])}
-    signs = [sign_in_words(it) for it in reversed(by_signal.values())]
+    signs = [describe_observed_anomaly(it) for it in reversed(by_signal.values())]
     by_page = not gathered.council.genesis.probe
     if by_page:
-        colours = impact.answered(seen)
+        colours = impact.probe_states_from_history(seen)
     opened_ms, end_ms = gathered.opened_ms, gathered.closed_ms or gathered.newest_ms
     objective = gathered.council.manifest.objective
-    bad = impact.during(impact.bad_spans(colours), opened_ms, gathered.closed_ms, objective.hold_ms)
+    bad = impact.periods_during(
+        impact.failure_periods(colours), opened_ms, gathered.closed_ms, objective.hold_ms
+    )
     # The engine's history is finer, and notifications were made from it, but it may have gaps.
-    is_recorded = covers((it.at_ms for it in seen), opened_ms, end_ms, MOST_GAP_MS)
+    is_recorded = covers((it.at_ms for it in seen), opened_ms, end_ms, MAX_GAP_MS)
     if probes.bad and not (bad and is_recorded):
         bad = probes.bad
     if before:
@@ -164,10 +173,10 @@ def _impact(
         )
     evidence = "" if bad else _evidence_of_no_impact(gathered, probes, seen)
     if not bad and not evidence:
-        return Impact(signs=tuple(signs[:MAX_SIGNS]), failed_probes=probes.failed)
+        return Impact(signs=tuple(signs[:MAX_ANOMALIES]), failed_probes=probes.failed)
     served = [
         permille
-        for graph in filter(None, [impact.served(seen)])
+        for graph in filter(None, [impact.success_graph(seen)])
         for at_ms, permille in graph.points
         if any(since - 1_000 <= at_ms and (not end or at_ms <= end + 1_000) for since, end in bad)
     ]
@@ -176,8 +185,10 @@ def _impact(
         bad=bad,
         bad_ms=sum((end_ms or gathered.newest_ms) - since_ms for since_ms, end_ms in bad),
         worst_permille=None if by_page else min(served, default=None),
-        shared_with=(*before, *_may_hurt(gathered, gathered.meanwhile, seen)) if bad else (),
-        signs=tuple(signs[:MAX_SIGNS]),
+        shared_with=(*before, *_possibly_affecting_users(gathered, gathered.meanwhile, seen))
+        if bad
+        else (),
+        signs=tuple(signs[:MAX_ANOMALIES]),
         by_page=by_page,
         evidence=evidence,
         failed_probes=probes.failed,
@@ -185,7 +196,7 @@ def _impact(
 
 
 def _evidence_of_no_impact(
-    gathered: Gathering, probes: ProbeEvidence, seen: Sequence[ScreenState]
+    gathered: IncidentCollector, probes: ProbeEvidence, seen: Sequence[ScreenState]
 ) -> str:
     """Name the successful measurements that cover the whole incident; empty if there are none."""
     assert gathered.incident is not None, "only an incident in the ledger has an impact"
@@ -193,8 +204,8 @@ def _evidence_of_no_impact(
     if counted is not None and counted.subject:
         return ""
     if any(
-        is_outside(it.signal.caller, manifest) and it.signal.kind is SignalKind.ERRORS
-        for it in agreed_signs(gathered.incident, gathered.council)
+        is_external_caller(it.signal.caller, manifest) and it.signal.kind is SignalKind.ERRORS
+        for it in agreed_anomalies(gathered.incident, gathered.council)
     ):
         return ""
     if not gathered.council.genesis.probe:
@@ -204,13 +215,13 @@ def _evidence_of_no_impact(
     rows = [(it.at_ms, it.slo) for it in seen if it.slo is not None]
     measured = [at for (_, old), (at, new) in pairwise(rows) if new.green and new != old]
     end_ms = gathered.closed_ms or gathered.newest_ms
-    if covers(measured, gathered.opened_ms, end_ms, MOST_GAP_MS):
+    if covers(measured, gathered.opened_ms, end_ms, MAX_GAP_MS):
         return "the SLO probe succeeded throughout"
     return ""
 
 
-def _may_hurt(
-    gathered: Gathering, others: Iterable[str], seen: Sequence[ScreenState]
+def _possibly_affecting_users(
+    gathered: IncidentCollector, others: Iterable[str], seen: Sequence[ScreenState]
 ) -> tuple[str, ...]:
     """Return the incidents among ``others`` that may have caused the user impact.
 
@@ -220,18 +231,20 @@ def _may_hurt(
     if not pages or gathered.council.genesis.probe:
         return tuple(others)
     found = ((key, gathered.council.incidents.get(IncidentKey(key))) for key in others)
-    return tuple(key for key, it in found if it is None or hurts(it, gathered.council, pages))
+    return tuple(
+        key for key, it in found if it is None or affects_users(it, gathered.council, pages)
+    )
 
 
 def _times(
-    gathered: Gathering,
-    incident: Incident,
+    gathered: IncidentCollector,
+    incident: IncidentLifecycleState,
     felt: Impact,
     began_ms: int,
     *,
     has_helped: bool,
     is_alone: bool,
-) -> Times:
+) -> StageDurations:
     # The time to notice needs a failure from before the incident opened. It is unknown if another
     # incident was open, because the first failed request cannot be attributed then.
     notice_ms = (gathered.opened_ms - began_ms or None) if felt.bad and is_alone else None
@@ -239,10 +252,10 @@ def _times(
     if served_ms:
         # If only some requests fail, the probe may see no failure right before the fix.
         served_ms = max(served_ms, gathered.acted_ms)
-    mending = [it.number for it in incident.attempts if done_by(it)]
+    mending = [it.number for it in incident.attempts if completed_actions(it)]
     decided_ms = gathered.decided_ms.get(mending[-1]) if mending else None
     over = bool(served_ms and gathered.closed_ms)
-    return Times(
+    return StageDurations(
         notice_ms=notice_ms,
         decide_ms=decided_ms - gathered.opened_ms if decided_ms else None,
         mend_ms=max(0, served_ms - decided_ms) if over and decided_ms and has_helped else None,
@@ -250,22 +263,24 @@ def _times(
     )
 
 
-def _timeline(gathered: Gathering, felt: Impact) -> list[Moment]:
+def _timeline(gathered: IncidentCollector, felt: Impact) -> list[TimelineMoment]:
     """Return the timeline of log events, with the probe's measurements merged in."""
     measured = []
-    shown = felt.bad if len(felt.bad) <= MAX_SPANS else (felt.bad[0], felt.bad[-1])
+    shown = felt.bad if len(felt.bad) <= MAX_FAILURE_PERIODS else (felt.bad[0], felt.bad[-1])
     for place, (since_ms, end_ms) in enumerate(shown):
-        text = f"measured that {promised(felt.subject)} failed again"
+        text = f"measured that {slo_subject_name(felt.subject)} failed again"
         if not place:
-            whose = "users" if felt.subject == OUTSIDE else felt.subject
+            whose = "users" if felt.subject == EXTERNAL_CALLER else felt.subject
             text = f"measured the first request of {whose} that failed"
         measured.append((since_ms, text))
         if end_ms:
-            measured.append((end_ms, f"measured that {promised(felt.subject)} worked again"))
+            measured.append(
+                (end_ms, f"measured that {slo_subject_name(felt.subject)} worked again")
+            )
     who = "swarm" if felt.by_page else "probe"
     moments = [
-        *moments_of(gathered.record, gathered.phrases),
-        *(Moment(at_ms=at_ms, who=(who,), text=text, entry=0) for at_ms, text in measured),
+        *build_timeline(gathered.record, gathered.phrases),
+        *(TimelineMoment(at_ms=at_ms, who=(who,), text=text, entry=0) for at_ms, text in measured),
     ]
     return sorted(moments, key=lambda it: it.at_ms)
 
@@ -273,10 +288,10 @@ def _timeline(gathered: Gathering, felt: Impact) -> list[Moment]:
 # --- Cause ----------------------------------------------------------------------------------------
 
 
-def _cause(incident: Incident, gathered: Gathering) -> Cause:
+def _cause(incident: IncidentLifecycleState, gathered: IncidentCollector) -> RootCauseAnalysis:
     diagnosis = incident.told_diagnosis
     if diagnosis is None or not diagnosis.hypotheses:
-        return Cause()
+        return RootCauseAnalysis()
     first, *others = diagnosis.hypotheses
     found_by = [
         author
@@ -288,7 +303,7 @@ def _cause(incident: Incident, gathered: Gathering) -> Cause:
     suspect = _suspect(first, gathered)
     less_likely = _distinct((_suspect(it, gathered) for it in others), [suspect])
     ruled_out = (_suspect(it, gathered) for it in diagnosis.ruled_out)
-    return Cause(
+    return RootCauseAnalysis(
         suspect=suspect,
         found_by=tuple(dict.fromkeys(found_by)),
         less_likely=less_likely,
@@ -296,7 +311,9 @@ def _cause(incident: Incident, gathered: Gathering) -> Cause:
     )
 
 
-def _distinct(suspects: Iterable[Suspect], listed: Iterable[Suspect]) -> tuple[Suspect, ...]:
+def _distinct(
+    suspects: Iterable[PostmortemSuspect], listed: Iterable[PostmortemSuspect]
+) -> tuple[PostmortemSuspect, ...]:
     """Drop repeated causes: hypotheses of different kinds read the same if they cite one error."""
     known = {(it.service, it.text) for it in listed}
     found = []
@@ -307,28 +324,30 @@ def _distinct(suspects: Iterable[Suspect], listed: Iterable[Suspect]) -> tuple[S
     return tuple(found)
 
 
-def _suspect(hypothesis: Hypothesis, gathered: Gathering) -> Suspect:
-    cause = cause_of(hypothesis, gathered.council, gathered.reads)
+def _suspect(hypothesis: Hypothesis, gathered: IncidentCollector) -> PostmortemSuspect:
+    cause = describe_hypothesis(hypothesis, gathered.council, gathered.reads)
     reasons = (
-        Reason(text=reason_in_words(it), weight=it.weight_permille / 1_000)
+        EvidenceItem(text=describe_reason(it), weight=it.weight_permille / 1_000)
         for it in hypothesis.evidence
     )
-    return Suspect(
+    return PostmortemSuspect(
         text=broke(cause, over=True),
         service=hypothesis.service,
         kind=hypothesis.kind,
         probability=hypothesis.probability_permille / 1_000,
         reasons=tuple(reasons),
-        told=told_by(cause),
+        told=logged_cause_id(cause),
     )
 
 
-def _alike(gathered: Gathering, suspect: Suspect | None) -> list[Alike]:
+def _similar_incidents(
+    gathered: IncidentCollector, suspect: PostmortemSuspect | None
+) -> list[EarlierIncident]:
     """Return the earlier incidents with the same suspect, oldest first."""
     if suspect is None:
         return []
     found = [
-        Alike(
+        EarlierIncident(
             key=it.incident,
             status=it.status,
             repair=", ".join(f"{repair} {service}" for service, repair, _ in it.repairs),
@@ -337,30 +356,34 @@ def _alike(gathered: Gathering, suspect: Suspect | None) -> list[Alike]:
         for it in gathered.known
         if (it.service, it.fault) == (suspect.service, suspect.kind)
     ]
-    return found[-MAX_ALIKE:]
+    return found[-MAX_SIMILAR:]
 
 
 # --- Fix attempts ---------------------------------------------------------------------------------
 
 
-def _tries(gathered: Gathering, incident: Incident, account: Account) -> list[Try]:
+def _fix_attempts(
+    gathered: IncidentCollector, incident: IncidentLifecycleState, account: IncidentSummary
+) -> list[FixAttempt]:
     return [
-        _try(gathered, account, attempt, proposal)
+        _fix_attempt(gathered, account, attempt, proposal)
         for attempt in incident.attempts
         if (proposal := attempt.live or next(iter(attempt.proposals.values()), None)) is not None
     ]
 
 
-def _try(gathered: Gathering, account: Account, attempt: Attempt, proposal: Proposal) -> Try:
+def _fix_attempt(
+    gathered: IncidentCollector, account: IncidentSummary, attempt: Attempt, proposal: ProposalState
+) -> FixAttempt:
     plan = proposal.plan
     said = proposal.assessments.items()
     approved = proposal.approval is not None
-    return Try(
+    return FixAttempt(
         number=attempt.number,
         plan=actions_in_words(plan),
         risk=plan.risk,
-        accepted_by=tuple(name for name, it in said if it.verdict is Verdict.ACCEPT),
-        rejected_by=tuple(name for name, it in said if it.verdict is Verdict.REJECT),
+        accepted_by=tuple(name for name, it in said if it.verdict is AssessmentVerdict.ACCEPT),
+        rejected_by=tuple(name for name, it in said if it.verdict is AssessmentVerdict.REJECT),
         approved_by=gathered.approvals.get(plan_digest(plan), "") if approved else "",
         certificate=certificate_digest(attempt.certificate.body).hex()
         if attempt.certificate is not None
@@ -371,7 +394,7 @@ def _try(gathered: Gathering, account: Account, attempt: Attempt, proposal: Prop
     )
 
 
-def _outcome(account: Account, attempt: Attempt, proposal: Proposal) -> str:
+def _outcome(account: IncidentSummary, attempt: Attempt, proposal: ProposalState) -> str:
     if attempt.undo_outcomes:
         undone = all(it is OutcomeKind.DONE for it in attempt.undo_outcomes.values())
         return "done, made it worse, and undone" if undone else "done; its undo failed"
@@ -391,9 +414,9 @@ def _outcome(account: Account, attempt: Attempt, proposal: Proposal) -> str:
     return "done, and it helped" if deed.helped else "done, and it did not help"
 
 
-def _certificates(incident: Incident) -> list[Proof]:
+def _certificates(incident: IncidentLifecycleState) -> list[CertificateRecord]:
     return [
-        Proof(
+        CertificateRecord(
             digest=certificate_digest(it.body).hex(),
             signed_by=tuple(sorted(it.signatures)),
             entry=it.body.sequence_number,

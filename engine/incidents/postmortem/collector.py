@@ -3,52 +3,60 @@
 from collections.abc import Sequence
 
 from engine.consensus.epochs import Epochs
-from engine.consensus.state_machine import Council, Happening
-from engine.consensus.state_machine.authority import Office, office_of
-from engine.consensus.state_machine.state import Incident, IncidentStatus, Remembered
+from engine.consensus.state_machine import IncidentStateMachine, StateEvent
+from engine.consensus.state_machine.authority import AuthorKind, author_kind_of
+from engine.consensus.state_machine.state import (
+    IncidentLifecycleState,
+    IncidentSignature,
+    IncidentStatus,
+)
 from engine.core.types import (
-    Acknowledged,
-    Approved,
     AuthorId,
     Digest,
-    Entry,
+    FactsRecorded,
+    IncidentAcknowledged,
     IncidentKey,
-    Outdated,
-    Told,
+    LedgerEntry,
+    PlanApproved,
+    PlanOutdated,
 )
 from engine.incidents.postmortem.timeline import phrase_of
-from engine.incidents.views.timelines import Story
-from engine.notify.summary.builder import as_heard, is_held_by_freeze
-from engine.notify.summary.model import CALLED, Beside, Called
+from engine.incidents.views.timelines import IncidentTimelines
+from engine.notify.summary.builder import is_held_by_freeze, recorded_classifier
+from engine.notify.summary.model import CALLED, OffLedgerDetails, PagingEvent
 from engine.stream.state import TimelineEntry
 
 MAX_RECORD = 2_000
 """Maximum number of timeline entries kept. A typical incident has about 30."""
-MAX_CALLED = 64
-NOTHING_BESIDE = Beside()
-MAX_BESIDE = 1_024
+MAX_PAGES = 64
+NO_EXTRA_DETAILS = OffLedgerDetails()
+MAX_CONCURRENT_INCIDENTS = 1_024
 """Maximum number of concurrent incidents that are tracked separately."""
-_EVERYWHERE = frozenset(
+_GLOBAL_EVENT_KINDS = frozenset(
     {"frozen", "thawed", "convicted", "replaced", "configured", "epoch", "paused", "resumed"}
 )
 """The event kinds that concern every open incident."""
 
 
-class Gathering:
+class IncidentCollector:
     """Collects everything that the log records about one incident."""
 
     def __init__(
-        self, key: str, council: Council, after: Epochs, beside: Beside = NOTHING_BESIDE
+        self,
+        key: str,
+        council: IncidentStateMachine,
+        after: Epochs,
+        beside: OffLedgerDetails = NO_EXTRA_DETAILS,
     ) -> None:
         """Follow ``council``, a state machine positioned before the incident, at the log position ``after``.
 
         ``beside`` holds what the engine observed about the incident outside the log.
         """
         self.beside = beside
-        self.reads = as_heard(beside)
+        self.reads = recorded_classifier(beside)
         self.key = IncidentKey(key)
         self.council = council
-        self.incident: Incident | None = None
+        self.incident: IncidentLifecycleState | None = None
         """The incident's state after the newest entry that concerns it."""
         self.record: list[TimelineEntry] = []
         self.left_out = 0
@@ -72,15 +80,19 @@ class Gathering:
         """The other incidents that were open when this one opened."""
         self.meanwhile: dict[str, None] = {}
         """The other incidents that opened while this one was open."""
-        self.known: tuple[Remembered, ...] = ()
+        self.known: tuple[IncidentSignature, ...] = ()
         """Earlier incidents, the oldest first."""
-        self.called: list[Called] = []
+        self.called: list[PagingEvent] = []
         """The pages that were sent, and their acknowledgements."""
         self.phrases: dict[tuple[int, str, str], str] = {}
         """Better wordings for some timeline entries, by entry number, kind and author."""
-        self._story = Story(council, after=after, most=MAX_BESIDE, is_dated=True)
+        self._story = IncidentTimelines(
+            council, after=after, most=MAX_CONCURRENT_INCIDENTS, is_dated=True
+        )
 
-    def ordered(self, entry: Entry, happenings: Sequence[Happening], received_ms: int) -> None:
+    def ordered(
+        self, entry: LedgerEntry, happenings: Sequence[StateEvent], received_ms: int
+    ) -> None:
         """Process the next entry and the events that the state machine produced for it."""
         if self.incident is not None:
             received_ms = max(received_ms, self.newest_ms)
@@ -107,7 +119,7 @@ class Gathering:
             self.incident, self.council
         )
 
-    def _note(self, it: Happening, number: int, at_ms: int) -> None:
+    def _note(self, it: StateEvent, number: int, at_ms: int) -> None:
         incident = self.council.incidents.get(self.key)
         if incident is None:
             return
@@ -120,23 +132,28 @@ class Gathering:
             self.acted_ms = at_ms
         elif it.kind == "closed":
             self.closed_ms = at_ms
-        elif isinstance(it.operation, Approved):
+        elif isinstance(it.operation, PlanApproved):
             self.approvals[it.operation.plan] = it.author
-        elif isinstance(it.operation, Outdated):
+        elif isinstance(it.operation, PlanOutdated):
             named = (one.proposals.get(it.operation.proposal) for one in incident.attempts)
             self.outdated |= {one.digest for one in named if one is not None and one.refused}
-        elif isinstance(it.operation, Acknowledged | Told):
+        elif isinstance(it.operation, IncidentAcknowledged | FactsRecorded):
             self._call(it.operation, it.author, at_ms)
 
-    def _call(self, said: Acknowledged | Told, author: AuthorId, at_ms: int) -> None:
-        if isinstance(said, Acknowledged):
-            self.called.append(Called(at_ms, said.way, said.person or author, answered=True))
-        elif said.kind == CALLED and office_of(author, self.council.genesis) is Office.SPEAKER:
+    def _call(
+        self, said: IncidentAcknowledged | FactsRecorded, author: AuthorId, at_ms: int
+    ) -> None:
+        if isinstance(said, IncidentAcknowledged):
+            self.called.append(PagingEvent(at_ms, said.way, said.person or author, answered=True))
+        elif (
+            said.kind == CALLED
+            and author_kind_of(author, self.council.genesis) is AuthorKind.SPEAKER
+        ):
             way = next((it.text for it in said.facts if it.name == "way"), "")
-            call = Called(said.at_ms, way)
+            call = PagingEvent(said.at_ms, way)
             # Skip duplicates: the notifier resubmits a report that did not reach the log at once.
             self.called += [call] if call not in self.called else []
-        del self.called[:-MAX_CALLED]
+        del self.called[:-MAX_PAGES]
 
     def _begin(self, number: int, at_ms: int) -> None:
         self.first, self.opened_ms = number, at_ms
@@ -152,7 +169,7 @@ class Gathering:
         return self.incident is not None and not self.closed_ms
 
     def _keep(self, key: str, row: TimelineEntry) -> None:
-        if key != self.key and not (not key and self._is_open and row.kind in _EVERYWHERE):
+        if key != self.key and not (not key and self._is_open and row.kind in _GLOBAL_EVENT_KINDS):
             return
         if len(self.record) < MAX_RECORD:
             self.record.append(row)

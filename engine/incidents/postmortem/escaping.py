@@ -18,14 +18,14 @@ def plain(text: str) -> str:
     return "".join(it if it.isprintable() else " " for it in text)
 
 
-def markdown(text: str) -> str:
+def escape_markdown(text: str) -> str:
     """Escape ``text`` so that Markdown renders it literally."""
     escaped = _SPECIAL.sub(r"\\\1", plain(text)).replace("@", f"@{_JOINER}")
     escaped = _LINK.sub(lambda it: f"\\{it[0]}" if it[0] == "://" else f"{it[0][:-1]}\\.", escaped)
     return _FIRST.sub(lambda it: f"{it[1] or ''}\\", escaped)
 
 
-def cell(text: str) -> str:
+def escape_cell(text: str) -> str:
     """Escape ``text`` for a spreadsheet cell, with a leading apostrophe if it looks like a formula."""
     text = plain(text)
     return f"'{text}" if text[:1] and text.lstrip()[:1] in tuple(_FORMULA) else text

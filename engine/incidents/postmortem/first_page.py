@@ -4,100 +4,104 @@ from collections.abc import Callable, Iterator
 
 from msgspec.structs import replace
 
-from engine.consensus.cluster.fleet_manifest import OUTSIDE
+from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine.entry_times import RECEIPT_NOTE
-from engine.incidents.postmortem.blocks import Block, Paragraph, Table
+from engine.incidents.postmortem.blocks import Block, Paragraph, TableBlock
 from engine.incidents.postmortem.model import Postmortem
 from engine.incidents.postmortem.wording import why
 from engine.notify.summary.formatting import (
-    called,
-    changed,
-    fails,
-    lost,
-    no_impact,
-    sentence,
-    share,
-    span,
-    story,
-    what,
+    capitalize_first,
+    describe_change,
+    describe_failure,
+    describe_losses,
+    describe_no_impact,
+    describe_page,
+    describe_problem,
+    describe_response,
+    format_time_span,
+    format_user_share,
 )
-from engine.notify.summary.impact import LEAST_PERMILLE
-from engine.notify.summary.model import Account, Felt
-from engine.notify.summary.phrases import listed
+from engine.notify.summary.impact import MIN_IMPACT_PERMILLE
+from engine.notify.summary.model import IncidentSummary, UserImpact
+from engine.notify.summary.phrases import join_with_and
 
-At = Callable[[int, str], str]
+TimeFormatter = Callable[[int, str], str]
 """A function that formats Unix milliseconds in the reader's time zone with a ``strftime`` format."""
-MOST_CALLS = 6
+MAX_PAGES_LISTED = 6
 EXACT_MS = 120_000
 """For incidents shorter than this, times are shown with seconds."""
 UNNAMED = "to be named"
 
 
-def account_table(told: Postmortem, at: At) -> Table:
+def summary_table(told: Postmortem, at: TimeFormatter) -> TableBlock:
     """Return the summary table: what broke, for whom, for how long, the cost, the cause and the actions."""
-    return Table((), tuple((name, text) for name, text in _rows(told, at) if text))
+    return TableBlock((), tuple((name, text) for name, text in _rows(told, at) if text))
 
 
-def _rows(told: Postmortem, at: At) -> Iterator[tuple[str, str]]:
+def _rows(told: Postmortem, at: TimeFormatter) -> Iterator[tuple[str, str]]:
     account = told.account
     if account is None:
         yield "What happened", told.summary
         return
-    yield "What was broken", f"{_broken(account)}."
-    yield "For whom", _for_whom(account, told.impact.failed_probes)
+    yield "What was broken", f"{_symptom(account)}."
+    yield "For whom", _affected_users(account, told.impact.failed_probes)
     yield "How long", _how_long(told, at)
     yield "About the times", times_note(told)
     yield (
         "What was lost",
-        f"{sentence(lost(account) or 'no data: failed requests were not counted')}.",
+        f"{capitalize_first(describe_losses(account) or 'no data: failed requests were not counted')}.",
     )
-    yield "Why", f"{why(told.cause)}." if told.cause.suspect else _nobody_knows(told.meanwhile)
+    yield "Why", f"{why(told.cause)}." if told.cause.suspect else _unknown_cause(told.meanwhile)
     yield "What the log said", next((it.line for it in told.log_examples), "")
-    before = [f"{at(it.at_ms, '%H:%M')} {changed(it)}" for it in account.changes]
-    yield "What changed before", sentence("; ".join(before))
-    calls = [f"{at(it.at_ms, '%H:%M')} {called(it)}" for it in account.called]
-    yield "Who was called", "; ".join(dict.fromkeys(calls[:MOST_CALLS]))
-    noticed = span(told.times.notice_ms) if told.times.notice_ms is not None else ""
-    yield "What was done", story(replace(account, felt=Felt()), noticed)
+    before = [f"{at(it.at_ms, '%H:%M')} {describe_change(it)}" for it in account.changes]
+    yield "What changed before", capitalize_first("; ".join(before))
+    calls = [f"{at(it.at_ms, '%H:%M')} {describe_page(it)}" for it in account.called]
+    yield "Who was called", "; ".join(dict.fromkeys(calls[:MAX_PAGES_LISTED]))
+    noticed = format_time_span(told.times.notice_ms) if told.times.notice_ms is not None else ""
+    yield "What was done", describe_response(replace(account, felt=UserImpact()), noticed)
 
 
-def _nobody_knows(meanwhile: tuple[str, ...]) -> str:
+def _unknown_cause(meanwhile: tuple[str, ...]) -> str:
     """State that the cause is unknown, and list concurrent incidents as leads without blaming them."""
-    others = f" At the same time {listed(list(meanwhile))}." if meanwhile else ""
+    others = f" At the same time {join_with_and(list(meanwhile))}." if meanwhile else ""
     return f"Nobody found out.{others}"
 
 
-def _broken(account: Account) -> str:
+def _symptom(account: IncidentSummary) -> str:
     """Describe the symptom that people saw, without its cause."""
     if account.felt.subject and not account.felt.is_kept:
-        return sentence(fails(account.felt.subject, over=account.is_over))
-    seen = account.signs[0].partition(" (usually ")[0] if account.signs else what(account)
-    return sentence(seen)
+        return capitalize_first(describe_failure(account.felt.subject, over=account.is_over))
+    seen = (
+        account.signs[0].partition(" (usually ")[0] if account.signs else describe_problem(account)
+    )
+    return capitalize_first(seen)
 
 
-def _so_many(permille: int, of: str) -> str:
+def _share_of(permille: int, of: str) -> str:
     """Format a share, as in ``4 in 10 of those``. A share that means everybody gets no suffix."""
-    said = sentence(share(permille))
+    said = capitalize_first(format_user_share(permille))
     return said if said.endswith("everybody") else f"{said} of {of}"
 
 
-def _for_whom(account: Account, failed_probes: int) -> str:
+def _affected_users(account: IncidentSummary, failed_probes: int) -> str:
     felt = account.felt
-    if OUTSIDE in (felt.subject, account.subject) and not felt.is_kept:
-        if felt.permille >= LEAST_PERMILLE:
-            return f"{_so_many(felt.permille, 'all users')}."
+    if EXTERNAL_CALLER in (felt.subject, account.subject) and not felt.is_kept:
+        if felt.permille >= MIN_IMPACT_PERMILLE:
+            return f"{_share_of(felt.permille, 'all users')}."
         return "Users: the swarm, which asks as one of them, was not served."
     if felt.is_kept:
-        return f"{sentence(no_impact(felt))}."
+        return f"{capitalize_first(describe_no_impact(felt))}."
     if felt.subject:
-        how_many = _so_many(felt.permille, "those") if felt.permille >= LEAST_PERMILLE else "Those"
+        how_many = (
+            _share_of(felt.permille, "those") if felt.permille >= MIN_IMPACT_PERMILLE else "Those"
+        )
         return f"{how_many} who used {felt.subject}."
     if failed_probes:
         return f"Some users: {failed_probes} of the agents' probes failed."
     return f"Whoever needed {account.subject}; there is no data on user impact."
 
 
-def _how_long(told: Postmortem, at: At) -> str:
+def _how_long(told: Postmortem, at: TimeFormatter) -> str:
     first, began = at(told.began_ms, "%-d %B %Y"), at(told.began_ms, "%H:%M")
     if told.log_ends_ms:
         ends = at(told.log_ends_ms, "%H:%M:%S")
@@ -110,24 +114,24 @@ def _how_long(told: Postmortem, at: At) -> str:
     clock = "%H:%M:%S" if lasted_ms < EXACT_MS else "%H:%M"
     began, end = at(told.began_ms, clock), at(told.ended_ms, f"{clock} %Z")
     at_least = "" if all(end_ms for _, end_ms in told.impact.bad) else "At least "
-    users = f"{at_least}{span(felt_ms)} for users, " if felt_ms else ""
-    return f"{users}{span(lasted_ms)}{' in all' if users else ''} on {first}, from {began} to {day}{end}."
+    users = f"{at_least}{format_time_span(felt_ms)} for users, " if felt_ms else ""
+    return f"{users}{format_time_span(lasted_ms)}{' in all' if users else ''} on {first}, from {began} to {day}{end}."
 
 
 def times_note(told: Postmortem) -> str:
     """Return a caveat about the accuracy of the incident's times, or "" if there is none."""
     if not told.times_observed:
-        return f"{sentence(RECEIPT_NOTE)}."
+        return f"{capitalize_first(RECEIPT_NOTE)}."
     if not told.clock_step_ms:
         return ""
     direction = "forward" if told.clock_step_ms > 0 else "back"
     return (
-        f"The clock was set {direction} by {span(abs(told.clock_step_ms))} during the incident. "
+        f"The clock was set {direction} by {format_time_span(abs(told.clock_step_ms))} during the incident. "
         "Times are by the new clock, and durations are not affected."
     )
 
 
-def next_steps(told: Postmortem, at: At) -> Block:
+def next_steps(told: Postmortem, at: TimeFormatter) -> Block:
     """Return the table of action items, with a proposed owner and due date for each."""
     if not told.tasks:
         return Paragraph("Nothing is left to do.")
@@ -139,4 +143,4 @@ def next_steps(told: Postmortem, at: At) -> Block:
         )
         for it in told.tasks
     )
-    return Table(("what", "who (proposed)", "until (proposed)"), rows)
+    return TableBlock(("what", "who (proposed)", "until (proposed)"), rows)

@@ -9,30 +9,30 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.consensus.ledger.epoch_file import fleet_in_force
+from engine.consensus.ledger.epoch_file import effective_fleet
 from engine.core.codec import Malformed
-from engine.core.paths import SIGHTINGS, RunPaths
+from engine.core.paths import STATE_HISTORY_FILE_NAME, DataPaths
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import FaultKind
 from engine.incidents.postmortem.as_text import WIDTH
-from engine.incidents.postmortem.builder import tell
-from engine.incidents.postmortem.collector import NOTHING_BESIDE, Gathering
-from engine.incidents.postmortem.impact import Bad, bad_spans
-from engine.incidents.postmortem.index import Index
-from engine.incidents.postmortem.ledger_reader import LedgerFold
-from engine.incidents.postmortem.listing import NOISE, begun
+from engine.incidents.postmortem.builder import build_postmortem
+from engine.incidents.postmortem.collector import NO_EXTRA_DETAILS, IncidentCollector
+from engine.incidents.postmortem.impact import FailurePeriod, failure_periods
+from engine.incidents.postmortem.index import IncidentIndex
+from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer
+from engine.incidents.postmortem.listing import NOISE, with_impact_start
 from engine.incidents.postmortem.log_examples import with_log_examples
 from engine.incidents.postmortem.model import Postmortem
 from engine.incidents.postmortem.probe_evidence import ProbeEvidence, probe_evidence
-from engine.incidents.postmortem.template import Format, write
+from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
 from engine.incidents.replay import frames_of
-from engine.incidents.runbooks.instance_search import root_of, runbook_for
-from engine.incidents.state_history import read_beside, read_between
-from engine.notify.summary.formatting import alerted, broke, told_by
-from engine.notify.summary.model import Beside, Cause
+from engine.incidents.runbooks.instance_search import data_dir_of_ledger, runbook_for
+from engine.incidents.state_history import read_between, read_incident_details
+from engine.notify.summary.formatting import broke, describe_alerts, logged_cause_id
+from engine.notify.summary.model import OffLedgerDetails, SuspectedCause
 from engine.notify.summary.phrases import UNNAMED_ALERT
 from engine.stream.past_incidents import PastIncident
-from engine.stream.recording import Recording
+from engine.stream.recording import StreamRecording
 from engine.stream.state import ScreenState
 
 BEFORE_MS = 30_000
@@ -55,11 +55,11 @@ def zone_at(at_ms: int) -> tzinfo:
 
 def ledger_at(place: Path) -> Path:
     """Return the ledger file in the data directory or drill directory ``place``, or else ``place`` itself."""
-    inside = (RunPaths(place).engine_ledger, place / RunPaths(place).engine_ledger.name)
+    inside = (DataPaths(place).engine_ledger, place / DataPaths(place).engine_ledger.name)
     return next((path for path in inside if path.is_file()), place)
 
 
-class Past:
+class IncidentHistory:
     """Lists, describes and replays the incidents of one ledger."""
 
     def __init__(self, ledger: Path, cache: Path | None = None) -> None:
@@ -69,14 +69,17 @@ class Past:
             Malformed: The ledger cannot be used. The message names the file and the fix.
         """
         self.ledger = ledger
-        self._fold = LedgerFold(ledger)
-        self._index = Index(self._fold, cache)
+        self._fold = LedgerFileReplayer(ledger)
+        self._index = IncidentIndex(self._fold, cache)
 
     @cached_property
     def fleet(self) -> Manifest:
         """The fleet in the ledger's newest epoch."""
-        founding, charters = self._fold.manifest, RunPaths(root_of(self.ledger)).charters
-        return fleet_in_force(charters, self._fold.genesis, founding, Ed25519Verifier())
+        founding, charters = (
+            self._fold.manifest,
+            DataPaths(data_dir_of_ledger(self.ledger)).charters,
+        )
+        return effective_fleet(charters, self._fold.genesis, founding, Ed25519Verifier())
 
     @property
     def began_ms(self) -> int:
@@ -91,7 +94,7 @@ class Past:
     def is_copy(self) -> bool:
         """Whether the ledger is a static copy, such as a drill's. A live ledger is in the engine's subdirectory."""
         ledger = self.ledger.resolve()
-        return root_of(ledger) == ledger.parent
+        return data_dir_of_ledger(ledger) == ledger.parent
 
     def close(self) -> None:
         """Close the index."""
@@ -103,17 +106,20 @@ class Past:
         beside, rows = self._beside(), self._index.all()
         if self._fold.genesis.probe:
             hold_ms = self.fleet.objective.hold_ms
-            began = begun(rows, bad_spans(self._index.colours()), hold_ms)
+            began = with_impact_start(rows, failure_periods(self._index.colours()), hold_ms)
             by_key = {it.key: it for it in began}
             rows = [by_key[row.key] for row in rows]
         return [
-            _as_heard(self._from_first_failure(row, beside), beside.get(row.key)) for row in rows
+            _with_observed_details(self._from_first_failure(row, beside), beside.get(row.key))
+            for row in rows
         ]
 
-    def _from_first_failure(self, row: PastIncident, beside: Mapping[str, Beside]) -> PastIncident:
+    def _from_first_failure(
+        self, row: PastIncident, beside: Mapping[str, OffLedgerDetails]
+    ) -> PastIncident:
         """Return ``row`` with its start moved to the first failed probe, if that was earlier."""
         found = self._index.incident(row.key)
-        felt = beside.get(row.key, NOTHING_BESIDE).felt
+        felt = beside.get(row.key, NO_EXTRA_DETAILS).felt
         since_ms = felt.since_ms if felt is not None and not found.steps else 0
         if not row.times_observed and row.opened_ms - since_ms > MAX_LEAD_MS:
             since_ms = 0  # The times of receipt may be those of a later fetch.
@@ -126,10 +132,10 @@ class Past:
         return any(it.status not in NOISE for it in self._index.open_before(row.key))
 
     @property
-    def failed(self) -> Sequence[Bad] | None:
+    def failed(self) -> Sequence[FailurePeriod] | None:
         """The periods in which the SLO was violated, or None if the ledger has no probe reports."""
         colours = self._index.colours()
-        return bad_spans(colours) if colours else None
+        return failure_periods(colours) if colours else None
 
     def postmortem(self, key: str) -> Postmortem:
         """Build the postmortem of the incident ``key``.
@@ -141,8 +147,8 @@ class Past:
         replay, last = self._index.before(key)
         found = self._index.incident(key)
         is_open = not found.row.closed_ms
-        beside = self._beside().get(key, NOTHING_BESIDE)
-        gathered = Gathering(key, replay.council, replay.epochs, beside)
+        beside = self._beside().get(key, NO_EXTRA_DETAILS)
+        gathered = IncidentCollector(key, replay.council, replay.epochs, beside)
         for entry, happenings, at_ms in self._fold.follow(replay, None if is_open else last):
             gathered.ordered(entry, happenings, found.aligned_ms(entry.sequence_number, at_ms))
         doubts = list(self._fold.doubts)
@@ -158,7 +164,7 @@ class Past:
             runbook = runbook_for(self.ledger, self._index.row(key))
         except Malformed as error:
             doubts.append(str(error))
-        told = tell(gathered, self._index.colours(), seen, doubts, self.probes(key))
+        told = build_postmortem(gathered, self._index.colours(), seen, doubts, self.probes(key))
         ends_ms = gathered.newest_ms if is_open and self.is_copy else 0
         return replace(
             told,
@@ -186,9 +192,9 @@ class Past:
             Malformed: There is no such incident, or the ledger is damaged.
         """
         told = with_log_examples(self.postmortem(key), self._fold.path)
-        return write(told, Format.TEXT, zone_at(told.began_ms), width=width)
+        return render_postmortem(told, DocumentFormat.TEXT, zone_at(told.began_ms), width=width)
 
-    def replay(self, key: str) -> Recording:
+    def replay(self, key: str) -> StreamRecording:
         """Return a recording of the UI states from shortly before an incident until it was closed.
 
         Raises:
@@ -213,18 +219,18 @@ class Past:
         missing = (
             () if seen else ("the engine's pictures of that time are gone: health is unknown",)
         )
-        return Recording(str(self._fold.path), tuple(frames[:MAX_FRAMES]), missing=missing)
+        return StreamRecording(str(self._fold.path), tuple(frames[:MAX_FRAMES]), missing=missing)
 
-    def _beside(self) -> Mapping[str, Beside]:
-        path = self._fold.path.with_name(SIGHTINGS)
-        return read_beside(path) if path.is_file() else {}
+    def _beside(self) -> Mapping[str, OffLedgerDetails]:
+        path = self._fold.path.with_name(STATE_HISTORY_FILE_NAME)
+        return read_incident_details(path) if path.is_file() else {}
 
     def _seen(self, from_ms: int, to_ms: int) -> Sequence[ScreenState]:
-        path = self._fold.path.with_name(SIGHTINGS)
+        path = self._fold.path.with_name(STATE_HISTORY_FILE_NAME)
         return read_between(path, from_ms, to_ms) if path.is_file() else ()
 
 
-def _as_heard(row: PastIncident, beside: Beside | None) -> PastIncident:
+def _with_observed_details(row: PastIncident, beside: OffLedgerDetails | None) -> PastIncident:
     """Return ``row`` with the title that notifications used.
 
     That title has the alert's real name, or the cause read from the full log line.
@@ -233,11 +239,11 @@ def _as_heard(row: PastIncident, beside: Beside | None) -> PastIncident:
         return row
     over = bool(row.closed_ms)
     if beside.alerts and row.title.startswith(UNNAMED_ALERT):
-        return replace(row, title=alerted(beside.alerts, over=over))
+        return replace(row, title=describe_alerts(beside.alerts, over=over))
     line, heard = next((it for it in beside.lines if it[0] in row.words), ("", ""))
     if not heard:
         return row
-    cause = Cause(row.service, FaultKind(row.kind), told=row.told, line=line)
+    cause = SuspectedCause(row.service, FaultKind(row.kind), told=row.told, line=line)
     exact = replace(cause, told=heard)
     old, new = (broke(it, over=over) for it in (cause, exact))
-    return replace(row, title=row.title.replace(old, new), told=told_by(exact))
+    return replace(row, title=row.title.replace(old, new), told=logged_cause_id(exact))

@@ -4,30 +4,32 @@ from collections.abc import Iterable, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
-from engine.core.types import Probed
-from engine.incidents.postmortem.model import Graph
+from engine.core.types import SloProbeReported
+from engine.incidents.postmortem.model import ImpactGraph
 from engine.stream.state import Health, ScreenState
 
-MOST_SERVICES = 4
+MAX_GRAPH_SERVICES = 4
 """Maximum number of services in one graph, so that the lines stay distinguishable."""
-WORTH_SHOWING = 10
+MIN_GRAPH_PERMILLE = 10
 """Error rate, in per mille, that a service must reach to appear in the graph."""
 
-JUDGED_MS = 1_250
+PROBE_DELAY_MS = 1_250
 """Approximate delay from the middle of a second until the engine has the probe's result for it."""
 
-Bad = tuple[int, int]
+FailurePeriod = tuple[int, int]
 """The start and end of a failure in Unix milliseconds. An end of 0 means that it is ongoing."""
 
 
-class Colour(NamedTuple):
+class ProbeStateChange(NamedTuple):
     """The probe's state from ``since_ms`` until the next change. ``green`` means success."""
 
     green: bool
     since_ms: int
 
 
-def hear(colours: list[Colour], received_ms: int, probed: Probed) -> None:
+def record_probe_report(
+    colours: list[ProbeStateChange], received_ms: int, probed: SloProbeReported
+) -> None:
     """Update the list of state changes ``colours`` with the probe's next report.
 
     Each report says how long its state has held. The time of receipt includes the delay of reaching
@@ -35,39 +37,41 @@ def hear(colours: list[Colour], received_ms: int, probed: Probed) -> None:
     """
     since_ms = received_ms - probed.held_ms
     if not colours or colours[-1].green is not probed.green:
-        colours.append(Colour(probed.green, since_ms))
+        colours.append(ProbeStateChange(probed.green, since_ms))
     elif since_ms < colours[-1].since_ms:
-        colours[-1] = Colour(probed.green, since_ms)
+        colours[-1] = ProbeStateChange(probed.green, since_ms)
 
 
-def answered(seen: Iterable[ScreenState]) -> list[Colour]:
+def probe_states_from_history(seen: Iterable[ScreenState]) -> list[ProbeStateChange]:
     """Return the state changes of the user-facing probe in the state history. Empty without a probe."""
-    colours = list[Colour]()
+    colours = list[ProbeStateChange]()
     for state in seen:
         pages = [it for it in state.links.values() if it.health not in (None, Health.UNKNOWN)]
         if pages:
             row = max(pages, key=lambda it: it.health is Health.BROKEN)
             is_green = row.health is not Health.BROKEN
             if not colours or colours[-1].green is not is_green:
-                colours.append(Colour(is_green, row.since_ms))
+                colours.append(ProbeStateChange(is_green, row.since_ms))
     return colours
 
 
-def bad_spans(colours: Sequence[Colour]) -> list[Bad]:
+def failure_periods(colours: Sequence[ProbeStateChange]) -> list[FailurePeriod]:
     """Return the periods in which the probe failed."""
-    until_now = Colour(green=True, since_ms=0)
+    until_now = ProbeStateChange(green=True, since_ms=0)
     return [
         (it.since_ms, then.since_ms) for it, then in pairwise([*colours, until_now]) if not it.green
     ]
 
 
-def during(spans: Sequence[Bad], from_ms: int, to_ms: int, hold_ms: int) -> tuple[Bad, ...]:
+def periods_during(
+    spans: Sequence[FailurePeriod], from_ms: int, to_ms: int, hold_ms: int
+) -> tuple[FailurePeriod, ...]:
     """Return the failure periods in ``spans`` that belong to an incident from ``from_ms`` to ``to_ms``.
 
     A ``to_ms`` of 0 means that the incident is open. A failure that ended less than ``hold_ms``
     before the incident, or before another included failure, is included too.
     """
-    found: list[Bad] = []
+    found: list[FailurePeriod] = []
     next_ms = from_ms
     for began_ms, end_ms in reversed(spans):
         if to_ms and began_ms > to_ms:
@@ -79,11 +83,11 @@ def during(spans: Sequence[Bad], from_ms: int, to_ms: int, hold_ms: int) -> tupl
     return tuple(reversed(found))
 
 
-def served(seen: Iterable[ScreenState]) -> Graph | None:
+def success_graph(seen: Iterable[ScreenState]) -> ImpactGraph | None:
     """Return a per-second graph of the share of successful requests or probes, or None without data."""
     seen = tuple(seen)
     points = [
-        (it.at_ms - JUDGED_MS, it.slo.history[-1])
+        (it.at_ms - PROBE_DELAY_MS, it.slo.history[-1])
         for it in seen
         if it.slo is not None and it.slo.history
     ]
@@ -92,19 +96,21 @@ def served(seen: Iterable[ScreenState]) -> Graph | None:
         pages = [(it.at_ms, row) for it in seen for row in it.links.values() if row.health]
         points = [(at_ms, round(1_000 * (1 - row.errors))) for at_ms, row in pages]
         name = next((row.callee for _, row in pages), "")
-    return Graph(name=name, points=tuple(points)) if points else None
+    return ImpactGraph(name=name, points=tuple(points)) if points else None
 
 
-def failing(seen: Sequence[ScreenState], suspect: str) -> tuple[Graph, ...]:
+def error_graphs(seen: Sequence[ScreenState], suspect: str) -> tuple[ImpactGraph, ...]:
     """Return error rate graphs for the services with the most errors, the suspect first."""
     worst: dict[str, float] = {}
     for state in seen:
         for name, row in state.services.items():
             worst[name] = max(worst.get(name, 0.0), row.errors)
     names = sorted(worst, key=lambda name: (name != suspect, -worst[name], name))
-    chosen = [name for name in names if 1_000 * worst[name] >= WORTH_SHOWING][:MOST_SERVICES]
+    chosen = [name for name in names if 1_000 * worst[name] >= MIN_GRAPH_PERMILLE][
+        :MAX_GRAPH_SERVICES
+    ]
     return tuple(
-        Graph(
+        ImpactGraph(
             name=name,
             points=tuple(
                 (state.at_ms, round(1_000 * state.services[name].errors))

@@ -15,25 +15,25 @@ import msgspec
 import platformdirs
 from msgspec.structs import replace
 
-from engine.consensus.ledger.compressed import STATE_BYTES, packed, unpacked
+from engine.consensus.ledger.compressed import MAX_STATE_BYTES, compress_bytes, decompress_bounded
 from engine.consensus.ledger.replay import Replay
-from engine.consensus.state_machine import Happening
+from engine.consensus.state_machine import StateEvent
 from engine.consensus.state_machine.entry_times import HORIZON, Timestamp
 from engine.core.codec import Malformed
-from engine.core.io.files import open_or_begin
-from engine.core.types import Probed, ProbeRun, ProbeSummary
-from engine.incidents.postmortem.impact import Colour, hear
-from engine.incidents.postmortem.ledger_reader import LedgerFold
-from engine.incidents.postmortem.listing import Listing
+from engine.core.io.files import open_or_recreate_database
+from engine.core.types import ProbeRun, ProbeSummary, SloProbeReported
+from engine.incidents.postmortem.impact import ProbeStateChange, record_probe_report
+from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer
+from engine.incidents.postmortem.listing import IncidentListBuilder
 from engine.stream.past_incidents import PastIncident
 
-SHAPE = 7
+CACHE_VERSION = 7
 """Version of the cache format. Increase it when the meaning of the rows changes."""
-STATE_EVERY = 64
+SNAPSHOT_EVERY_ENTRIES = 64
 """Number of entries between snapshots, and so the most that are replayed to reach an incident's start."""
 MAX_STATES = 2_048
 """Maximum number of snapshots, of a few kilobytes each. Older incidents replay from further back."""
-MAX_COLOURS = 20_000
+MAX_PROBE_CHANGES = 20_000
 """Maximum number of SLO probe state changes. It lasts for years, even if every incident affects users."""
 MAX_INDEXES = 64
 """Maximum number of ledgers with a cached index. The least recently used one is deleted."""
@@ -46,7 +46,7 @@ CREATE TABLE IF NOT EXISTS states (number INTEGER PRIMARY KEY, state BLOB NOT NU
 """
 
 
-class Head(msgspec.Struct, frozen=True, array_like=True):
+class IndexPosition(msgspec.Struct, frozen=True, array_like=True):
     """The ledger position up to which the index is complete."""
 
     shape: int
@@ -74,16 +74,16 @@ class IndexedIncident(msgspec.Struct):
         return at_ms + sum(step_ms for entry, step_ms in self.steps if entry > number)
 
 
-class Index:
+class IncidentIndex:
     """An index of the incidents in one ledger."""
 
-    def __init__(self, fold: LedgerFold, folder: Path | None = None) -> None:
+    def __init__(self, fold: LedgerFileReplayer, folder: Path | None = None) -> None:
         """Open the index for the ledger of ``fold``. The cache file is stored in ``folder``."""
         self._fold = fold
         self._db = _open(fold.path, folder or _cache())
-        self._read: Head | None = None
+        self._read: IndexPosition | None = None
         self._incidents: dict[str, IndexedIncident] = {}
-        self._colours: list[Colour] = []
+        self._colours: list[ProbeStateChange] = []
         self._states: dict[int, bytes] = {}
         """Snapshots that are not yet in the cache file, by entry number."""
 
@@ -114,7 +114,9 @@ class Index:
         """Index the entries up to ``last``, and return the keys of the incidents that changed."""
         if last <= replay.epochs.head[0]:
             return []
-        listing = Listing(replay.council, {key: it.row for key, it in self._incidents.items()})
+        listing = IncidentListBuilder(
+            replay.council, {key: it.row for key, it in self._incidents.items()}
+        )
         newest = (replay.epochs.head[0], replay.state())
         for step, time in self._fold.follow_dated(replay, last):
             number = step.entry.sequence_number
@@ -122,14 +124,14 @@ class Index:
                 self._step_clock(listing, number, time.step_ms)
             listing.ordered(step.happenings, time.at_ms)
             for it in step.happenings:
-                if it.kind == "probed" and isinstance(it.operation, Probed):
-                    hear(self._colours, time.at_ms, it.operation)
+                if it.kind == "probed" and isinstance(it.operation, SloProbeReported):
+                    record_probe_report(self._colours, time.at_ms, it.operation)
                 if it.incident in listing.rows and it.kind != "ignored":
                     if it.incident not in self._incidents:
                         self._states[newest[0]] = newest[1]
                     self._note(listing.rows[it.incident], it, time)
                     listing.changed.add(it.incident)
-            if number >= newest[0] + STATE_EVERY:
+            if number >= newest[0] + SNAPSHOT_EVERY_ENTRIES:
                 newest = (number, replay.state())
             if number % 2_048 == 0:
                 progress(f"folded {number} entries of {self._fold.path}")
@@ -138,13 +140,13 @@ class Index:
             found.row = replace(listing.rows[key], times_observed=found.times_observed)
         return sorted(listing.changed)
 
-    def _step_clock(self, listing: Listing, number: int, step_ms: int) -> None:
+    def _step_clock(self, listing: IncidentListBuilder, number: int, step_ms: int) -> None:
         listing.step_clock(step_ms)
         for key, row in listing.rows.items():
             if not row.closed_ms:
                 self._incidents[key].steps.append((number, step_ms))
 
-    def _note(self, row: PastIncident, it: Happening, time: Timestamp) -> None:
+    def _note(self, row: PastIncident, it: StateEvent, time: Timestamp) -> None:
         number = it.sequence_number
         new = IndexedIncident(number, number, row, time.is_observed)
         found = self._incidents.setdefault(row.key, new)
@@ -160,9 +162,9 @@ class Index:
         rows = [it.row for it in self._incidents.values()]
         return sorted(rows, key=lambda it: int(it.number), reverse=True)
 
-    def colours(self) -> list[Colour]:
+    def colours(self) -> list[ProbeStateChange]:
         """Return the SLO probe's state changes, oldest first."""
-        return self._colours[-MAX_COLOURS:]
+        return self._colours[-MAX_PROBE_CHANGES:]
 
     def incident(self, key: str) -> IndexedIncident:
         """Return one incident as it was at the last ``catch_up``.
@@ -211,15 +213,19 @@ class Index:
             "SELECT state FROM states WHERE number < ? ORDER BY number DESC LIMIT 1", (first,)
         )
         with suppress(Malformed, TypeError):
-            return self._fold.replay(unpacked(states.fetchone()[0], STATE_BYTES)), found.last
+            return self._fold.replay(
+                decompress_bounded(states.fetchone()[0], MAX_STATE_BYTES)
+            ), found.last
         return self._fold.replay(), found.last
 
     # --- Cache file -------------------------------------------------------------------------------
 
-    def _head(self, number: int) -> Head:
+    def _head(self, number: int) -> IndexPosition:
         row = self._fold.row(number)
         return (
-            Head(SHAPE, 0, b"") if row is None else Head(SHAPE, number, row.chain, row.received_ms)
+            IndexPosition(CACHE_VERSION, 0, b"")
+            if row is None
+            else IndexPosition(CACHE_VERSION, number, row.chain, row.received_ms)
         )
 
     def _resumed(self) -> Replay:
@@ -231,11 +237,11 @@ class Index:
             meta = dict(self._db.execute("SELECT name, value FROM meta").fetchall())
             rows = self._db.execute("SELECT key, row FROM incidents").fetchall()
         with suppress(msgspec.DecodeError, Malformed, KeyError):
-            head = decode(meta["head"], type=Head)
+            head = decode(meta["head"], type=IndexPosition)
             if head == self._head(head.number):
                 self._incidents = {key: decode(row, type=IndexedIncident) for key, row in rows}
-                self._colours = decode(meta["colours"], type=list[Colour])
-                return self._fold.replay(unpacked(meta["state"], STATE_BYTES))
+                self._colours = decode(meta["colours"], type=list[ProbeStateChange])
+                return self._fold.replay(decompress_bounded(meta["state"], MAX_STATE_BYTES))
         self._incidents, self._colours = {}, []
         with self._db:
             self._db.execute("BEGIN IMMEDIATE")
@@ -243,7 +249,7 @@ class Index:
                 self._db.execute(f"DELETE FROM {table}")  # noqa: S608 -- names of ours
         return self._fold.replay()
 
-    def _keep(self, head: Head, state: bytes, changed: list[str]) -> None:
+    def _keep(self, head: IndexPosition, state: bytes, changed: list[str]) -> None:
         encode = msgspec.msgpack.encode
         incidents = ((key, self._incidents[key]) for key in changed)
         with self._db:
@@ -252,7 +258,7 @@ class Index:
                 "INSERT OR REPLACE INTO meta VALUES (?, ?)",
                 (
                     ("head", encode(head)),
-                    ("state", packed(state)),
+                    ("state", compress_bytes(state)),
                     ("colours", encode(self.colours())),
                 ),
             )
@@ -262,7 +268,7 @@ class Index:
             )
             self._db.executemany(
                 "INSERT OR REPLACE INTO states VALUES (?, ?)",
-                [(number, packed(state)) for number, state in self._states.items()],
+                [(number, compress_bytes(state)) for number, state in self._states.items()],
             )
             self._db.execute(
                 "DELETE FROM states WHERE number NOT IN "
@@ -287,7 +293,7 @@ def _open(ledger: Path, folder: Path) -> sqlite3.Connection:
     path = index_of(ledger, folder)
     try:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        database = open_or_begin(path, _SCHEMA)
+        database = open_or_recreate_database(path, _SCHEMA)
         path.touch()
         _forget_oldest(folder)
     except (OSError, sqlite3.Error):

@@ -8,30 +8,30 @@ from pathlib import Path
 from typing import NamedTuple
 
 from engine.consensus.cluster.genesis import Genesis
-from engine.consensus.ledger.archives import Row, looking_at
-from engine.consensus.ledger.byzantine_evidence import convicts
+from engine.consensus.ledger.archives import StoredEntryRow, open_ledger_readonly
+from engine.consensus.ledger.byzantine_evidence import make_evidence_checker
 from engine.consensus.ledger.replay import Replay
-from engine.consensus.state_machine import Council, Happening
-from engine.consensus.state_machine.entry_times import Timestamp, dated
+from engine.consensus.state_machine import IncidentStateMachine, StateEvent
+from engine.consensus.state_machine.entry_times import Timestamp, with_timestamps
 from engine.core.codec import Malformed, decode
 from engine.core.signing import Ed25519Verifier
-from engine.core.types import Entry
-from engine.incidents.replay import founding_beside
+from engine.core.types import LedgerEntry
+from engine.incidents.replay import read_bootstrap_files
 
 PAGE = 1024
 """Number of entries read per query. The ledger's writer can continue between queries."""
 
 
-class Step(NamedTuple):
+class AppliedEntry(NamedTuple):
     """A ledger entry and the events that applying it produced."""
 
-    entry: Entry
-    happenings: Sequence[Happening]
+    entry: LedgerEntry
+    happenings: Sequence[StateEvent]
     received_ms: int
     """Unix milliseconds: the time that the agents recorded, or else the time of receipt."""
 
 
-class LedgerFold:
+class LedgerFileReplayer:
     """Reads a ledger file and applies its entries to a state machine. It never writes to the file."""
 
     def __init__(self, path: Path) -> None:
@@ -46,7 +46,7 @@ class LedgerFold:
                 f"{path}: there is no ledger here; name a run's folder, or the ledger.sqlite of a run or a drill"
             )
         try:
-            with looking_at(path) as (database, _):
+            with open_ledger_readonly(path) as (database, _):
                 meta = dict(database.execute("SELECT name, value FROM meta").fetchall())
             self.genesis = decode(meta.get("genesis", b""), Genesis)
         except (sqlite3.Error, Malformed, TypeError) as error:
@@ -55,7 +55,7 @@ class LedgerFold:
             raise Malformed(
                 f"{path}: an agent has forgotten its beginning; the engine's ledger has all of it"
             )
-        self.rules, self.manifest, self.doubts = founding_beside(path, self.genesis)
+        self.rules, self.manifest, self.doubts = read_bootstrap_files(path, self.genesis)
         self._verifier = Ed25519Verifier()
 
     def replay(self, state: bytes | None = None) -> Replay:
@@ -65,13 +65,15 @@ class LedgerFold:
             Malformed: The state was saved by another release.
         """
         verifier = self._verifier
-        council = Council(self.genesis, self.rules, self.manifest, verifier, convicts(verifier))
+        council = IncidentStateMachine(
+            self.genesis, self.rules, self.manifest, verifier, make_evidence_checker(verifier)
+        )
         replay = Replay(council)
         if state is not None:
             replay.resume(state)
         return replay
 
-    def row(self, number: int) -> Row | None:
+    def row(self, number: int) -> StoredEntryRow | None:
         """Return the stored row of entry ``number``, or None if there is none.
 
         Raises:
@@ -80,7 +82,7 @@ class LedgerFold:
         rows = self._rows(number, 1) if number > 0 else []
         return rows[0] if rows and rows[0].number == number else None
 
-    def follow(self, replay: Replay, last: int | None = None) -> Iterator[Step]:
+    def follow(self, replay: Replay, last: int | None = None) -> Iterator[AppliedEntry]:
         """Apply and yield the entries after the position of ``replay``, up to ``last`` or the end.
 
         Raises:
@@ -90,7 +92,7 @@ class LedgerFold:
 
     def follow_dated(
         self, replay: Replay, last: int | None = None
-    ) -> Iterator[tuple[Step, Timestamp]]:
+    ) -> Iterator[tuple[AppliedEntry, Timestamp]]:
         """Apply entries like ``follow``, and yield each with its timestamp and that timestamp's source.
 
         Raises:
@@ -102,9 +104,11 @@ class LedgerFold:
                 raise Malformed(
                     f"{self.path}: entry {entry.sequence_number} does not fit the chain; take another copy"
                 )
-            yield Step(entry, happenings, time.at_ms), time
+            yield AppliedEntry(entry, happenings, time.at_ms), time
 
-    def entries(self, first: int, last: int | None = None) -> Iterator[tuple[Entry, bytes, int]]:
+    def entries(
+        self, first: int, last: int | None = None
+    ) -> Iterator[tuple[LedgerEntry, bytes, int]]:
         """Yield the entries from ``first`` to ``last``, each with the chain digest and its time.
 
         Raises:
@@ -123,18 +127,22 @@ class LedgerFold:
             upper *= 2
         return bisect_left(range(1, upper), True, key=lambda number: not self._rows(number, 1))
 
-    def _dated(self, first: int, last: int | None) -> Iterator[tuple[Entry, Timestamp, bytes]]:
-        entries = dated(self._stored(first), self.genesis)
+    def _dated(
+        self, first: int, last: int | None
+    ) -> Iterator[tuple[LedgerEntry, Timestamp, bytes]]:
+        entries = with_timestamps(self._stored(first), self.genesis)
         return takewhile(lambda it: last is None or it[0].sequence_number <= last, entries)
 
-    def _stored(self, first: int) -> Iterator[tuple[Entry, int, bytes]]:
+    def _stored(self, first: int) -> Iterator[tuple[LedgerEntry, int, bytes]]:
         while rows := self._rows(first, PAGE):
-            yield from ((decode(row.entry, Entry), row.received_ms, row.chain) for row in rows)
+            yield from (
+                (decode(row.entry, LedgerEntry), row.received_ms, row.chain) for row in rows
+            )
             first = rows[-1].number + 1
 
-    def _rows(self, first: int, limit: int) -> list[Row]:
+    def _rows(self, first: int, limit: int) -> list[StoredEntryRow]:
         try:
-            with looking_at(self.path) as (_, shelf):
+            with open_ledger_readonly(self.path) as (_, shelf):
                 return shelf.rows(first, limit)
         except (sqlite3.Error, Malformed) as error:
             raise Malformed(f"{self.path}: {error}") from None

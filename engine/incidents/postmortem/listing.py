@@ -5,13 +5,13 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
-from engine.consensus.state_machine import Council, Happening
-from engine.consensus.state_machine.state import Incident, IncidentStatus
-from engine.core.types import Ended, Noted, Remarked
-from engine.incidents.postmortem.impact import Bad, during
+from engine.consensus.state_machine import IncidentStateMachine, StateEvent
+from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
+from engine.core.types import ExternalNoteAdded, IncidentClosedManually, NoteAdded
+from engine.incidents.postmortem.impact import FailurePeriod, periods_during
 from engine.incidents.views.operation_text import describe
-from engine.notify.summary.builder import Seen, account_of
-from engine.notify.summary.formatting import done, told_by, what
+from engine.notify.summary.builder import SummaryContext, build_summary
+from engine.notify.summary.formatting import describe_actions, describe_problem, logged_cause_id
 from engine.stream.past_incidents import PastIncident
 
 MAX_WORDS = 32
@@ -23,11 +23,11 @@ FOREVER_MS = 1 << 62
 
 
 def row_of(
-    incident: Incident,
+    incident: IncidentLifecycleState,
     opened_ms: int,
     closed_ms: int,
     said: Iterable[str] = (),
-    council: Council | None = None,
+    council: IncidentStateMachine | None = None,
     noted: str = "",
 ) -> PastIncident:
     """Return the list row for ``incident``.
@@ -35,7 +35,7 @@ def row_of(
     ``said`` holds the notes that people wrote, and ``noted`` is the newest one. ``council``
     supplies the actions that were taken outside the swarm.
     """
-    account = account_of(incident, council, Seen(opened_ms, closed_ms))
+    account = build_summary(incident, council, SummaryContext(opened_ms, closed_ms))
     diagnosis = incident.told_diagnosis
     suspects = diagnosis.hypotheses if diagnosis is not None else ()
     seen = (*incident.anomalies, *(it for found in incident.witnesses.values() for it in found))
@@ -48,22 +48,24 @@ def row_of(
     templates = (it.template for suspect in suspects[:1] for it in suspect.evidence if it.template)
     return PastIncident(
         key=incident.key,
-        title=what(account),
+        title=describe_problem(account),
         status=incident.status,
         opened_ms=opened_ms,
         closed_ms=closed_ms,
         service=suspects[0].service if suspects else "",
         kind=suspects[0].kind if suspects else "",
         services=tuple(dict.fromkeys(services)),
-        repair=done(account),
+        repair=describe_actions(account),
         words=tuple(dict.fromkeys((*said, *templates)))[:MAX_WORDS],
-        told=told_by(account.suspects[0]) if account.suspects else "",
+        told=logged_cause_id(account.suspects[0]) if account.suspects else "",
         noted=noted,
         is_sure=account.cause is not None,
     )
 
 
-def begun(rows: Iterable[PastIncident], failed: Sequence[Bad], hold_ms: int) -> list[PastIncident]:
+def with_impact_start(
+    rows: Iterable[PastIncident], failed: Sequence[FailurePeriod], hold_ms: int
+) -> list[PastIncident]:
     """Return ``rows``, with each start moved back to the first failed request, as in the postmortem."""
     found, until_ms, failed = [], 0, sorted(failed)
     for row in sorted(rows, key=lambda it: it.opened_ms):
@@ -71,7 +73,7 @@ def begun(rows: Iterable[PastIncident], failed: Sequence[Bad], hold_ms: int) -> 
         if until_ms < row.opened_ms:
             # Skip later failures, for speed: a year has thousands of incidents and failures.
             before = failed[: bisect_right(failed, (row.closed_ms or FOREVER_MS, FOREVER_MS))]
-            if bad := during(before, row.opened_ms, row.closed_ms, hold_ms):
+            if bad := periods_during(before, row.opened_ms, row.closed_ms, hold_ms):
                 row = replace(row, opened_ms=min(row.opened_ms, bad[0][0]))
         found.append(row)
         if row.status not in NOISE:
@@ -79,10 +81,12 @@ def begun(rows: Iterable[PastIncident], failed: Sequence[Bad], hold_ms: int) -> 
     return found
 
 
-class Listing:
+class IncidentListBuilder:
     """Follows the log and maintains one list row per incident."""
 
-    def __init__(self, council: Council, rows: dict[str, PastIncident] | None = None) -> None:
+    def __init__(
+        self, council: IncidentStateMachine, rows: dict[str, PastIncident] | None = None
+    ) -> None:
         """Follow the state machine ``council``, starting from the existing ``rows``."""
         self._council = council
         self.rows = rows if rows is not None else {}
@@ -96,7 +100,7 @@ class Listing:
                 self.rows[key] = replace(row, opened_ms=row.opened_ms + step_ms)
                 self.changed.add(key)
 
-    def ordered(self, happenings: Iterable[Happening], received_ms: int) -> None:
+    def ordered(self, happenings: Iterable[StateEvent], received_ms: int) -> None:
         """Update the rows with the events of the next entry."""
         for it in happenings:
             incident = self._council.incidents.get(it.incident) if it.incident else None
@@ -107,7 +111,7 @@ class Listing:
             if it.kind == "closed":
                 closed_ms = max(opened_ms, received_ms)
             said, noted = (old.words, old.noted) if old else ((), "")
-            if isinstance(it.operation, Noted | Remarked | Ended):
+            if isinstance(it.operation, NoteAdded | ExternalNoteAdded | IncidentClosedManually):
                 said = (*said, describe(it.operation))
                 noted = it.operation.text or noted
             self.rows[incident.key] = row_of(

@@ -4,7 +4,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.incidents.postmortem.model import Postmortem, Suspect
+from engine.incidents.postmortem.model import Postmortem, PostmortemSuspect
 from engine.telemetry.log_example_store import FILE_NAME, read_examples
 from engine.telemetry.log_examples import LogExample
 
@@ -35,7 +35,7 @@ def _cites(reason: str, example: LogExample) -> bool:
     return quoted == f"{example.template}”" and example.service in words.split()
 
 
-def _with_lines(suspect: Suspect, examples: list[LogExample]) -> Suspect:
+def _with_lines(suspect: PostmortemSuspect, examples: list[LogExample]) -> PostmortemSuspect:
     reasons = []
     for reason in suspect.reasons:
         line = next((it.line for it in examples if _cites(reason.text, it)), "")

@@ -7,7 +7,7 @@ for human readers.
 import msgspec
 
 from engine.core.types import Certificate
-from engine.notify.summary.model import Account
+from engine.notify.summary.model import IncidentSummary
 from engine.stream.state import TimelineEntry
 from engine.telemetry.log_examples import LogExample
 
@@ -15,11 +15,11 @@ FORMAT = 1
 """Version of the JSON format. It increases when a field changes meaning, but not for new fields."""
 
 
-class Part(msgspec.Struct, frozen=True):
+class PostmortemPart(msgspec.Struct, frozen=True):
     """Base class of the postmortem's immutable structs."""
 
 
-class Times(Part, frozen=True, kw_only=True):
+class StageDurations(PostmortemPart, frozen=True, kw_only=True):
     """The duration of each stage of an incident."""
 
     notice_ms: int | None = None
@@ -32,7 +32,7 @@ class Times(Part, frozen=True, kw_only=True):
     """Time from the first symptom until users were served again, or until the incident was closed."""
 
 
-class Impact(Part, frozen=True, kw_only=True):
+class Impact(PostmortemPart, frozen=True, kw_only=True):
     """The user impact, as the SLO probe measured it with its own requests."""
 
     subject: str = ""
@@ -55,7 +55,7 @@ class Impact(Part, frozen=True, kw_only=True):
     """How many of the agents' probes failed, also if they were too few to mark a period as bad."""
 
 
-class Reason(Part, frozen=True, kw_only=True):
+class EvidenceItem(PostmortemPart, frozen=True, kw_only=True):
     """One piece of evidence."""
 
     text: str
@@ -63,31 +63,31 @@ class Reason(Part, frozen=True, kw_only=True):
     """How much this evidence moved the diagnosing agent, in natural-log odds. Negative means against."""
 
 
-class Suspect(Part, frozen=True, kw_only=True):
+class PostmortemSuspect(PostmortemPart, frozen=True, kw_only=True):
     """One suspected cause."""
 
     text: str
     service: str
     kind: str
     probability: float
-    reasons: tuple[Reason, ...] = ()
+    reasons: tuple[EvidenceItem, ...] = ()
     told: str = ""
     """The ID of a cause found in the log that is more specific than ``kind``, such as ``certificate-expired``."""
 
 
-class Cause(Part, frozen=True, kw_only=True):
+class RootCauseAnalysis(PostmortemPart, frozen=True, kw_only=True):
     """The agents' findings on the cause of the incident."""
 
-    suspect: Suspect | None = None
+    suspect: PostmortemSuspect | None = None
     found_by: tuple[str, ...] = ()
     """The agents that ranked this suspect first."""
-    less_likely: tuple[Suspect, ...] = ()
-    ruled_out: tuple[Suspect, ...] = ()
+    less_likely: tuple[PostmortemSuspect, ...] = ()
+    ruled_out: tuple[PostmortemSuspect, ...] = ()
     is_sure: bool = True
     """Whether the suspect is certain enough to be presented as the cause."""
 
 
-class Try(Part, frozen=True, kw_only=True):
+class FixAttempt(PostmortemPart, frozen=True, kw_only=True):
     """One attempt to fix the incident."""
 
     number: int
@@ -104,7 +104,7 @@ class Try(Part, frozen=True, kw_only=True):
     """A description of the attempt's outcome."""
 
 
-class Proof(Part, frozen=True, kw_only=True):
+class CertificateRecord(PostmortemPart, frozen=True, kw_only=True):
     """A certificate of the incident, which ``main.py verify`` can check."""
 
     digest: str
@@ -114,7 +114,7 @@ class Proof(Part, frozen=True, kw_only=True):
     certificate: Certificate
 
 
-class Moment(Part, frozen=True, kw_only=True):
+class TimelineMoment(PostmortemPart, frozen=True, kw_only=True):
     """One line of the timeline. Identical statements by several agents are merged into one."""
 
     at_ms: int
@@ -124,7 +124,7 @@ class Moment(Part, frozen=True, kw_only=True):
     """The number of the first ledger entry that records it, or 0 for a probe measurement."""
 
 
-class Alike(Part, frozen=True, kw_only=True):
+class EarlierIncident(PostmortemPart, frozen=True, kw_only=True):
     """An earlier incident with the same suspect."""
 
     key: str
@@ -133,7 +133,7 @@ class Alike(Part, frozen=True, kw_only=True):
     helped: bool
 
 
-class Task(Part, frozen=True, kw_only=True):
+class ActionItem(PostmortemPart, frozen=True, kw_only=True):
     """A follow-up action after the incident."""
 
     text: str
@@ -145,14 +145,14 @@ class Task(Part, frozen=True, kw_only=True):
     """The proposed due time. 0 means now."""
 
 
-class Graph(Part, frozen=True, kw_only=True):
+class ImpactGraph(PostmortemPart, frozen=True, kw_only=True):
     """A per-second time series, as pairs of a time and a value in per mille."""
 
     name: str
     points: tuple[tuple[int, int], ...]
 
 
-class Postmortem(Part, frozen=True, kw_only=True):
+class Postmortem(PostmortemPart, frozen=True, kw_only=True):
     """The complete description of one incident, for readers who were not involved."""
 
     format: int = FORMAT
@@ -169,27 +169,27 @@ class Postmortem(Part, frozen=True, kw_only=True):
     """When the incident was closed, or 0 while it is open."""
     entries: tuple[int, int]
     """The numbers of the first and the last ledger entry about the incident."""
-    times: Times
+    times: StageDurations
     impact: Impact
-    cause: Cause
-    tries: tuple[Try, ...]
-    timeline: tuple[Moment, ...]
-    alike: tuple[Alike, ...]
-    tasks: tuple[Task, ...]
-    certificates: tuple[Proof, ...]
+    cause: RootCauseAnalysis
+    tries: tuple[FixAttempt, ...]
+    timeline: tuple[TimelineMoment, ...]
+    alike: tuple[EarlierIncident, ...]
+    tasks: tuple[ActionItem, ...]
+    certificates: tuple[CertificateRecord, ...]
     record: tuple[TimelineEntry, ...]
     """The unmerged timeline, with every statement by every author."""
     left_out: int = 0
     """Number of timeline entries omitted from ``record`` because of its size limit."""
-    served: tuple[Graph, ...] = ()
+    served: tuple[ImpactGraph, ...] = ()
     """Graphs of the probe's share of successful requests."""
-    failing: tuple[Graph, ...] = ()
+    failing: tuple[ImpactGraph, ...] = ()
     """Graphs of the share of failed requests, one per called service."""
     runbook: str = ""
     """The title and path of the user's runbook that matches the incident."""
     doubts: tuple[str, ...] = ()
     """Warnings about data that could not be read, and what is missing as a result."""
-    account: Account | None = None
+    account: IncidentSummary | None = None
     """The incident summary used in notifications: pages, outside actions and preceding changes."""
     meanwhile: tuple[str, ...] = ()
     """The known causes of concurrent incidents, each with its incident key."""

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from html import escape
 
-from engine.incidents.postmortem.blocks import Line, Plot
+from engine.incidents.postmortem.blocks import Plot, PlotLine
 
 WIDTH, HEIGHT = 720, 190
 LEFT, RIGHT, TOP, BOTTOM = 44, 12, 30, 34
@@ -12,7 +12,7 @@ COLOURS = ("#0072B2", "#D55E00", "#009E73", "#CC79A7")
 _DASHES = ("", "6 3", "2 3", "8 3 2 3")
 _BARS = "▁▂▃▄▅▆▇█"
 TICKS = 6
-MOST_BARS = 60
+MAX_BARS = 60
 
 
 def svg(plot: Plot) -> str:
@@ -75,7 +75,7 @@ def _axis(first_ms: int, last_ms: int, zero_ms: int, x: Callable[[int], float]) 
     ]
 
 
-def _legend(lines: tuple[Line, ...]) -> list[str]:
+def _legend(lines: tuple[PlotLine, ...]) -> list[str]:
     parts, at = [], LEFT
     for place, line in enumerate(lines):
         parts.append(
@@ -87,9 +87,9 @@ def _legend(lines: tuple[Line, ...]) -> list[str]:
     return parts
 
 
-def bars(line: Line) -> str:
+def sparkline(line: PlotLine) -> str:
     """Return a sparkline such as ``███▂▁▃███``, with one bar per second or, for long series, per group."""
     values = [permille for _, permille in line.points]
-    size = -(-len(values) // MOST_BARS) or 1
+    size = -(-len(values) // MAX_BARS) or 1
     groups = [values[start : start + size] for start in range(0, len(values), size)]
     return "".join(_BARS[min(7, round(7 * sum(it) / len(it) / 1_000))] for it in groups)

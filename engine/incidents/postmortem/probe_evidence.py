@@ -8,7 +8,12 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from engine.core.types import ProbeRun
-from engine.incidents.postmortem.impact import Bad, Colour, bad_spans, during
+from engine.incidents.postmortem.impact import (
+    FailurePeriod,
+    ProbeStateChange,
+    failure_periods,
+    periods_during,
+)
 
 MAX_GAP_MS = 30_000
 """Maximum gap between probes. A longer gap counts as a period without data."""
@@ -22,7 +27,7 @@ Summaries = Mapping[str, Sequence[ProbeRun]]
 class ProbeEvidence(NamedTuple):
     """What the probes of the user-facing URLs found during one incident."""
 
-    bad: tuple[Bad, ...] = ()
+    bad: tuple[FailurePeriod, ...] = ()
     """The periods in which the probes failed."""
     succeeded: int = 0
     failed: int = 0
@@ -42,7 +47,9 @@ def probe_evidence(
     """
     if len(summaries) <= f or not closed_ms:
         return NO_EVIDENCE
-    spans = during(bad_spans(_states(summaries, closed_ms, f)), opened_ms, closed_ms, hold_ms)
+    spans = periods_during(
+        failure_periods(_states(summaries, closed_ms, f)), opened_ms, closed_ms, hold_ms
+    )
     bad = tuple((since_ms, until_ms or closed_ms) for since_ms, until_ms in spans)
     lasted_ms = closed_ms - opened_ms + SLACK_MS
     good = [
@@ -87,7 +94,7 @@ def _total(runs_by_agent: Iterable[Sequence[ProbeRun]], f: int) -> int:
     return sum(min(it, counts[f]) for it in counts)
 
 
-def _states(summaries: Summaries, closed_ms: int, f: int) -> list[Colour]:
+def _states(summaries: Summaries, closed_ms: int, f: int) -> list[ProbeStateChange]:
     """Return the changes between success and failure, each when the (f + 1)-th agent found it."""
     results = sorted(
         (closed_ms - age_ms, it.succeeded, agent)
@@ -95,7 +102,7 @@ def _states(summaries: Summaries, closed_ms: int, f: int) -> list[Colour]:
         for it in runs
         for age_ms in {it.first_age_ms, it.last_age_ms}
     )
-    states: list[Colour] = []
+    states: list[ProbeStateChange] = []
     is_green, dissenting = True, set[str]()
     for at_ms, succeeded, agent in results:
         if succeeded == is_green:
@@ -104,5 +111,5 @@ def _states(summaries: Summaries, closed_ms: int, f: int) -> list[Colour]:
         dissenting.add(agent)
         if len(dissenting) > f:
             is_green, dissenting = succeeded, set[str]()
-            states.append(Colour(is_green, at_ms))
+            states.append(ProbeStateChange(is_green, at_ms))
     return states

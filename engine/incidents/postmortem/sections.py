@@ -7,32 +7,42 @@ from datetime import UTC, datetime, tzinfo
 import msgspec
 
 from engine.incidents.postmortem.blocks import (
+    AttachmentsBlock,
     Block,
     Code,
-    Folded,
-    Items,
-    Line,
+    CollapsibleBlock,
+    ListBlock,
     Paragraph,
     Plot,
-    Proofs,
-    Table,
+    PlotLine,
+    TableBlock,
 )
-from engine.incidents.postmortem.first_page import account_table, next_steps
-from engine.incidents.postmortem.model import Graph, Postmortem, Reason, Suspect
-from engine.incidents.postmortem.timeline import who_in_words
-from engine.incidents.postmortem.wording import listed, span_in_words, why
-from engine.notify.summary.formatting import changed, headline, promised, sentence
+from engine.incidents.postmortem.first_page import next_steps, summary_table
+from engine.incidents.postmortem.model import (
+    EvidenceItem,
+    ImpactGraph,
+    Postmortem,
+    PostmortemSuspect,
+)
+from engine.incidents.postmortem.timeline import format_names
+from engine.incidents.postmortem.wording import format_elapsed, join_with_and, why
+from engine.notify.summary.formatting import (
+    capitalize_first,
+    describe_change,
+    headline,
+    slo_subject_name,
+)
 from engine.stream.past_incidents import NOTHING_DONE
 
 Clock = Callable[[int], str]
 """A function that formats a timestamp as a time of day."""
 
 
-MOST_COMMITS = 10
+MAX_COMMITS = 10
 """Maximum number of commits listed for one release."""
 
 
-class Sections:
+class PostmortemSections:
     """Builds the texts and blocks of one postmortem, with times in a given time zone."""
 
     def __init__(self, told: Postmortem, zone: tzinfo = UTC) -> None:
@@ -45,8 +55,8 @@ class Sections:
         told, times = self._told, self._told.times
         cause = told.cause.suspect
         return {
-            "title": sentence(told.title),
-            "headline": headline(told.account) if told.account else sentence(told.title),
+            "title": capitalize_first(told.title),
+            "headline": headline(told.account) if told.account else capitalize_first(told.title),
             "state": _state(told),
             "summary": told.summary,
             "incident": told.incident,
@@ -64,7 +74,7 @@ class Sections:
     def blocks(self) -> dict[str, tuple[Block, ...]]:
         """Return the multi-line template sections, by name."""
         return {
-            "account": (account_table(self._told, self._at),),
+            "account": (summary_table(self._told, self._at),),
             "next": (next_steps(self._told, self._at),),
             "facts": (self._facts(),),
             "impact": tuple(self._impact()),
@@ -72,7 +82,9 @@ class Sections:
             "cause": tuple(self._cause()),
             "timeline": (self._timeline(),),
             "tried": (self._tried(),),
-            "tasks": (Items(tuple((it.text, it.command) for it in self._told.tasks), to_do=True),),
+            "tasks": (
+                ListBlock(tuple((it.text, it.command) for it in self._told.tasks), to_do=True),
+            ),
             "proof": tuple(self._proof()),
             "record": (self._record(),),
         }
@@ -85,7 +97,7 @@ class Sections:
 
     # --- Facts and impact -------------------------------------------------------------------------
 
-    def _facts(self) -> Table:
+    def _facts(self) -> TableBlock:
         told, said = self._told, self.texts()
         rows = [
             ("incident", told.incident),
@@ -99,7 +111,7 @@ class Sections:
             ("from the first sign until it was over", said["total"]),
             *self._around(),
         ]
-        return Table((), tuple((name, text) for name, text in rows if text))
+        return TableBlock((), tuple((name, text) for name, text in rows if text))
 
     def _around(self) -> Iterator[tuple[str, str]]:
         """Yield table rows for the preceding changes, the pages sent and their acknowledgements."""
@@ -109,7 +121,7 @@ class Sections:
         yield (
             "changed before",
             "; ".join(
-                f"{self._at(it.at_ms)} {changed(it, MOST_COMMITS)}" for it in account.changes
+                f"{self._at(it.at_ms)} {describe_change(it, MAX_COMMITS)}" for it in account.changes
             ),
         )
         calls = [it for it in account.called if not it.answered]
@@ -150,15 +162,15 @@ class Sections:
             # For an ongoing failure, the duration is known only up to the newest entry.
             least = "" if all(end_ms for _, end_ms in felt.bad) else "at least "
             yield Paragraph(
-                f"For users {promised(felt.subject)} failed for {least}{span_in_words(felt.bad_ms)}, {listed(spans)}{more}. {how}"
+                f"For users {slo_subject_name(felt.subject)} failed for {least}{format_elapsed(felt.bad_ms)}, {join_with_and(spans)}{more}. {how}"
             )
         if felt.shared_with:
-            others = who_in_words(felt.shared_with, 5)
+            others = format_names(felt.shared_with, 5)
             yield Paragraph(f"Part of it may be due to what was open at the same time: {others}.")
         if felt.signs:
             if felt.subject:
                 yield Paragraph("What the agents saw:")
-            yield Items(tuple((sign, "") for sign in felt.signs))
+            yield ListBlock(tuple((sign, "") for sign in felt.signs))
 
     def _plots(self) -> Iterator[Block]:
         told = self._told
@@ -192,11 +204,11 @@ class Sections:
         if cause.suspect is None:
             yield Paragraph("The agents did not find out why.")
             return
-        found_by = f", as {listed(list(cause.found_by))} found" if cause.found_by else ""
+        found_by = f", as {join_with_and(list(cause.found_by))} found" if cause.found_by else ""
         yield Paragraph(f"{why(cause)}{found_by}.")
         if cause.suspect.reasons:
             rows = tuple((it.text, _strength(it)) for it in cause.suspect.reasons)
-            yield Table(("evidence", "speaks"), rows)
+            yield TableBlock(("evidence", "speaks"), rows)
         for example in self._told.log_examples:
             if example.trace:
                 yield Paragraph(f"Stack trace in the log of {example.service}:")
@@ -207,31 +219,31 @@ class Sections:
         ]
         if others:
             considered = tuple((it.text, why, _against(it)) for it, why in others)
-            yield Table(("what else was considered", "found", "because"), considered)
+            yield TableBlock(("what else was considered", "found", "because"), considered)
         alike = self._told.alike
         if alike:
             yield Paragraph("It has happened before:")
-            yield Items(
+            yield ListBlock(
                 tuple((f"{it.key}, {it.status}: {it.repair or NOTHING_DONE}", "") for it in alike)
             )
 
     # --- Timeline and attempts --------------------------------------------------------------------
 
-    def _timeline(self) -> Table:
+    def _timeline(self) -> TableBlock:
         began_ms = self._told.began_ms
         rows = [
             (
                 self._moment(it.at_ms),
                 f"{max(0, it.at_ms - began_ms) / 1_000:.1f} s"
                 if it.at_ms - began_ms < 100_000
-                else span_in_words(it.at_ms - began_ms),
-                who_in_words(it.who),
+                else format_elapsed(it.at_ms - began_ms),
+                format_names(it.who),
                 it.text,
                 str(it.entry or ""),
             )
             for it in self._told.timeline
         ]
-        return Table(("time", "after", "who", "what", "entry"), tuple(rows))
+        return TableBlock(("time", "after", "who", "what", "entry"), tuple(rows))
 
     def _tried(self) -> Block:
         rows = []
@@ -242,7 +254,9 @@ class Sections:
             rows.append((str(it.number), it.plan, it.risk, agreed, it.certificate[:12], it.outcome))
         if not rows:
             return Paragraph("The swarm had no plan, so it tried nothing.")
-        return Table(("attempt", "plan", "risk", "agents", "certificate", "outcome"), tuple(rows))
+        return TableBlock(
+            ("attempt", "plan", "risk", "agents", "certificate", "outcome"), tuple(rows)
+        )
 
     # --- Proof ------------------------------------------------------------------------------------
 
@@ -257,13 +271,13 @@ class Sections:
         if told.certificates:
             export = f"main.py incident export {told.incident} --certificates ."
             checks.append(("a certificate alone, as a file for main.py verify:", export))
-        yield Items(tuple(checks))
+        yield ListBlock(tuple(checks))
         if told.certificates:
             rows = tuple(
                 (it.digest[:12], ", ".join(it.signed_by), str(it.entry)) for it in told.certificates
             )
-            yield Table(("certificate", "signed by", "decided at entry"), rows)
-            yield Proofs(
+            yield TableBlock(("certificate", "signed by", "decided at entry"), rows)
+            yield AttachmentsBlock(
                 tuple(
                     (f"certificate-{it.digest[:12]}.json", certificate_file(it.certificate))
                     for it in told.certificates
@@ -278,10 +292,12 @@ class Sections:
             (self._moment(it.at_ms), it.who, it.kind, it.text, str(it.sequence_number))
             for it in told.record
         )
-        blocks: list[Block] = [Table(("time", "who", "kind", "what", "entry"), rows)]
+        blocks: list[Block] = [TableBlock(("time", "who", "kind", "what", "entry"), rows)]
         if told.left_out:
             blocks.append(Paragraph(f"{told.left_out} more are in the ledger."))
-        return Folded(f"Everything that was said, voice by voice ({len(rows)})", tuple(blocks))
+        return CollapsibleBlock(
+            f"Everything that was said, voice by voice ({len(rows)})", tuple(blocks)
+        )
 
 
 def certificate_file(certificate: msgspec.Struct) -> str:
@@ -296,20 +312,20 @@ def _state(told: Postmortem) -> str:
 
 
 def _span(ms: int | None) -> str:
-    return "" if ms is None else span_in_words(ms)
+    return "" if ms is None else format_elapsed(ms)
 
 
-def _line(graph: Graph) -> Line:
-    return Line(graph.name, graph.points)
+def _line(graph: ImpactGraph) -> PlotLine:
+    return PlotLine(graph.name, graph.points)
 
 
-def _strength(reason: Reason) -> str:
+def _strength(reason: EvidenceItem) -> str:
     size = abs(reason.weight)
     word = "strongly" if size >= 4 else "clearly" if size >= 1.5 else "slightly"
     return f"{word} {'for it' if reason.weight >= 0 else 'against it'}"
 
 
-def _against(suspect: Suspect) -> str:
+def _against(suspect: PostmortemSuspect) -> str:
     """Return the strongest evidence against a suspect, which is what sets it apart from the cause."""
     against = [it for it in suspect.reasons if it.weight < 0]
     return min(against, key=lambda it: it.weight).text if against else "another explains more"

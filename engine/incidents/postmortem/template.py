@@ -10,12 +10,12 @@ from string import Template
 from engine.core.codec import Malformed
 from engine.incidents.postmortem import as_html, as_markdown, as_text
 from engine.incidents.postmortem.blocks import Block
-from engine.incidents.postmortem.escaping import markdown, plain
+from engine.incidents.postmortem.escaping import escape_markdown, plain
 from engine.incidents.postmortem.model import Postmortem
-from engine.incidents.postmortem.sections import Sections
+from engine.incidents.postmortem.sections import PostmortemSections
 
 
-class Format(StrEnum):
+class DocumentFormat(StrEnum):
     """The output format of a document."""
 
     TEXT = "text"
@@ -134,16 +134,18 @@ $record
 </body>
 </html>
 """
-_WRITERS: dict[Format, tuple[str, Callable[[str], str], Callable[[Iterable[Block]], str]]] = {
-    Format.TEXT: (TEXT, plain, as_text.render),
-    Format.MARKDOWN: (MARKDOWN, markdown, as_markdown.render),
-    Format.HTML: (HTML, as_html.text, as_html.render),
+_WRITERS: dict[
+    DocumentFormat, tuple[str, Callable[[str], str], Callable[[Iterable[Block]], str]]
+] = {
+    DocumentFormat.TEXT: (TEXT, plain, as_text.render),
+    DocumentFormat.MARKDOWN: (MARKDOWN, escape_markdown, as_markdown.render),
+    DocumentFormat.HTML: (HTML, as_html.text, as_html.render),
 }
 
 
-def write(
+def render_postmortem(
     told: Postmortem,
-    form: Format,
+    form: DocumentFormat,
     zone: tzinfo = UTC,
     template: str | None = None,
     width: int = as_text.WIDTH,
@@ -161,26 +163,26 @@ def write(
         Malformed: ``template`` has an unknown placeholder or a stray dollar sign.
     """
     standard, text, render = _WRITERS[form]
-    sections = Sections(told, zone)
+    sections = PostmortemSections(told, zone)
     values = {name: text(words) for name, words in sections.texts().items()}
-    if form is Format.TEXT:
+    if form is DocumentFormat.TEXT:
         render = partial(as_text.render, width=width)
     values |= {name: render(blocks) for name, blocks in sections.blocks().items()}
-    if form is Format.HTML:
+    if form is DocumentFormat.HTML:
         values["style"] = as_html.STYLE
-    elif form is Format.TEXT:
+    elif form is DocumentFormat.TEXT:
         behind = f"  ({values['incident']}, {values['state']})"
-        rest = max(as_text.LEAST, width - len(behind))
+        rest = max(as_text.MIN_COLUMN_WIDTH, width - len(behind))
         values["headline"] = textwrap.fill(values["headline"], rest)
         values["summary"] = textwrap.fill(values["summary"], width)
-    return _filled(standard if template is None else template, values)
+    return _fill_template(standard if template is None else template, values)
 
 
 MAX_DOCUMENT = 64 << 20
 """Maximum size of a document in characters. It stops a template from repeating sections into gigabytes."""
 
 
-def _filled(template: str, values: dict[str, str]) -> str:
+def _fill_template(template: str, values: dict[str, str]) -> str:
     found = (it["named"] or it["braced"] or "" for it in Template.pattern.finditer(template))
     if len(template) + sum(len(values.get(name, "")) for name in found) > MAX_DOCUMENT:
         raise Malformed(f"filled in it has over {MAX_DOCUMENT >> 20} MiB; name each part once")

@@ -3,33 +3,37 @@
 from collections.abc import Iterable, Mapping
 
 from engine.consensus.cluster.certificate import certificate_digest
-from engine.consensus.state_machine import Happening
-from engine.consensus.state_machine.state import Incident
+from engine.consensus.state_machine import StateEvent
+from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.types import (
-    Acknowledged,
-    Acted,
-    Diagnosed,
-    Opened,
+    ExternalNoteAdded,
+    FactsRecorded,
+    IncidentAcknowledged,
+    IncidentDiagnosed,
+    IncidentOpened,
     OutcomeKind,
-    Proposed,
-    Remarked,
-    Told,
+    PlanProposed,
+    StepExecuted,
 )
-from engine.incidents.postmortem.model import Moment
+from engine.incidents.postmortem.model import TimelineMoment
 from engine.incidents.postmortem.wording import (
-    deed_in_words,
-    listed,
-    sign_in_words,
+    describe_observed_anomaly,
+    describe_past_action,
+    join_with_and,
 )
-from engine.incidents.views.operation_text import action_in_words, actions_in_words, run_in_words
-from engine.notify.summary.builder import Reads, as_quoted, cause_of
+from engine.incidents.views.operation_text import (
+    action_in_words,
+    actions_in_words,
+    describe_process_instance,
+)
+from engine.notify.summary.builder import EvidenceClassifier, classify_template, describe_hypothesis
 from engine.notify.summary.formatting import broke
 from engine.notify.summary.model import CALLED
 from engine.stream.state import TimelineEntry
 
-TOGETHER_MS = 10_000
+MERGE_WITHIN_MS = 10_000
 """Identical statements within this time are merged into one line."""
-_SAID = {
+_EVENT_PHRASES = {
     "opened": "saw it first: {}",
     "corroborated": "saw it too",
     "cited": "named what showed it",
@@ -69,7 +73,7 @@ _VERDICTS = {
     "reject": "rejected the plan",
     "abstain": "had no opinion on the plan",
 }
-_SHARED = frozenset(
+_MERGEABLE_KINDS = frozenset(
     {
         "corroborated",
         "worse",
@@ -83,14 +87,18 @@ _SHARED = frozenset(
     }
 )
 """The event kinds that several agents report identically."""
-_ANEW = frozenset({"attempt", "undoing", "proposed"})
+_RESET_KINDS = frozenset({"attempt", "undoing", "proposed"})
 """The event kinds that start a new phase. Statements are not merged across them."""
 
 
-MOST_SIGNS = 2
+MAX_ANOMALIES = 2
 
 
-def phrase_of(happening: Happening, incident: Incident, reads: Reads = as_quoted) -> str:
+def phrase_of(
+    happening: StateEvent,
+    incident: IncidentLifecycleState,
+    reads: EvidenceClassifier = classify_template,
+) -> str:
     """Return a readable phrase for an event, or "" if the default timeline text is good enough."""
     operation = happening.operation
     if happening.kind == "open" and happening.incident == incident.key:
@@ -98,71 +106,75 @@ def phrase_of(happening: Happening, incident: Incident, reads: Reads = as_quoted
     if happening.kind == "ignored" or operation is None:
         return ""
     match operation:
-        case Opened(key, anomalies) if key == incident.key:
-            seen = [sign_in_words(it) for it in anomalies]
-            more = f" and {len(seen) - MOST_SIGNS} more signs" if len(seen) > MOST_SIGNS else ""
-            return f"saw it first: {', '.join(seen[:MOST_SIGNS])}{more}"
-        case Diagnosed(key, _, (first, *_)) if key == incident.key:
+        case IncidentOpened(key, anomalies) if key == incident.key:
+            seen = [describe_observed_anomaly(it) for it in anomalies]
+            more = (
+                f" and {len(seen) - MAX_ANOMALIES} more signs" if len(seen) > MAX_ANOMALIES else ""
+            )
+            return f"saw it first: {', '.join(seen[:MAX_ANOMALIES])}{more}"
+        case IncidentDiagnosed(key, _, (first, *_)) if key == incident.key:
             sure = f"{first.probability_permille / 10:.0f} %"
-            return f"suspected that {broke(cause_of(first, None, reads), over=True)} ({sure} sure)"
-        case Proposed(key, _, plan) if key == incident.key:
+            return f"suspected that {broke(describe_hypothesis(first, None, reads), over=True)} ({sure} sure)"
+        case PlanProposed(key, _, plan) if key == incident.key:
             return f"proposed to {actions_in_words(plan)}"
-        case Remarked() if operation.incident == incident.key and operation.person:
+        case ExternalNoteAdded() if operation.incident == incident.key and operation.person:
             return f"passed on from {_person(operation)}: {operation.text}"
-        case Acknowledged() if operation.incident == incident.key and operation.person:
+        case IncidentAcknowledged() if operation.incident == incident.key and operation.person:
             return f"said that {_person(operation)} looked after it"
-        case Told(kind, _, key) if kind == CALLED and key == incident.key:
+        case FactsRecorded(kind, _, key) if kind == CALLED and key == incident.key:
             return f"called people by {next((it.text for it in operation.facts), 'some way')}"
-        case Acted():
-            return _deed(operation, incident)
+        case StepExecuted():
+            return _describe_action(operation, incident)
         case _:
             return ""
 
 
-def _person(said: Remarked | Acknowledged) -> str:
+def _person(said: ExternalNoteAdded | IncidentAcknowledged) -> str:
     """Return the name of a person who acted through a notification channel, with that channel."""
     return f"{said.person} ({said.way})" if said.way else said.person
 
 
-def _deed(acted: Acted, incident: Incident) -> str:
+def _describe_action(acted: StepExecuted, incident: IncidentLifecycleState) -> str:
     for attempt in incident.attempts:
         certificate = attempt.certificate
         if certificate is None or certificate_digest(certificate.body) != acted.certificate:
             continue
         action = certificate.plan.actions[acted.step]
         if acted.outcome is OutcomeKind.DONE:
-            run = f" (now {run_in_words(acted.generation)})" if acted.generation else ""
-            return f"{deed_in_words(action)}{run}"
+            run = (
+                f" (now {describe_process_instance(acted.generation)})" if acted.generation else ""
+            )
+            return f"{describe_past_action(action)}{run}"
         failed = "did not" if acted.outcome is OutcomeKind.NOT_DONE else "cannot say whether it did"
         return f"{failed} {action_in_words(action)}"
     return ""
 
 
-def moments_of(
+def build_timeline(
     record: Iterable[TimelineEntry], phrases: Mapping[tuple[int, str, str], str]
-) -> list[Moment]:
+) -> list[TimelineMoment]:
     """Build the merged timeline from ``record``, which is in log order.
 
     ``phrases`` overrides the text of some entries, by entry number, kind and author.
     """
-    found: list[Moment] = []
+    found: list[TimelineMoment] = []
     shared: dict[str, int] = {}
     for row in record:
         what = row.outcome if row.kind == "assessed" else row.kind
         place = shared.get(what)
-        if place is not None and row.at_ms - found[place].at_ms <= TOGETHER_MS:
+        if place is not None and row.at_ms - found[place].at_ms <= MERGE_WITHIN_MS:
             said = found[place]
             if row.who not in said.who:
-                found[place] = Moment(
+                found[place] = TimelineMoment(
                     at_ms=said.at_ms, who=(*said.who, row.who), text=said.text, entry=said.entry
                 )
             continue
-        if what in _ANEW:
+        if what in _RESET_KINDS:
             shared.clear()
-        if what in _SHARED:
+        if what in _MERGEABLE_KINDS:
             shared[what] = len(found)
         found.append(
-            Moment(
+            TimelineMoment(
                 at_ms=row.at_ms,
                 who=_who(row),
                 text=phrases.get((row.sequence_number, row.kind, row.who)) or _text(row),
@@ -179,13 +191,13 @@ def _who(row: TimelineEntry) -> tuple[str, ...]:
 def _text(row: TimelineEntry) -> str:
     if row.kind == "assessed" and row.outcome in _VERDICTS:
         return _VERDICTS[row.outcome]
-    said = _SAID.get(row.kind)
+    said = _EVENT_PHRASES.get(row.kind)
     # Start with our own verb, so that untrusted text never begins a table cell.
     return said.format(row.text).removesuffix(": ") if said else f"{row.kind}: {row.text}"
 
 
-def who_in_words(who: tuple[str, ...], most: int = 3) -> str:
+def format_names(who: tuple[str, ...], most: int = 3) -> str:
     """Format a list of names, as in ``detection-1, resolution-1 and 2 more``."""
     if len(who) <= most:
-        return listed(list(who))
+        return join_with_and(list(who))
     return f"{', '.join(who[: most - 1])} and {len(who) - most + 1} more"

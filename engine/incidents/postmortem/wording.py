@@ -1,35 +1,37 @@
 """Describes failures, evidence and actions for readers who were not involved. No I/O."""
 
 from engine.consensus.state_machine.incident_history import incident_in
-from engine.consensus.state_machine.state import Incident
-from engine.core.types import Anomaly, Evidence, FaultKind, Repair, SignalKind
-from engine.incidents.postmortem.model import Cause
+from engine.consensus.state_machine.state import IncidentLifecycleState
+from engine.core.types import Anomaly, FaultKind, HypothesisEvidence, Repair, SignalKind
+from engine.incidents.postmortem.model import RootCauseAnalysis
 from engine.notify.summary import model as account
-from engine.notify.summary.actions import done_by as done_by
-from engine.notify.summary.formatting import broke, sentence, span
-from engine.notify.summary.phrases import deed, sign
-from engine.notify.summary.phrases import listed as listed
+from engine.notify.summary.actions import completed_actions as completed_actions
+from engine.notify.summary.formatting import broke, capitalize_first, format_time_span
+from engine.notify.summary.phrases import describe_action, describe_anomaly
+from engine.notify.summary.phrases import join_with_and as join_with_and
 
 
-def broke_in_words(service: str, kind: FaultKind, told: str = "") -> str:
+def describe_failure(service: str, kind: FaultKind, told: str = "") -> str:
     """Describe a failure, as in ``payments crashed``. ``told`` is the ID of the cause found in the log."""
-    return broke(account.Cause(service, kind, told=told), over=True)
+    return broke(account.SuspectedCause(service, kind, told=told), over=True)
 
 
-def deed_in_words(action: Repair) -> str:
+def describe_past_action(action: Repair) -> str:
     """Describe an action in the past tense, as in ``restarted payments``."""
-    return deed(action)
+    return describe_action(action)
 
 
-def deeds_in_words(incident: Incident) -> str:
+def describe_actions_taken(incident: IncidentLifecycleState) -> str:
     """List all actions that the swarm executed in an incident, in order. Return "" if there were none."""
-    deeds = [deed(it) for attempt in incident.attempts for it in done_by(attempt)]
-    return listed(list(dict.fromkeys(deeds)))
+    deeds = [
+        describe_action(it) for attempt in incident.attempts for it in completed_actions(attempt)
+    ]
+    return join_with_and(list(dict.fromkeys(deeds)))
 
 
-def sign_in_words(anomaly: Anomaly) -> str:
+def describe_observed_anomaly(anomaly: Anomaly) -> str:
     """Describe an anomaly without using internal signal names."""
-    return sign(anomaly)
+    return describe_anomaly(anomaly)
 
 
 _REASONS = {
@@ -47,7 +49,7 @@ _REASONS = {
 }
 
 
-def why(cause: Cause) -> str:
+def why(cause: RootCauseAnalysis) -> str:
     """Describe the cause, as in ``Payments crashed (98 % sure)``, or say that it is uncertain.
 
     ``cause`` must have a suspect.
@@ -55,11 +57,11 @@ def why(cause: Cause) -> str:
     assert cause.suspect is not None, "of nobody there is nothing to say"
     text, percent = cause.suspect.text, f"{100 * cause.suspect.probability:.0f} %"
     if cause.is_sure:
-        return f"{sentence(text)} ({percent} sure)"
+        return f"{capitalize_first(text)} ({percent} sure)"
     return f"The cause is not known; most suspected is that {text} ({percent})"
 
 
-def reason_in_words(evidence: Evidence) -> str:
+def describe_reason(evidence: HypothesisEvidence) -> str:
     """Describe one piece of evidence for or against a suspect, such as a failed call or a log template."""
     earlier = incident_in(evidence)
     if earlier:
@@ -76,6 +78,6 @@ def reason_in_words(evidence: Evidence) -> str:
     return f"{words}: “{evidence.template}”" if evidence.template else words
 
 
-def span_in_words(ms: int) -> str:
+def format_elapsed(ms: int) -> str:
     """Format a duration, as in ``0.4 s``, ``41 s``, ``2 min 5 s``, ``3 h 10 min`` or ``2 d 4 h``."""
-    return span(ms)
+    return format_time_span(ms)

@@ -6,34 +6,34 @@ from pathlib import Path
 from typing import NamedTuple
 
 from engine.core.codec import Malformed
-from engine.incidents.runbooks.encoding import decoded
-from engine.incidents.runbooks.entry import Entry
-from engine.incidents.runbooks.markdown import runbook
+from engine.incidents.runbooks.encoding import decode_text
+from engine.incidents.runbooks.entry import SearchEntry
+from engine.incidents.runbooks.markdown import parse_runbook
 
 MAX_FILES = 100_000
 MAX_BYTES = 1 << 20
 """Maximum number of bytes read from one file. The rest is ignored."""
 _ENDINGS = (".md", ".markdown", ".mdown", ".mdx")
-_PASSED_OVER = frozenset({"node_modules", "__pycache__", "venv"})
+_SKIPPED_DIRECTORIES = frozenset({"node_modules", "__pycache__", "venv"})
 
 
-class Stamp(NamedTuple):
+class RunbookFileStamp(NamedTuple):
     """A file's modification time and size, used to detect changes."""
 
     changed_ns: int
     size: int
 
 
-class Walk(NamedTuple):
+class RunbookListing(NamedTuple):
     """The Markdown files found under a directory."""
 
-    files: Mapping[str, Stamp]
+    files: Mapping[str, RunbookFileStamp]
     """The stamp of each file, keyed by its path relative to the directory."""
     left_out: tuple[str, ...]
     """Descriptions of the files that were unreadable or exceeded the limit."""
 
 
-def walk(folder: Path) -> Walk:
+def list_runbook_files(folder: Path) -> RunbookListing:
     """List the Markdown files under ``folder``, skipping hidden and symlinked directories.
 
     Raises:
@@ -44,7 +44,7 @@ def walk(folder: Path) -> Walk:
             f"{folder}: no folder of runbooks is here; name the one with your Markdown files"
         )
     errors: list[str] = []
-    files: dict[str, Stamp] = {}
+    files: dict[str, RunbookFileStamp] = {}
     more = 0
     for path in _markdown(folder, errors):
         if len(files) >= MAX_FILES:
@@ -55,10 +55,12 @@ def walk(folder: Path) -> Walk:
         except OSError as error:
             errors.append(f"{path}: {error.strerror}")
             continue
-        files[path.relative_to(folder).as_posix()] = Stamp(found.st_mtime_ns, found.st_size)
+        files[path.relative_to(folder).as_posix()] = RunbookFileStamp(
+            found.st_mtime_ns, found.st_size
+        )
     if more:
         errors.append(f"{more} files beyond the first {MAX_FILES:,}")
-    return Walk(files, tuple(errors))
+    return RunbookListing(files, tuple(errors))
 
 
 def _markdown(folder: Path, errors: list[str]) -> Iterator[Path]:
@@ -66,16 +68,18 @@ def _markdown(folder: Path, errors: list[str]) -> Iterator[Path]:
         errors.append(f"{error.filename}: {error.strerror}")
 
     for place, folders, names in os.walk(folder, onerror=complain):
-        folders[:] = sorted(it for it in folders if it[0] != "." and it not in _PASSED_OVER)
+        folders[:] = sorted(it for it in folders if it[0] != "." and it not in _SKIPPED_DIRECTORIES)
         yield from (Path(place, it) for it in sorted(names) if it.lower().endswith(_ENDINGS))
 
 
-def read(folder: Path, name: str, stamp: Stamp, services: Sequence[str]) -> Entry:
+def read_runbook(
+    folder: Path, name: str, stamp: RunbookFileStamp, services: Sequence[str]
+) -> SearchEntry:
     """Read and parse the runbook file ``name`` in ``folder``.
 
     Raises:
         OSError: The file cannot be read.
     """
     with (folder / name).open("rb") as file:
-        text = decoded(file.read(MAX_BYTES))
-    return runbook(name, text, services, stamp.changed_ns // 1_000_000)
+        text = decode_text(file.read(MAX_BYTES))
+    return parse_runbook(name, text, services, stamp.changed_ns // 1_000_000)

@@ -7,30 +7,30 @@ from typing import TYPE_CHECKING, Protocol
 from msgspec.structs import replace
 
 from engine.core.codec import Malformed
-from engine.incidents.runbooks.entry import Found, Question, Source
-from engine.incidents.runbooks.keyword_search import Library
-from engine.incidents.runbooks.markdown import in_words
-from engine.incidents.runbooks.remote_search import MOST_OF_EXCERPT, beside
-from engine.incidents.runbooks.search_index import MOST_COMPARED
+from engine.incidents.runbooks.entry import RunbookQuery, SearchEntrySource, SearchMatch
+from engine.incidents.runbooks.keyword_search import RunbookSearch
+from engine.incidents.runbooks.markdown import split_identifier
+from engine.incidents.runbooks.remote_search import MAX_EXCERPT_CHARACTERS, merge_results
+from engine.incidents.runbooks.search_index import MAX_RESCORED
 
 if TYPE_CHECKING:
     import numpy as np
     from numpy.typing import NDArray
 
-MOST_AT_ONCE = 500
+MAX_EMBEDDED_PER_SEARCH = 500
 """Maximum number of new runbooks embedded during one search. Each takes about 20 ms, once."""
-MOST_READ = 50_000
+MAX_COMPARED_VECTORS = 50_000
 """Maximum number of vectors compared in one search, which take 75 MB."""
-OF_WORDS = 0.02
+KEYWORD_SCORE_WEIGHT = 0.02
 """Weight of the keyword score when it is added to the similarity, which is at most 1."""
-LEAST_LIKE = 0.2
+MIN_SIMILARITY = 0.2
 """Minimum similarity for a runbook that shares no keyword with the query.
 
 Unrelated queries score lower.
 """
 
 
-class Encodes(Protocol):
+class TextEmbedder(Protocol):
     """A text embedding model."""
 
     def vector(self, text: str) -> "NDArray[np.float32]":
@@ -38,14 +38,14 @@ class Encodes(Protocol):
         ...
 
 
-class ByModel:
+class EmbeddingFinder:
     """Runbook finder that ranks by embedding similarity and keyword score."""
 
     def __init__(
         self,
-        near: Library,
+        near: RunbookSearch,
         model: str,
-        opened: Callable[[], Encodes],
+        opened: Callable[[], TextEmbedder],
         progress: Callable[[str], None] = lambda _: None,
     ) -> None:
         """Search in ``near``. ``opened`` loads the model named ``model`` on first use."""
@@ -53,15 +53,15 @@ class ByModel:
         self._model = model
         self._opened = opened
         self._progress = progress
-        self._encoder: Encodes | None = None
+        self._encoder: TextEmbedder | None = None
         self._why_not = ""
         self.said = ""
         """The model used for the last search, or why only keyword search was used."""
 
-    def find(self, question: Question, most: int = 5) -> list[Found]:
+    def find(self, question: RunbookQuery, most: int = 5) -> list[SearchMatch]:
         """Return the best matches for ``question``, runbooks before past incidents."""
         near = self._near.find(question, most)
-        if question.source not in (None, Source.RUNBOOK) or not question.text.strip():
+        if question.source not in (None, SearchEntrySource.RUNBOOK) or not question.text.strip():
             return near
         if self._encoder is None and not self._why_not:
             try:
@@ -71,51 +71,55 @@ class ByModel:
         if self._encoder is None:
             self.said = self._why_not
             return near
-        question = replace(question, source=Source.RUNBOOK)
-        return beside(self._runbooks(self._encoder, question, most), near, most)
+        question = replace(question, source=SearchEntrySource.RUNBOOK)
+        return merge_results(self._runbooks(self._encoder, question, most), near, most)
 
-    def _runbooks(self, encoder: Encodes, question: Question, most: int) -> list[Found]:
+    def _runbooks(
+        self, encoder: TextEmbedder, question: RunbookQuery, most: int
+    ) -> list[SearchMatch]:
         import numpy as np
 
         self.said = self._model
         if left := self._read(encoder):
             self.said = f"{self._model} has not read all of them yet; ask again ({left} were new)"
-        by_words = {it.entry.key: it for it in self._near.find(question, MOST_COMPARED)}
-        scores = {key: OF_WORDS * it.score for key, it in by_words.items()}
-        rows = self._near.shelf.vectors(self._model, question, MOST_READ)
+        by_words = {it.entry.key: it for it in self._near.find(question, MAX_RESCORED)}
+        scores = {key: KEYWORD_SCORE_WEIGHT * it.score for key, it in by_words.items()}
+        rows = self._near.shelf.vectors(self._model, question, MAX_COMPARED_VECTORS)
         if rows:
             vectors = np.frombuffer(b"".join(it for _, it in rows), np.float32)
             likeness = vectors.reshape(len(rows), -1) @ encoder.vector(question.text)
             for (key, _), like in zip(rows, likeness.tolist(), strict=True):
-                if key in scores or like >= LEAST_LIKE:
+                if key in scores or like >= MIN_SIMILARITY:
                     scores[key] = scores.get(key, 0.0) + like
         best = nlargest(most, scores, key=scores.__getitem__)
         found = (by_words.get(it) or self._unsaid(it) for it in best)
         return [replace(it, score=scores[key]) for key, it in zip(best, found, strict=True) if it]
 
-    def _read(self, encoder: Encodes) -> int:
+    def _read(self, encoder: TextEmbedder) -> int:
         """Embed the runbooks that have no vector yet.
 
         Return the number embedded if more remain, otherwise 0.
         """
         shelf = self._near.shelf
-        new = shelf.unread(self._model, MOST_AT_ONCE + 1)
+        new = shelf.unread(self._model, MAX_EMBEDDED_PER_SEARCH + 1)
         vectors = []
-        for number, (place, title, text) in enumerate(new[:MOST_AT_ONCE], 1):
+        for number, (place, title, text) in enumerate(new[:MAX_EMBEDDED_PER_SEARCH], 1):
             if number % 20 == 0:
                 self._progress(f"{self._model} has read {number} of {len(new)} runbooks")
-            vectors.append((place, encoder.vector(f"{in_words(title)}\n{text}").tobytes()))
+            vectors.append((place, encoder.vector(f"{split_identifier(title)}\n{text}").tobytes()))
         if vectors:
             shelf.keep_vectors(self._model, vectors)
             self._progress("")
-        return MOST_AT_ONCE if len(new) > MOST_AT_ONCE else 0
+        return MAX_EMBEDDED_PER_SEARCH if len(new) > MAX_EMBEDDED_PER_SEARCH else 0
 
-    def _unsaid(self, key: str) -> Found | None:
+    def _unsaid(self, key: str) -> SearchMatch | None:
         """Build the result for a runbook that shares no keyword with the query."""
         entry = self._near.runbook_at([key])
         if entry is None:
             return None
         text = " ".join(entry.text.split()).removeprefix(f"# {entry.title}").strip()
-        return Found(
-            entry, text[:MOST_OF_EXCERPT] + ("…" if len(text) > MOST_OF_EXCERPT else ""), 0.0
+        return SearchMatch(
+            entry,
+            text[:MAX_EXCERPT_CHARACTERS] + ("…" if len(text) > MAX_EXCERPT_CHARACTERS else ""),
+            0.0,
         )

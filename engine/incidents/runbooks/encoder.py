@@ -18,20 +18,20 @@ if TYPE_CHECKING:
 
 WEIGHTS = ("onnx/model_quantized.onnx", "model_quantized.onnx", "onnx/model.onnx", "model.onnx")
 """Possible paths of the weights in a model's directory. The small 8-bit files are preferred."""
-WORDS = "tokenizer.json"
-MOST_TOKENS = 256
+TOKENIZER_FILE = "tokenizer.json"
+MAX_TOKENS = 256
 """Maximum number of tokens per text. all-MiniLM-L6-v2 was not trained on longer inputs."""
-MOST_CHARACTERS = 8_000
-MOST_BYTES = 1 << 30
+MAX_CHARACTERS = 8_000
+MAX_MODEL_BYTES = 1 << 30
 """Maximum size of a model file.
 
 A larger model would take memory from the services on the same host.
 """
-ANSWERS_S = 10.0
+HUB_TIMEOUT_S = 10.0
 _NAME = re.compile(r"[\w-][\w.-]{0,95}/[\w-][\w.-]{0,95}")
 
 
-class Encoder:
+class OnnxEmbedder:
     """A text embedding model that runs on ONNX Runtime."""
 
     def __init__(self, folder: Path, weights: str) -> None:
@@ -47,17 +47,17 @@ class Encoder:
             from tokenizers import Tokenizer
         except ImportError:
             raise Malformed("the extra meaning is not installed: main.py doctor says how") from None
-        for file in (folder / weights, folder / WORDS):
-            if file.stat().st_size > MOST_BYTES:
-                raise Malformed(f"its {file.name} has more than {MOST_BYTES >> 30} GiB")
+        for file in (folder / weights, folder / TOKENIZER_FILE):
+            if file.stat().st_size > MAX_MODEL_BYTES:
+                raise Malformed(f"its {file.name} has more than {MAX_MODEL_BYTES >> 30} GiB")
         options: Any = onnxruntime.SessionOptions()
         # Leave the other cores to the monitored services.
         options.intra_op_num_threads = options.inter_op_num_threads = 1
         options.log_severity_level = 4
         try:
-            self._words: Any = Tokenizer.from_file(str(folder / WORDS))
+            self._words: Any = Tokenizer.from_file(str(folder / TOKENIZER_FILE))
             self._words.no_padding()
-            self._words.enable_truncation(MOST_TOKENS)
+            self._words.enable_truncation(MAX_TOKENS)
             self._model: Any = onnxruntime.InferenceSession(
                 str(folder / weights), options, providers=["CPUExecutionProvider"]
             )
@@ -69,7 +69,7 @@ class Encoder:
 
     def vector(self, text: str) -> "NDArray[np.float32]":
         """Return the embedding of ``text`` as a unit vector, so a dot product gives the similarity."""
-        ids = np.array([self._words.encode(text[:MOST_CHARACTERS]).ids], np.int64)
+        ids = np.array([self._words.encode(text[:MAX_CHARACTERS]).ids], np.int64)
         given = {
             "input_ids": ids,
             "attention_mask": np.ones_like(ids),
@@ -80,7 +80,7 @@ class Encoder:
         return vector
 
 
-def open_encoder(model: str, tell: Callable[[str], None] = lambda _: None) -> Encoder:
+def open_encoder(model: str, tell: Callable[[str], None] = lambda _: None) -> OnnxEmbedder:
     """Load ``model``, which is a directory or a model name on huggingface.co.
 
     A download is reported through ``tell``.
@@ -91,15 +91,15 @@ def open_encoder(model: str, tell: Callable[[str], None] = lambda _: None) -> En
     folder = Path(model).expanduser()
     if folder.is_dir():
         weights = next((it for it in WEIGHTS if (folder / it).is_file()), None)
-        if weights is None or not (folder / WORDS).is_file():
-            raise Malformed(f"the folder lacks {WORDS} or {WEIGHTS[0]}")
-        return Encoder(folder, weights)
+        if weights is None or not (folder / TOKENIZER_FILE).is_file():
+            raise Malformed(f"the folder lacks {TOKENIZER_FILE} or {WEIGHTS[0]}")
+        return OnnxEmbedder(folder, weights)
     if not _NAME.fullmatch(model):
         raise Malformed("no folder, and no name like Xenova/all-MiniLM-L6-v2")
-    return Encoder(_fetched(model, tell), WEIGHTS[0])
+    return OnnxEmbedder(_download_model(model, tell), WEIGHTS[0])
 
 
-def _fetched(name: str, tell: Callable[[str], None]) -> Path:
+def _download_model(name: str, tell: Callable[[str], None]) -> Path:
     """Return the local directory of the model ``name``, downloading it on first use."""
     os.environ["HF_HUB_DISABLE_TELEMETRY"] = "1"
     try:
@@ -111,11 +111,11 @@ def _fetched(name: str, tell: Callable[[str], None]) -> Path:
     disable_progress_bars()
     logging.set_verbosity_error()
     found = ""
-    for file in (WORDS, WEIGHTS[0]):
+    for file in (TOKENIZER_FILE, WEIGHTS[0]):
         try:
             found = hf_hub_download(name, file, local_files_only=True)
         except OSError:
-            hub = _hub_with(name, file)
+            hub = _check_hub_has_file(name, file)
             tell(f"fetching {name} from {hub}, once")
             try:
                 found = hf_hub_download(name, file)
@@ -125,7 +125,7 @@ def _fetched(name: str, tell: Callable[[str], None]) -> Path:
     return Path(found).parents[1]
 
 
-def _hub_with(name: str, file: str) -> str:
+def _check_hub_has_file(name: str, file: str) -> str:
     """Check that the hub has ``file``, and return the hub's host name.
 
     This check makes a single request, whereas a failing download would retry for half a minute.
@@ -134,7 +134,7 @@ def _hub_with(name: str, file: str) -> str:
 
     hub: str = constants.ENDPOINT.partition("://")[2]
     try:
-        get_hf_file_metadata(hf_hub_url(name, file), timeout=ANSWERS_S)
+        get_hf_file_metadata(hf_hub_url(name, file), timeout=HUB_TIMEOUT_S)
     except (errors.RepositoryNotFoundError, errors.EntryNotFoundError):
         raise Malformed(f"{hub} has no such model with a {file}") from None
     except Exception:  # Includes HTTP library errors, which vary by version.

@@ -3,17 +3,17 @@
 from engine.core.io.text_encoding import encoding_of
 
 
-def decoded(data: bytes) -> str:
+def decode_text(data: bytes) -> str:
     """Decode ``data`` and normalize its line endings to line feeds.
 
     Data that is not in a Unicode encoding is read as Windows-1252, the most common legacy encoding
     for Western languages.
     """
-    text = _decoded(data)
+    text = _decode_bytes(data)
     return text.replace("\r\n", "\n").replace("\r", "\n").replace("\0", "").lstrip("\ufeff")
 
 
-def _decoded(data: bytes) -> str:
+def _decode_bytes(data: bytes) -> str:
     encoding = encoding_of(data)
     if encoding != "utf-8":
         return data.decode(encoding, errors="replace")

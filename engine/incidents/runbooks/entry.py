@@ -5,7 +5,7 @@ from enum import StrEnum
 import msgspec
 
 
-class Source(StrEnum):
+class SearchEntrySource(StrEnum):
     """The type of a search entry: runbook, past incident or pattern."""
 
     RUNBOOK = "runbook"
@@ -14,10 +14,10 @@ class Source(StrEnum):
     """A fault that has occurred more than once."""
 
 
-class Entry(msgspec.Struct, frozen=True):
+class SearchEntry(msgspec.Struct, frozen=True):
     """A searchable document: a runbook, a past incident or a recurring pattern."""
 
-    source: Source
+    source: SearchEntrySource
     key: str
     """A file path or incident key, unique among entries of the same source."""
     title: str
@@ -32,20 +32,20 @@ class Entry(msgspec.Struct, frozen=True):
     """Extra search keywords, which are not displayed."""
 
 
-class Question(msgspec.Struct, frozen=True):
+class RunbookQuery(msgspec.Struct, frozen=True):
     """A search query with optional filters."""
 
     text: str
     service: str = ""
     """If set, match only entries that cover this service or all services."""
     kind: str = ""
-    source: Source | None = None
+    source: SearchEntrySource | None = None
 
 
-class Found(msgspec.Struct, frozen=True):
+class SearchMatch(msgspec.Struct, frozen=True):
     """A search result: the entry, its best-matching excerpt and its score."""
 
-    entry: Entry
+    entry: SearchEntry
     excerpt: str
     score: float
     """Relevance score; higher is better. Scores are comparable only within one search."""

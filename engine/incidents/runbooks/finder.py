@@ -2,12 +2,12 @@
 
 from typing import Protocol
 
-from engine.incidents.runbooks.entry import Found, Question
+from engine.incidents.runbooks.entry import RunbookQuery, SearchMatch
 
 
 class Finder(Protocol):
     """A runbook search implementation, either keyword-based or semantic."""
 
-    def find(self, question: Question, most: int = 5) -> list[Found]:
+    def find(self, question: RunbookQuery, most: int = 5) -> list[SearchMatch]:
         """Return the best matches for ``question``, best first."""
         ...

@@ -4,42 +4,42 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
 
-from engine.incidents.runbooks.entry import Entry, Source
-from engine.incidents.runbooks.terms import said_of
+from engine.incidents.runbooks.entry import SearchEntry, SearchEntrySource
+from engine.incidents.runbooks.terms import keywords_for_fault
 from engine.stream.past_incidents import NOTHING_DONE, PastIncident
 
-LEAST_TIMES = 2
+MIN_PATTERN_OCCURRENCES = 2
 MAX_NAMED = 5
-_NOISE = frozenset({"claimed", "unfounded"})
+_UNCONFIRMED_STATUSES = frozenset({"claimed", "unfounded"})
 """Statuses of incidents that only one agent reported."""
 
 
-def is_real(incident: PastIncident) -> bool:
+def is_confirmed_incident(incident: PastIncident) -> bool:
     """Check whether more than one agent reported the incident."""
-    return incident.status not in _NOISE
+    return incident.status not in _UNCONFIRMED_STATUSES
 
 
-def entries_of(incidents: Iterable[PastIncident]) -> list[Entry]:
+def entries_of(incidents: Iterable[PastIncident]) -> list[SearchEntry]:
     """Return a search entry for each confirmed incident and each recurring pattern."""
-    real = list(filter(is_real, incidents))
+    real = list(filter(is_confirmed_incident, incidents))
     return [*map(_incident, real), *_patterns(real)]
 
 
-def _incident(it: PastIncident) -> Entry:
+def _incident(it: PastIncident) -> SearchEntry:
     done = f"{it.status}: {it.done}"
-    return Entry(
-        source=Source.INCIDENT,
+    return SearchEntry(
+        source=SearchEntrySource.INCIDENT,
         key=it.key,
         title=it.title,
         text="\n".join((done, *it.words)),
         services=it.services,
         kind=it.kind,
         at_ms=it.opened_ms,
-        also=said_of(it.kind),
+        also=keywords_for_fault(it.kind),
     )
 
 
-def _patterns(incidents: Iterable[PastIncident]) -> list[Entry]:
+def _patterns(incidents: Iterable[PastIncident]) -> list[SearchEntry]:
     alike: defaultdict[tuple[str, str], list[PastIncident]] = defaultdict(list)
     for it in sorted(incidents, key=lambda it: it.opened_ms):
         if it.service and it.kind:
@@ -47,11 +47,11 @@ def _patterns(incidents: Iterable[PastIncident]) -> list[Entry]:
     return [
         _pattern(service, kind, them)
         for (service, kind), them in alike.items()
-        if len(them) >= LEAST_TIMES
+        if len(them) >= MIN_PATTERN_OCCURRENCES
     ]
 
 
-def _pattern(service: str, kind: str, them: Sequence[PastIncident]) -> Entry:
+def _pattern(service: str, kind: str, them: Sequence[PastIncident]) -> SearchEntry:
     since = datetime.fromtimestamp(them[0].opened_ms / 1_000, UTC)
     outcomes: dict[str, list[bool]] = {}
     for it in them:
@@ -60,13 +60,13 @@ def _pattern(service: str, kind: str, them: Sequence[PastIncident]) -> Entry:
         f"{repair}: it helped {sum(them)} of {len(them)} times" for repair, them in outcomes.items()
     )
     newest = ", ".join(it.key for it in reversed(them[-MAX_NAMED:]))
-    return Entry(
-        source=Source.PATTERN,
+    return SearchEntry(
+        source=SearchEntrySource.PATTERN,
         key=f"{service} {kind}",
         title=f"{service} {kind}: {len(them)} times since {since:%Y-%m-%d}",
         text=f"{helped}. The newest: {newest}",
         services=(service,),
         kind=kind,
         at_ms=them[-1].opened_ms,
-        also=said_of(kind),
+        also=keywords_for_fault(kind),
     )

@@ -8,41 +8,46 @@ from typing import TYPE_CHECKING
 
 from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
-from engine.incidents.runbooks.embedding_search import ByModel, Encodes
-from engine.incidents.runbooks.entry import Entry, Found, Question, Source
-from engine.incidents.runbooks.keyword_search import open_library
-from engine.incidents.runbooks.remote_search import ByMeaning
-from engine.llm.search_request import Hits, Lookup
+from engine.core.paths import DataPaths
+from engine.incidents.runbooks.embedding_search import EmbeddingFinder, TextEmbedder
+from engine.incidents.runbooks.entry import (
+    RunbookQuery,
+    SearchEntry,
+    SearchEntrySource,
+    SearchMatch,
+)
+from engine.incidents.runbooks.keyword_search import open_runbook_search
+from engine.incidents.runbooks.remote_search import LlmWorkerFinder
+from engine.llm.search_request import SemanticSearchRequest, SemanticSearchResponse
 from engine.stream.past_incidents import PastIncident
 
 if TYPE_CHECKING:
     from engine.incidents.runbooks.finder import Finder
 
-WITHIN_S = 5.0
+LLM_WORKER_TIMEOUT_S = 5.0
 """Timeout for a semantic search. The LLM worker's own timeout is shorter."""
 
 
-def runbooks_of(root: Path) -> Path | None:
+def runbook_directory(root: Path) -> Path | None:
     """Return the runbook directory configured for the data directory ``root``, or None."""
-    written = _written(root)
+    written = _read_runbook_settings(root)
     return Path(written[0]) if written and written[0] else None
 
 
-def model_of(root: Path) -> str:
+def embedding_model_of(root: Path) -> str:
     """Return the configured local embedding model, or an empty string if there is none."""
-    written = _written(root)
+    written = _read_runbook_settings(root)
     return written[1] if len(written) > 1 else ""
 
 
-def _written(root: Path) -> list[str]:
+def _read_runbook_settings(root: Path) -> list[str]:
     try:
-        return RunPaths(root).runbooks.read_text(encoding="utf-8").strip().split("\n")
+        return DataPaths(root).runbooks.read_text(encoding="utf-8").strip().split("\n")
     except OSError:
         return []
 
 
-def root_of(ledger: Path) -> Path:
+def data_dir_of_ledger(ledger: Path) -> Path:
     """Return the data directory, inferred from the path of the engine's ledger."""
     return ledger.parent.parent if ledger.parent.name == "engine" else ledger.parent
 
@@ -53,9 +58,9 @@ def runbook_for(ledger: Path, incident: PastIncident) -> str:
     Raises:
         Malformed: The configured runbook directory no longer exists.
     """
-    if runbooks_of(root_of(ledger)) is None:
+    if runbook_directory(data_dir_of_ledger(ledger)) is None:
         return ""
-    library = RunLibrary(ledger)
+    library = InstanceRunbookSearch(ledger)
     try:
         found = library.runbook_for(incident)
         return f"{found.title} ({library.place_of(found)})" if found is not None else ""
@@ -63,7 +68,7 @@ def runbook_for(ledger: Path, incident: PastIncident) -> str:
         library.close()
 
 
-class RunLibrary:
+class InstanceRunbookSearch:
     """Search over one instance's runbooks and incidents, semantic if that is configured."""
 
     def __init__(
@@ -84,18 +89,18 @@ class RunLibrary:
         Raises:
             Malformed: The runbook directory does not exist.
         """
-        root = root_of(ledger) if ledger is not None else None
-        self.runbooks = runbooks or (runbooks_of(root) if root is not None else None)
-        self._library = open_library(_services(root), self.runbooks, ledger)
+        root = data_dir_of_ledger(ledger) if ledger is not None else None
+        self.runbooks = runbooks or (runbook_directory(root) if root is not None else None)
+        self._library = open_runbook_search(_services(root), self.runbooks, ledger)
         self._finder: Finder = self._library
-        scribe = RunPaths(root).scribe_socket if root is not None else None
-        model = model or (model_of(root) if root is not None else "")
+        scribe = DataPaths(root).scribe_socket if root is not None else None
+        model = model or (embedding_model_of(root) if root is not None else "")
         if model:
-            self._finder = ByModel(
-                self._library, model, partial(_opened, model, progress), progress
+            self._finder = EmbeddingFinder(
+                self._library, model, partial(_load_encoder, model, progress), progress
             )
         elif scribe is not None and scribe.exists():
-            self._finder = ByMeaning(self._library, partial(_looked, scribe))
+            self._finder = LlmWorkerFinder(self._library, partial(_search_via_llm_worker, scribe))
         self.left_out: tuple[str, ...] = ()
         """Notes on the runbook files that could not be read."""
         try:
@@ -116,7 +121,7 @@ class RunLibrary:
     def __len__(self) -> int:
         return len(self._library)
 
-    def find(self, question: Question, most: int = 5) -> list[Found]:
+    def find(self, question: RunbookQuery, most: int = 5) -> list[SearchMatch]:
         """Return the best matches for ``question``, best first."""
         return self._finder.find(question, most)
 
@@ -126,48 +131,54 @@ class RunLibrary:
 
         Empty if none is configured.
         """
-        return self._finder.said if isinstance(self._finder, ByMeaning | ByModel) else ""
+        return (
+            self._finder.said if isinstance(self._finder, LlmWorkerFinder | EmbeddingFinder) else ""
+        )
 
-    def runbook_for(self, incident: PastIncident) -> Entry | None:
+    def runbook_for(self, incident: PastIncident) -> SearchEntry | None:
         """Return the runbook for ``incident``, or None if there is no clear match."""
         return self._library.runbook_for(incident)
 
-    def place_of(self, entry: Entry) -> str:
+    def place_of(self, entry: SearchEntry) -> str:
         """Return the path or the command with which the user can read ``entry``."""
         match entry.source:
-            case Source.RUNBOOK:
+            case SearchEntrySource.RUNBOOK:
                 if self.runbooks is None or "://" in entry.key:
                     return entry.key
                 return str(self.runbooks / entry.key)
-            case Source.INCIDENT:
+            case SearchEntrySource.INCIDENT:
                 return f"main.py incident show {entry.key.rpartition('#')[2]}"
-            case Source.PATTERN:
+            case SearchEntrySource.PATTERN:
                 service, _, kind = entry.key.partition(" ")
                 return f"main.py incident list --service {service} --kind {kind}"
 
 
-def _opened(model: str, progress: Callable[[str], None]) -> Encodes:
+def _load_encoder(model: str, progress: Callable[[str], None]) -> TextEmbedder:
     from engine.incidents.runbooks.encoder import open_encoder
 
     return open_encoder(model, progress)
 
 
-def _looked(scribe: Path, lookup: Lookup) -> Hits:
+def _search_via_llm_worker(scribe: Path, lookup: SemanticSearchRequest) -> SemanticSearchResponse:
     """Run a semantic search through the LLM worker's socket, with a timeout."""
-    from engine.llm.request_socket import have_looked
+    from engine.llm.request_socket import request_semantic_search
 
     try:
-        return asyncio.run(asyncio.wait_for(have_looked(scribe, lookup), WITHIN_S))
+        return asyncio.run(
+            asyncio.wait_for(request_semantic_search(scribe, lookup), LLM_WORKER_TIMEOUT_S)
+        )
     except TimeoutError:
-        return Hits(why=f"the run's scribe has not answered within {WITHIN_S:.0f} s")
+        return SemanticSearchResponse(
+            why=f"the run's scribe has not answered within {LLM_WORKER_TIMEOUT_S:.0f} s"
+        )
     except OSError:
-        return Hits(why="the run's scribe does not answer")
+        return SemanticSearchResponse(why="the run's scribe does not answer")
 
 
 def _services(root: Path | None) -> tuple[str, ...]:
     if root is None:
         return ()
     try:
-        return tuple(it.name for it in read_manifest(RunPaths(root).manifest).service)
+        return tuple(it.name for it in read_manifest(DataPaths(root).manifest).service)
     except Malformed:
         return ()

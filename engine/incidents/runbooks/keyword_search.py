@@ -8,23 +8,28 @@ from pathlib import Path
 import platformdirs
 from msgspec.structs import replace
 
-from engine.incidents.runbooks.directory import Stamp, read, walk
-from engine.incidents.runbooks.entry import Entry, Found, Question, Source
+from engine.incidents.runbooks.directory import RunbookFileStamp, list_runbook_files, read_runbook
+from engine.incidents.runbooks.entry import (
+    RunbookQuery,
+    SearchEntry,
+    SearchEntrySource,
+    SearchMatch,
+)
 from engine.incidents.runbooks.incident_entries import entries_of
-from engine.incidents.runbooks.search_index import Marked, Shelf, mark_of
-from engine.incidents.runbooks.terms import said_of, words_of
+from engine.incidents.runbooks.search_index import SearchIndex, VersionedEntry, content_hash_of
+from engine.incidents.runbooks.terms import keywords_for_fault, search_terms
 from engine.stream.past_incidents import PastIncident
 
-MAX_LIBRARIES = 64
+MAX_CACHED_INDEXES = 64
 """Maximum number of index files in the cache. The least recently used is deleted."""
-SHAPE = 1
+INDEX_FORMAT_VERSION = 1
 """Version of the index format. Increase it when the format or the runbook parsing changes."""
 
 
-class Library:
+class RunbookSearch:
     """Keyword search over runbooks, past incidents and recurring patterns."""
 
-    def __init__(self, shelf: Shelf, services: Sequence[str] = ()) -> None:
+    def __init__(self, shelf: SearchIndex, services: Sequence[str] = ()) -> None:
         """Use the index ``shelf``. ``services`` are the names that runbooks may refer to."""
         self.shelf = shelf
         self._services = services
@@ -44,98 +49,106 @@ class Library:
         Raises:
             Malformed: The directory does not exist.
         """
-        found = walk(folder)
+        found = list_runbook_files(folder)
         left_out = list(found.left_out)
-        known = self.shelf.marks(Source.RUNBOOK)
+        known = self.shelf.marks(SearchEntrySource.RUNBOOK)
         fleet = hashlib.sha256("\n".join(self._services).encode()).hexdigest()[:8]
         marks = {name: f"{fleet} {it.changed_ns} {it.size}" for name, it in found.files.items()}
         changed = {name: it for name, it in found.files.items() if known.get(name) != marks[name]}
 
-        def entries(files: Iterable[tuple[str, Stamp]]) -> Iterator[Marked]:
+        def entries(files: Iterable[tuple[str, RunbookFileStamp]]) -> Iterator[VersionedEntry]:
             for number, (name, stamp) in enumerate(files, 1):
                 if number % 500 == 0:
                     progress(f"read {number} of {len(changed)} runbooks")
                 try:
-                    yield Marked(read(folder, name, stamp, self._services), marks[name])
+                    yield VersionedEntry(
+                        read_runbook(folder, name, stamp, self._services), marks[name]
+                    )
                 except OSError as error:
                     left_out.append(f"{folder / name}: {error.strerror}")
 
         gone = known.keys() - found.files.keys()
         if changed or gone:
-            self.shelf.change(Source.RUNBOOK, entries(changed.items()), gone)
+            self.shelf.change(SearchEntrySource.RUNBOOK, entries(changed.items()), gone)
         return tuple(left_out)
 
     def take_incidents(self, incidents: Iterable[PastIncident]) -> None:
         """Replace the indexed incidents and patterns with those derived from ``incidents``."""
         entries = entries_of(incidents)
-        for source in (Source.INCIDENT, Source.PATTERN):
+        for source in (SearchEntrySource.INCIDENT, SearchEntrySource.PATTERN):
             known = self.shelf.marks(source)
-            now = {it.key: Marked(it, mark_of(it)) for it in entries if it.source is source}
+            now = {
+                it.key: VersionedEntry(it, content_hash_of(it))
+                for it in entries
+                if it.source is source
+            }
             changed = [it for key, it in now.items() if known.get(key) != it.mark]
             gone = known.keys() - now.keys()
             if changed or gone:
                 self.shelf.change(source, changed, gone)
 
-    def find(self, question: Question, most: int = 5) -> list[Found]:
+    def find(self, question: RunbookQuery, most: int = 5) -> list[SearchMatch]:
         """Return the best matches for ``question``, best first."""
         return self.shelf.find(question, most)
 
-    def runbook_at(self, places: Sequence[str]) -> Entry | None:
+    def runbook_at(self, places: Sequence[str]) -> SearchEntry | None:
         """Return the runbook at the first of the paths ``places`` that is indexed, or None."""
         return next(filter(None, map(self.shelf.runbook, places)), None)
 
-    def runbook_for(self, incident: PastIncident) -> Entry | None:
+    def runbook_for(self, incident: PastIncident) -> SearchEntry | None:
         """Return the runbook for ``incident``, or None if there is no clear match.
 
         A wrong runbook is worse than none during an incident. The runbook must therefore cover the
         suspected service, or name the service or the fault kind in its title.
         """
-        question = question_for(incident)
-        service, said = question.service, said_of(incident.kind)
-        wanted = {*words_of(said), *words_of(service)}
-        for it in self.find(replace(question, source=Source.RUNBOOK), 10):
-            if service in it.entry.services or wanted & {*words_of(it.entry.title)}:
+        question = query_for_incident(incident)
+        service, said = question.service, keywords_for_fault(incident.kind)
+        wanted = {*search_terms(said), *search_terms(service)}
+        for it in self.find(replace(question, source=SearchEntrySource.RUNBOOK), 10):
+            if service in it.entry.services or wanted & {*search_terms(it.entry.title)}:
                 return it.entry
         return None
 
 
-def question_for(incident: PastIncident) -> Question:
+def query_for_incident(incident: PastIncident) -> RunbookQuery:
     """Build the search query for an incident from its title, service and fault kind."""
     service = incident.service or next(iter(incident.services), "")
-    text = " ".join((incident.title, service, said_of(incident.kind), *incident.words))
-    return Question(text, service, incident.kind)
+    text = " ".join((incident.title, service, keywords_for_fault(incident.kind), *incident.words))
+    return RunbookQuery(text, service, incident.kind)
 
 
-def shelf_of(*places: Path | None, cache: Path | None = None) -> Path:
+def index_path(*places: Path | None, cache: Path | None = None) -> Path:
     """Return the index file for the sources ``places``, by default in the user's cache."""
     folder = cache or platformdirs.user_cache_path("incident-commander") / "library"
     name = hashlib.sha256(
-        "\n".join((str(SHAPE), *(str(it and it.resolve()) for it in places))).encode()
+        "\n".join(
+            (str(INDEX_FORMAT_VERSION), *(str(it and it.resolve()) for it in places))
+        ).encode()
     )
     return folder / f"{name.hexdigest()[:24]}.sqlite"
 
 
-def open_library(
+def open_runbook_search(
     services: Sequence[str] = (), *places: Path | None, cache: Path | None = None
-) -> Library:
+) -> RunbookSearch:
     """Open the search index for the runbook directory and ledger in ``places``.
 
     The index is kept in memory if the cache is not writable.
     """
-    path = shelf_of(*places, cache=cache)
+    path = index_path(*places, cache=cache)
     folder = path.parent
     try:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        shelf = Shelf(path)
+        shelf = SearchIndex(path)
         path.touch()
-        _forget_oldest(folder)
+        _evict_oldest(folder)
     except (OSError, sqlite3.Error):
-        shelf = Shelf()
-    return Library(shelf, services)
+        shelf = SearchIndex()
+    return RunbookSearch(shelf, services)
 
 
-def _forget_oldest(folder: Path) -> None:
+def _evict_oldest(folder: Path) -> None:
     kept = sorted(folder.glob("*.sqlite"), key=lambda it: it.stat().st_mtime, reverse=True)
-    for path in kept[MAX_LIBRARIES:]:
+    for path in kept[MAX_CACHED_INDEXES:]:
         for suffix in ("", "-wal", "-shm"):
             path.with_name(path.name + suffix).unlink(missing_ok=True)

@@ -6,9 +6,9 @@ from itertools import pairwise
 from pathlib import PurePosixPath
 
 from engine.core.codec import Malformed
-from engine.core.io.toml_files import parsed
+from engine.core.io.toml_files import parse_toml
 from engine.core.types import FaultKind
-from engine.incidents.runbooks.entry import Entry, Source
+from engine.incidents.runbooks.entry import SearchEntry, SearchEntrySource
 
 MAX_TITLE = 200
 MAX_HEADING = 1_000
@@ -27,30 +27,35 @@ _HTML_HEADING = re.compile(r"<h1[^>]*>(?P<text>.*?)</h1>", re.IGNORECASE | re.DO
 _UNDERLINE = re.compile(r" {0,3}(?:=+|-{3,})[ \t]*")
 _FENCE = re.compile(r" {0,3}(?P<mark>`{3,}|~{3,})")
 _MARKUP = re.compile(r"!?\[(?P<text>[^\]]*)\]\([^)]*\)|<[^>]+>|[*`]+|(?<!\w)_+|_+(?!\w)")
-_JOINTS = re.compile(r"[-_.+\s]+|(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])")
+_WORD_BOUNDARIES = re.compile(r"[-_.+\s]+|(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])")
 _SERVICES = ("service", "services", "component", "components", "app", "application")
 
 
-def runbook(path: str, text: str, services: Sequence[str] = (), at_ms: int = 0) -> Entry:
+def parse_runbook(
+    path: str, text: str, services: Sequence[str] = (), at_ms: int = 0
+) -> SearchEntry:
     """Parse the Markdown ``text`` of the file ``path``. ``services`` are the fleet's services."""
     fields, body = _front_matter(text)
     body = _without_comments(body)
     name = PurePosixPath(path)
     written = next(filter(None, (" ".join(fields.get("title", ())), _heading(body))), "")
-    title = _plain(written[:MAX_HEADING])[:MAX_TITLE] or in_words(name.stem) or path
+    title = _strip_markup(written[:MAX_HEADING])[:MAX_TITLE] or split_identifier(name.stem) or path
     about = [it for field in _SERVICES for it in fields.get(field, ())]
     kind = next((it.lower() for it in fields.get("kind", ())), "")
-    return Entry(
-        source=Source.RUNBOOK,
+    return SearchEntry(
+        source=SearchEntrySource.RUNBOOK,
         key=path,
         title=title,
         text=body.strip(),
-        services=tuple(_known(about, services) or _named(services, [*name.parts, title])),
+        services=tuple(
+            _canonical_service_names(about, services)
+            or _services_mentioned(services, [*name.parts, title])
+        ),
         kind=kind if kind in tuple(FaultKind) else "",
         at_ms=at_ms,
         # A runbook file is often named after its alert.
         also=" ".join(
-            (name.stem, in_words(path.removesuffix(name.suffix)), *fields.get("tags", ()))
+            (name.stem, split_identifier(path.removesuffix(name.suffix)), *fields.get("tags", ()))
         ),
     )
 
@@ -64,25 +69,27 @@ def _without_comments(text: str) -> str:
     return " ".join([*parts, text[place:]])
 
 
-def in_words(name: str) -> str:
+def split_identifier(name: str) -> str:
     """Split a name such as ``KubePodCrashLooping`` or ``kube_pod-crash`` into words."""
-    return " ".join(filter(None, _JOINTS.split(name)))
+    return " ".join(filter(None, _WORD_BOUNDARIES.split(name)))
 
 
-def _known(written: Iterable[str], services: Sequence[str]) -> list[str]:
+def _canonical_service_names(written: Iterable[str], services: Sequence[str]) -> list[str]:
     """Map service names to the fleet's spelling. Unknown names are unchanged."""
     known = {_key(it): it for it in services}
     return list(dict.fromkeys(known.get(_key(it), it) for it in written))
 
 
-def _named(services: Sequence[str], parts: Iterable[str]) -> list[str]:
+def _services_mentioned(services: Sequence[str], parts: Iterable[str]) -> list[str]:
     """Return the services whose names occur as whole words in a path or title."""
-    said = [f" {in_words(it).lower()} " for it in parts]
-    return [it for it in services if any(f" {in_words(it).lower()} " in part for part in said)]
+    said = [f" {split_identifier(it).lower()} " for it in parts]
+    return [
+        it for it in services if any(f" {split_identifier(it).lower()} " in part for part in said)
+    ]
 
 
 def _key(name: str) -> str:
-    return in_words(name).lower()
+    return split_identifier(name).lower()
 
 
 # --- front matter ----------------------------------------------------------------------------------
@@ -101,7 +108,7 @@ def _front_matter(text: str) -> tuple[dict[str, list[str]], str]:
 
 def _toml(head: str) -> dict[str, list[str]]:
     try:
-        values = parsed(head)
+        values = parse_toml(head)
     except Malformed:
         return {}
     return {
@@ -170,6 +177,6 @@ def _heading(body: str) -> str:
     return ""
 
 
-def _plain(text: str) -> str:
+def _strip_markup(text: str) -> str:
     """Remove the Markdown and HTML markup from a title."""
     return " ".join(_MARKUP.sub(lambda it: it["text"] or "", text).split())

@@ -8,27 +8,37 @@ from pathlib import PurePosixPath
 
 from msgspec.structs import replace
 
-from engine.incidents.runbooks.entry import Entry, Found, Question, Source
-from engine.incidents.runbooks.keyword_search import Library
-from engine.incidents.runbooks.markdown import runbook
-from engine.llm.search_request import Candidate, Hit, Hits, Lookup
+from engine.incidents.runbooks.entry import (
+    RunbookQuery,
+    SearchEntry,
+    SearchEntrySource,
+    SearchMatch,
+)
+from engine.incidents.runbooks.keyword_search import RunbookSearch
+from engine.incidents.runbooks.markdown import parse_runbook
+from engine.llm.search_request import (
+    RunbookCandidate,
+    SemanticSearchHit,
+    SemanticSearchRequest,
+    SemanticSearchResponse,
+)
 
 CANDIDATES = 20
 """Number of keyword search results passed to the LLM worker for ranking."""
-MOST_OF_TEXT = 8_000
+MAX_CANDIDATE_CHARACTERS = 8_000
 """Maximum characters sent per runbook.
 
 The LLM worker redacts secrets and then uses half, so truncation never splits a secret.
 """
-MOST_OF_EXCERPT = 200
+MAX_EXCERPT_CHARACTERS = 200
 
-Ask = Callable[[Lookup], Hits]
+SemanticSearchCall = Callable[[SemanticSearchRequest], SemanticSearchResponse]
 
 
-class ByMeaning:
+class LlmWorkerFinder:
     """Runbook finder that uses the LLM worker for semantic search."""
 
-    def __init__(self, near: Library, ask: Ask) -> None:
+    def __init__(self, near: RunbookSearch, ask: SemanticSearchCall) -> None:
         """Use ``near`` for keyword search and the function ``ask`` for semantic search."""
         self._near = near
         self._ask = ask
@@ -38,48 +48,58 @@ class ByMeaning:
         Empty if none is configured.
         """
 
-    def find(self, question: Question, most: int = 5) -> list[Found]:
+    def find(self, question: RunbookQuery, most: int = 5) -> list[SearchMatch]:
         """Return the best matches for ``question``, runbooks before past incidents."""
         near = self._near.find(question, most)
-        if question.source not in (None, Source.RUNBOOK):
+        if question.source not in (None, SearchEntrySource.RUNBOOK):
             return near
-        return beside(self._runbooks(replace(question, source=Source.RUNBOOK), most), near, most)
+        return merge_results(
+            self._runbooks(replace(question, source=SearchEntrySource.RUNBOOK), most), near, most
+        )
 
-    def _runbooks(self, question: Question, most: int) -> list[Found]:
+    def _runbooks(self, question: RunbookQuery, most: int) -> list[SearchMatch]:
         """Return the runbooks that the LLM worker selects, which may be none."""
         near = {it.entry.key: it for it in self._near.find(question, max(most, CANDIDATES))}
         candidates = tuple(
-            Candidate(key, f"{it.entry.title}\n{it.entry.text[:MOST_OF_TEXT]}", it.score)
+            RunbookCandidate(
+                key, f"{it.entry.title}\n{it.entry.text[:MAX_CANDIDATE_CHARACTERS]}", it.score
+            )
             for key, it in near.items()
         )
-        hits = self._ask(Lookup(question.text, most, candidates))
+        hits = self._ask(SemanticSearchRequest(question.text, most, candidates))
         self.said = hits.why or hits.by
         found = [near.get(hit.place) or self._found(hit) for hit in hits.hits]
-        return [it for it in found if _is_about(it.entry, question)]
+        return [it for it in found if _matches_filters(it.entry, question)]
 
-    def _found(self, hit: Hit) -> Found:
+    def _found(self, hit: SemanticSearchHit) -> SearchMatch:
         """Convert a knowledge base hit to a result, using the matching local file if there is one."""
-        entry = self._near.runbook_at(_places(hit.place)) or runbook(hit.place, hit.text)
+        entry = self._near.runbook_at(_candidate_paths(hit.place)) or parse_runbook(
+            hit.place, hit.text
+        )
         excerpt = " ".join(hit.text.split())
-        shown = excerpt[:MOST_OF_EXCERPT] + ("…" if len(excerpt) > MOST_OF_EXCERPT else "")
-        return Found(entry, shown, hit.score)
+        shown = excerpt[:MAX_EXCERPT_CHARACTERS] + (
+            "…" if len(excerpt) > MAX_EXCERPT_CHARACTERS else ""
+        )
+        return SearchMatch(entry, shown, hit.score)
 
 
-def beside(runbooks: Sequence[Found], near: Sequence[Found], most: int) -> list[Found]:
+def merge_results(
+    runbooks: Sequence[SearchMatch], near: Sequence[SearchMatch], most: int
+) -> list[SearchMatch]:
     """Replace the runbooks in ``near`` with ``runbooks``, unless ``runbooks`` is empty."""
     if not runbooks:
         return list(near)
-    lived = [it for it in near if it.entry.source is not Source.RUNBOOK]
+    lived = [it for it in near if it.entry.source is not SearchEntrySource.RUNBOOK]
     return [*runbooks[: max(1, most - len(lived))], *lived][:most]
 
 
-def _is_about(entry: Entry, question: Question) -> bool:
+def _matches_filters(entry: SearchEntry, question: RunbookQuery) -> bool:
     """Check whether ``entry`` fits the query's service and fault kind. Unset values match all."""
     service = not (question.service and entry.services) or question.service in entry.services
     return service and (not (question.kind and entry.kind) or question.kind == entry.kind)
 
 
-def _places(address: str) -> Sequence[str]:
+def _candidate_paths(address: str) -> Sequence[str]:
     """Return the paths that ``address`` may have in the runbook directory, longest first."""
     parts = PurePosixPath(address).parts
     return ["/".join(parts[at:]) for at in range(1, len(parts))]

@@ -14,20 +14,25 @@ from typing import NamedTuple
 
 import msgspec
 
-from engine.core.io.files import open_or_begin
-from engine.incidents.runbooks.entry import Entry, Found, Question, Source
-from engine.incidents.runbooks.terms import alike, words_of
+from engine.core.io.files import open_or_recreate_database
+from engine.incidents.runbooks.entry import (
+    RunbookQuery,
+    SearchEntry,
+    SearchEntrySource,
+    SearchMatch,
+)
+from engine.incidents.runbooks.terms import search_terms, synonyms_of
 
-MOST_MATCHES = 12_000
+MAX_MATCHES = 12_000
 """Maximum number of entries that a search scores.
 
 The rarest term is always searched, even if it matches more.
 """
-OF_OTHER_WORDS = 0.7
+SYNONYM_WEIGHT = 0.7
 """Weight of a synonym match relative to a match of the query's own words."""
-FEW_WORDS = 5
+SHORT_QUERY_WORDS = 5
 """Synonyms get less weight in queries longer than this, which are specific enough already."""
-MOST_COMPARED = 200
+MAX_RESCORED = 200
 """Maximum number of entries whose keyword and synonym scores are combined."""
 _HEADING = re.compile(r"(?:^|(?<=\s))#{1,6}\s+")
 _SCHEMA = """
@@ -40,7 +45,7 @@ CREATE VIRTUAL TABLE IF NOT EXISTS vocabulary USING fts5vocab (texts, row);
 CREATE TABLE IF NOT EXISTS vectors (id INTEGER PRIMARY KEY, model TEXT NOT NULL, vector BLOB NOT NULL) STRICT;
 CREATE TABLE IF NOT EXISTS frequencies (term TEXT PRIMARY KEY, entries INTEGER NOT NULL) STRICT, WITHOUT ROWID;
 """
-_UNREAD = """
+_SELECT_UNEMBEDDED = """
 SELECT entries.id, title, body FROM entries JOIN texts ON texts.rowid = entries.id
 LEFT JOIN vectors ON vectors.id = entries.id AND model = :model
 WHERE source = 'runbook' AND model IS NULL ORDER BY entries.id LIMIT :most
@@ -70,20 +75,20 @@ _READ_ONE = """
 SELECT source, key, title, body, services, kind, at_ms, also
 FROM entries JOIN texts ON id = texts.rowid WHERE source = ? AND key = ?
 """
-_ASKED = """
+_QUERY_TERM_TABLES = """
 CREATE VIRTUAL TABLE temp.asked USING fts5 (word, tokenize = 'porter unicode61');
 CREATE VIRTUAL TABLE temp.stems USING fts5vocab (temp, asked, instance);
 """
 
 
-class Marked(NamedTuple):
+class VersionedEntry(NamedTuple):
     """A search entry with a version string that changes when the entry changes."""
 
-    entry: Entry
+    entry: SearchEntry
     mark: str
 
 
-class Shelf:
+class SearchIndex:
     """Full-text and vector index of search entries in one SQLite file."""
 
     def __init__(self, path: Path | None = None) -> None:
@@ -92,8 +97,8 @@ class Shelf:
             self._db = sqlite3.connect(":memory:", isolation_level=None)
             self._db.executescript(_SCHEMA)
         else:
-            self._db = open_or_begin(path, _SCHEMA)
-        self._db.executescript(_ASKED)
+            self._db = open_or_recreate_database(path, _SCHEMA)
+        self._db.executescript(_QUERY_TERM_TABLES)
 
     def close(self) -> None:
         """Close the database."""
@@ -105,14 +110,17 @@ class Shelf:
 
     # --- indexing ---------------------------------------------------------------------------------
 
-    def marks(self, source: Source) -> dict[str, str]:
+    def marks(self, source: SearchEntrySource) -> dict[str, str]:
         """Return the version string of every entry of ``source``, by key."""
         return dict(
             self._db.execute("SELECT key, mark FROM entries WHERE source = ?", (source,)).fetchall()
         )
 
     def change(
-        self, source: Source, put: Iterable[Marked], gone: Collection[str] = frozenset()
+        self,
+        source: SearchEntrySource,
+        put: Iterable[VersionedEntry],
+        gone: Collection[str] = frozenset(),
     ) -> None:
         """Insert or replace the entries in ``put`` and delete the keys in ``gone``."""
         with self._db:
@@ -134,7 +142,7 @@ class Shelf:
             self._db.execute("DELETE FROM frequencies")
             self._db.execute("INSERT INTO frequencies SELECT term, doc FROM vocabulary")
 
-    def _take_out(self, source: Source, key: str) -> None:
+    def _take_out(self, source: SearchEntrySource, key: str) -> None:
         found = self._db.execute(
             "DELETE FROM entries WHERE source = ? AND key = ? RETURNING id", (source, key)
         ).fetchall()
@@ -145,7 +153,7 @@ class Shelf:
 
     def unread(self, model: str, most: int) -> list[tuple[int, str, str]]:
         """Return the row id, title and text of runbooks that ``model`` has not embedded yet."""
-        return self._db.execute(_UNREAD, {"model": model, "most": most}).fetchall()
+        return self._db.execute(_SELECT_UNEMBEDDED, {"model": model, "most": most}).fetchall()
 
     def keep_vectors(self, model: str, vectors: Iterable[tuple[int, bytes]]) -> None:
         """Store embeddings from ``model``, given as pairs of row id and vector."""
@@ -157,7 +165,7 @@ class Shelf:
                 "INSERT OR REPLACE INTO vectors SELECT id, ?2, ?3 FROM entries WHERE id = ?1", rows
             )
 
-    def vectors(self, model: str, question: Question, most: int) -> list[tuple[str, bytes]]:
+    def vectors(self, model: str, question: RunbookQuery, most: int) -> list[tuple[str, bytes]]:
         """Return the key and embedding of each runbook that passes the filters of ``question``."""
         values = {
             "model": model,
@@ -169,15 +177,15 @@ class Shelf:
 
     # --- searching --------------------------------------------------------------------------------
 
-    def find(self, question: Question, most: int = 5) -> list[Found]:
+    def find(self, question: RunbookQuery, most: int = 5) -> list[SearchMatch]:
         """Return the best matches for ``question``, best first."""
-        asked = words_of(question.text)
-        others = alike(asked)
+        asked = search_terms(question.text)
+        others = synonyms_of(asked)
         if not others:
             matches = [self._matches(asked, question, most)]
         else:
-            weight = OF_OTHER_WORDS * min(1.0, FEW_WORDS / len(asked))
-            wide = max(most, MOST_COMPARED)
+            weight = SYNONYM_WEIGHT * min(1.0, SHORT_QUERY_WORDS / len(asked))
+            wide = max(most, MAX_RESCORED)
             matches = [
                 self._matches(asked, question, wide),
                 self._matches(others, question, wide, weight),
@@ -191,7 +199,7 @@ class Shelf:
         return [self._found(match, it[0], scores[it]) for it in best]
 
     def _matches(
-        self, words: Sequence[str], question: Question, most: int, weight: float = 1.0
+        self, words: Sequence[str], question: RunbookQuery, most: int, weight: float = 1.0
     ) -> tuple[str, dict[tuple[int, int], float]]:
         """Search for ``words``. Return the FTS expression and the scores by (row id, time)."""
         # Words contain only letters and digits, so they cannot escape the quotes.
@@ -208,16 +216,16 @@ class Shelf:
         rows = self._db.execute(_FIND, values).fetchall()
         return match, {(place, at_ms): -weight * score for place, at_ms, score in rows}
 
-    def runbook(self, key: str) -> Entry | None:
+    def runbook(self, key: str) -> SearchEntry | None:
         """Return the runbook with the given key, or None."""
-        row = self._db.execute(_READ_ONE, (Source.RUNBOOK, key)).fetchone()
+        row = self._db.execute(_READ_ONE, (SearchEntrySource.RUNBOOK, key)).fetchone()
         return _entry(*row) if row is not None else None
 
-    def _found(self, match: str, place: int, score: float) -> Found:
+    def _found(self, match: str, place: int, score: float) -> SearchMatch:
         row = self._db.execute(_READ, (match, place)).fetchone()
         *of_entry, excerpt = row
         entry = _entry(*of_entry)
-        return Found(entry, _tidy(excerpt, entry.title), score)
+        return SearchMatch(entry, _tidy(excerpt, entry.title), score)
 
     def _telling(self, words: Sequence[str]) -> list[str]:
         """Return the indexed words among ``words``, rarest first, up to the match limit."""
@@ -232,7 +240,7 @@ class Shelf:
         matches = 0
         for place, entries in known:
             matches += entries
-            if chosen and matches > MOST_MATCHES:
+            if chosen and matches > MAX_MATCHES:
                 break
             chosen.append(words[int(place)])
         return list(dict.fromkeys(chosen))
@@ -240,9 +248,9 @@ class Shelf:
 
 def _entry(
     source: str, key: str, title: str, body: str, services: str, kind: str, at_ms: int, also: str
-) -> Entry:
+) -> SearchEntry:
     about = tuple(filter(None, services.split("\n")))
-    return Entry(Source(source), key, title, body, about, kind, at_ms, also)
+    return SearchEntry(SearchEntrySource(source), key, title, body, about, kind, at_ms, also)
 
 
 def _tidy(excerpt: str, title: str) -> str:
@@ -251,6 +259,6 @@ def _tidy(excerpt: str, title: str) -> str:
     return text.removeprefix(title).strip() or text
 
 
-def mark_of(entry: Entry) -> str:
+def content_hash_of(entry: SearchEntry) -> str:
     """Return a hash of an entry's content, for use as its version string."""
     return blake2b(msgspec.msgpack.encode(entry), digest_size=8).hexdigest()

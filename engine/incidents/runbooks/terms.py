@@ -4,17 +4,17 @@ import re
 from collections.abc import Iterable
 
 from engine.core.types import FaultKind
-from engine.incidents.runbooks.markdown import in_words
+from engine.incidents.runbooks.markdown import split_identifier
 
-MOST_WORDS = 64
+MAX_TERMS = 64
 """Maximum number of distinct terms taken from the start of a query."""
 _WORD = re.compile(r"\w+")
-_IDLE_TEXT = """
+_STOP_WORDS_TEXT = """
 a all an and any are as at be been by can do does for from had has have how i if in into is it its less more my no not
 of on or our over than that the their there this to under was we were what when where which why will with you your
 """
-_IDLE = frozenset(_IDLE_TEXT.split())
-_SAID_OF = {
+_STOP_WORDS = frozenset(_STOP_WORDS_TEXT.split())
+_FAULT_KEYWORDS = {
     FaultKind.CRASH: "crash crashed crashloop down restart exited killed",
     FaultKind.HANG: "hang hung stuck frozen unresponsive timeout deadlock",
     FaultKind.BAD_DEPLOY: "deploy deployment release rollback version rollout",
@@ -31,7 +31,7 @@ _SAID_OF = {
     FaultKind.FAILED: "job failed cron nightly batch backup",
 }
 
-_ALIKE_TEXT = """
+_SYNONYMS_TEXT = """
 disk storage volume filesystem partition drive
 full fill filling exhausted space room
 limit quota maximum exceeded
@@ -63,33 +63,35 @@ autoscaler autoscaling hpa scaling
 flapping unstable intermittent
 update updated upgrade rollout version
 """
-_ALIKE: dict[str, dict[str, None]] = {}
+_SYNONYMS: dict[str, dict[str, None]] = {}
 """The synonyms of each word in operations vocabulary."""
-for _line in _ALIKE_TEXT.strip().splitlines():
+for _line in _SYNONYMS_TEXT.strip().splitlines():
     for _word in _line.split():
-        _ALIKE.setdefault(_word, {}).update(dict.fromkeys(_line.split()))
+        _SYNONYMS.setdefault(_word, {}).update(dict.fromkeys(_line.split()))
 
 
-def words_of(question: str) -> tuple[str, ...]:
+def search_terms(question: str) -> tuple[str, ...]:
     """Return the distinct search terms of a query in order, without stop words.
 
     A compound name is returned both whole and split into its parts.
     """
     found: dict[str, None] = {}
     for word in _WORD.findall(question):
-        for part in (word, *in_words(word).split()):
-            if len(part) > 1 and part.lower() not in _IDLE and len(found) < MOST_WORDS:
+        for part in (word, *split_identifier(word).split()):
+            if len(part) > 1 and part.lower() not in _STOP_WORDS and len(found) < MAX_TERMS:
                 found[part.lower()] = None
     return tuple(found)
 
 
-def alike(words: Iterable[str]) -> tuple[str, ...]:
+def synonyms_of(words: Iterable[str]) -> tuple[str, ...]:
     """Return the synonyms that a runbook may use for ``words``."""
     words = tuple(words)
-    found = {other: None for word in words for other in _ALIKE.get(word, _ALIKE.get(word[:-1], ()))}
+    found = {
+        other: None for word in words for other in _SYNONYMS.get(word, _SYNONYMS.get(word[:-1], ()))
+    }
     return tuple(it for it in found if it not in words)
 
 
-def said_of(kind: str) -> str:
+def keywords_for_fault(kind: str) -> str:
     """Return common keywords for a fault kind, or an empty string if the kind is unknown."""
-    return _SAID_OF[FaultKind(kind)] if kind in tuple(FaultKind) else ""
+    return _FAULT_KEYWORDS[FaultKind(kind)] if kind in tuple(FaultKind) else ""

@@ -12,54 +12,65 @@ import msgspec
 
 from engine.agents.backlogs import growing_queue
 from engine.agents.firsthand import RELAYED_ONLY, is_relayed_only
-from engine.agents.probe_evidence import let_users_wait
-from engine.agents.suppression import is_stopped, why_it_waits
-from engine.consensus.cluster.findings import remedy_in
-from engine.consensus.state_machine import Council, IncidentStatus
+from engine.agents.probe_evidence import services_blocking_users
+from engine.agents.suppression import is_stopped, restart_block_reason
+from engine.consensus.cluster.findings import remedy_for_finding
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.incident_history import incident_in
-from engine.consensus.state_machine.state import Incident
+from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.types import FaultKind, Hypothesis, OutcomeKind, ServiceName, SignalKind
-from engine.incidents.views.blockers import held_back, not_done_because
-from engine.incidents.views.commands import NOTHING, would_do
-from engine.incidents.views.failed_restarts import started_in_vain
+from engine.incidents.views.blockers import blocking_reason, not_done_because
+from engine.incidents.views.commands import NO_BINDINGS, describe_proposed_fix
+from engine.incidents.views.failed_restarts import failed_restart_advice
 from engine.incidents.views.first_step import NOT_FOUND, NOTHING_LEFT, with_first_step
 from engine.incidents.views.operation_text import action_in_words
-from engine.incidents.views.summaries import read_line
-from engine.notify.engine_status import Alarm
-from engine.notify.self_monitoring import DEAD_MAN_MS, DISK_MS, DeadMan, LowDisk
-from engine.notify.summary.builder import as_quoted, cause_of, is_stopped_by_freeze
-from engine.notify.summary.formatting import told_by
+from engine.incidents.views.summaries import cause_from_log_line
+from engine.notify.engine_status import EscalationAlarm
+from engine.notify.self_monitoring import (
+    DEAD_MAN_MS,
+    DISK_ALARM_RESET_MS,
+    DeadManAlarm,
+    LowDiskAlarm,
+)
+from engine.notify.summary.builder import (
+    classify_template,
+    describe_hypothesis,
+    is_stopped_by_freeze,
+)
+from engine.notify.summary.formatting import logged_cause_id
 from engine.remediation.resources.bindings import Binding, Kubernetes
 from engine.telemetry.known_causes import CAUSES
 from engine.telemetry.sliding_window import SlidingWindow
 
 __all__ = [
     "DEAD_MAN_MS",
-    "DISK_MS",
-    "Alarm",
-    "DeadMan",
-    "LowDisk",
-    "handed_over",
-    "violated",
-    "while_frozen",
+    "DISK_ALARM_RESET_MS",
+    "DeadManAlarm",
+    "EscalationAlarm",
+    "LowDiskAlarm",
+    "escalation_alarms",
+    "fault_limit_alarms",
+    "freeze_alarms",
 ]
 
-LOOK_YOURSELF = "no agent sees it itself: look whether it is so, and give the service a health page"
-IN_VAIN = "it did not help to"
-FROZEN, THAW = (
+CHECK_MANUALLY = (
+    "no agent sees it itself: look whether it is so, and give the service a health page"
+)
+FIX_FAILED_PREFIX = "it did not help to"
+FROZEN, FROZEN_REMEDY = (
     "all automation is frozen",
     "mend it yourself: the swarm repairs nothing until main.py thaw",
 )
-MAX_CALLED = 6
+MAX_DEPENDENCIES = 6
 """Maximum number of dependencies that an alarm suggests checking next."""
 
 
-def handed_over(
-    council: Council,
+def escalation_alarms(
+    council: IncidentStateMachine,
     window: SlidingWindow | None = None,
     now_ms: int = 0,
-    resources: Mapping[str, Binding] = NOTHING,
-) -> list[Alarm]:
+    resources: Mapping[str, Binding] = NO_BINDINGS,
+) -> list[EscalationAlarm]:
     """Return alarms for the incidents that need a person now, with details on the cause from ``window``.
 
     ``resources`` supplies the exact commands that the swarm would run if it may only observe.
@@ -68,20 +79,21 @@ def handed_over(
     is_own = window is not None and not window.awaits_all
     for incident in council.open_incidents:
         if incident.status is IncidentStatus.OBSERVED:
-            why, remedy = "the swarm may only observe here", would_do(incident, council, resources)
+            why, remedy = (
+                "the swarm may only observe here",
+                describe_proposed_fix(incident, council, resources),
+            )
             alarms.append(_with_plan(incident, "handed-over", why, f"it {remedy}"))
         if incident.status is IncidentStatus.AWAITING_APPROVAL and is_own and not council.frozen:
             # Page for the approval, since nobody watches the console all night.
-            remedy = (
-                f"it {would_do(incident, council, resources)}; approve with a in: main.py console"
-            )
+            remedy = f"it {describe_proposed_fix(incident, council, resources)}; approve with a in: main.py console"
             alarms.append(_with_plan(incident, "asks", "the swarm waits for your word", remedy))
         if incident.status is not IncidentStatus.HANDED_OVER:
             continue
-        alarm = Alarm(
+        alarm = EscalationAlarm(
             id=incident.key,
             kind="handed-over",
-            why=held_back(incident, council) or NOTHING_LEFT,
+            why=blocking_reason(incident, council) or NOTHING_LEFT,
             incident=incident.key,
             attempts=_planned(incident),
         )
@@ -90,31 +102,33 @@ def handed_over(
             alarm = msgspec.structs.replace(alarm, why=NOT_FOUND)
         if suspected is not None:
             why_not = next(filter(None, map(not_done_because, reversed(incident.attempts))), "")
-            alarm = _tried(alarm, incident, suspected, council)
-            alarm = _about(alarm, suspected, window, now_ms, why_not, resources)
+            alarm = _with_failed_fixes(alarm, incident, suspected, council)
+            alarm = _with_cause(alarm, suspected, window, now_ms, why_not, resources)
             if window is not None and not alarm.line:
-                vain = started_in_vain(suspected.service, window, council.lives, now_ms)
+                vain = failed_restart_advice(suspected.service, window, council.lives, now_ms)
                 if vain is not None:
                     alarm = msgspec.structs.replace(alarm, why=vain[0], remedy=vain[1])
         alarms.append(with_first_step(alarm, incident, council, window, now_ms, resources))
     return alarms
 
 
-def while_frozen(council: Council, well: Collection[str] = ()) -> list[Alarm]:
+def freeze_alarms(
+    council: IncidentStateMachine, well: Collection[str] = ()
+) -> list[EscalationAlarm]:
     """Return alarms for the incidents that a freeze keeps the swarm from fixing.
 
     Incidents in ``well``, whose users are no longer affected, get no alarm.
     """
     return [
         msgspec.structs.replace(
-            _with_plan(incident, "handed-over", FROZEN, THAW), id=f"{incident.key} frozen"
+            _with_plan(incident, "handed-over", FROZEN, FROZEN_REMEDY), id=f"{incident.key} frozen"
         )
         for incident in council.open_incidents
-        if incident.key not in well and _is_left_by_freeze(incident, council)
+        if incident.key not in well and _is_blocked_by_freeze(incident, council)
     ]
 
 
-def _is_left_by_freeze(incident: Incident, council: Council) -> bool:
+def _is_blocked_by_freeze(incident: IncidentLifecycleState, council: IncidentStateMachine) -> bool:
     """Check whether an incident is diagnosed and the freeze blocks the next step.
 
     An incident whose fix is being verified is not blocked.
@@ -125,22 +139,22 @@ def _is_left_by_freeze(incident: Incident, council: Council) -> bool:
     return is_stopped_by_freeze(incident, council) and council.worked_on(incident) is None
 
 
-def _planned(incident: Incident) -> int:
+def _planned(incident: IncidentLifecycleState) -> int:
     """Count the attempts that had a plan. The others end at once if only a person can fix the failure."""
     return sum(bool(it.proposals) for it in incident.attempts)
 
 
-def _suspected(incident: Incident) -> Hypothesis | None:
+def _suspected(incident: IncidentLifecycleState) -> Hypothesis | None:
     """Return the most recent top hypothesis, even if a failed fix has since ruled it out."""
     said = [it for attempt in incident.attempts for it in attempt.diagnoses.values()]
     return next((it.hypotheses[0] for it in reversed(said) if it.hypotheses), None)
 
 
 def _with_plan(
-    incident: Incident, kind: Literal["handed-over", "asks"], why: str, remedy: str
-) -> Alarm:
+    incident: IncidentLifecycleState, kind: Literal["handed-over", "asks"], why: str, remedy: str
+) -> EscalationAlarm:
     """Return an alarm with the swarm's plan, for a person to run or approve. Its ID is unique per attempt."""
-    alarm = Alarm(
+    alarm = EscalationAlarm(
         id=f"{incident.key} {kind} {incident.attempt.number}",
         kind=kind,
         why=why,
@@ -160,7 +174,12 @@ def _with_plan(
     )
 
 
-def _tried(alarm: Alarm, incident: Incident, best: Hypothesis, council: Council) -> Alarm:
+def _with_failed_fixes(
+    alarm: EscalationAlarm,
+    incident: IncidentLifecycleState,
+    best: Hypothesis,
+    council: IncidentStateMachine,
+) -> EscalationAlarm:
     """Add the fixes that did not help, and where to look next, to ``alarm``."""
     done = [
         action_in_words(action)
@@ -172,23 +191,23 @@ def _tried(alarm: Alarm, incident: Incident, best: Hypothesis, council: Council)
     if not done:
         return alarm
     called = [it.callee for it in council.manifest.call if it.caller == best.service]
-    below = f", and at what it calls: {', '.join(called[:MAX_CALLED])}" if called else ""
+    below = f", and at what it calls: {', '.join(called[:MAX_DEPENDENCIES])}" if called else ""
     return msgspec.structs.replace(
         alarm,
-        why=f"{IN_VAIN} {', to '.join(dict.fromkeys(done))}",
+        why=f"{FIX_FAILED_PREFIX} {', to '.join(dict.fromkeys(done))}",
         remedy=f"look at the log of {best.service}{below}",
         line=next((it.template for it in best.evidence if it.template and not incident_in(it)), ""),
     )
 
 
-def _about(
-    alarm: Alarm,
+def _with_cause(
+    alarm: EscalationAlarm,
     best: Hypothesis,
     window: SlidingWindow | None,
     now_ms: int,
     why_not: str,
     resources: Mapping[str, Binding],
-) -> Alarm:
+) -> EscalationAlarm:
     """Add the top suspect ``best``, and what a person should do about it, to ``alarm``."""
     alarm = msgspec.structs.replace(
         alarm,
@@ -202,10 +221,12 @@ def _about(
     if by_orchestrator is not None and best.kind is FaultKind.BAD_DEPLOY:
         return by_orchestrator
     # Read the cause in the same way as the incident summary does.
-    suspected = cause_of(best, None, lambda it: read_line(window, it) or as_quoted(it))
-    cause = CAUSES.get(told_by(suspected))
+    suspected = describe_hypothesis(
+        best, None, lambda it: cause_from_log_line(window, it) or classify_template(it)
+    )
+    cause = CAUSES.get(logged_cause_id(suspected))
     # If a restart has already failed, a cause that a restart would fix is not the explanation.
-    if cause is not None and not (cause.restart_mends and alarm.why.startswith(IN_VAIN)):
+    if cause is not None and not (cause.restart_mends and alarm.why.startswith(FIX_FAILED_PREFIX)):
         return msgspec.structs.replace(
             alarm, why=cause.name, remedy=cause.remedy, line=suspected.line
         )
@@ -213,7 +234,7 @@ def _about(
         return by_orchestrator
     if why_not:
         return msgspec.structs.replace(alarm, why=f"the repair was not done: {why_not}")
-    waits = why_it_waits(window, best.service, now_ms) if window is not None else ""
+    waits = restart_block_reason(window, best.service, now_ms) if window is not None else ""
     if waits:
         why = f"the swarm leaves {best.service} alone, as {waits}"
         is_there = window is None or not is_stopped(window, best.service)
@@ -225,7 +246,7 @@ def _about(
             why="what it has to do waits, and only gets more",
             remedy=f"look what {best.service} waits for; if it only stands still, restart it",
         )
-    if window is not None and best.service in let_users_wait(window, now_ms):
+    if window is not None and best.service in services_blocking_users(window, now_ms):
         return msgspec.structs.replace(
             alarm,
             why="it runs, and keeps whoever asks it waiting",
@@ -240,30 +261,30 @@ def _about(
     if window is not None and now_ms:
         suffering = (best.service, *window.manifest.callers_of(best.service))
         if is_relayed_only(window, suffering, now_ms):
-            return msgspec.structs.replace(alarm, why=RELAYED_ONLY, remedy=LOOK_YOURSELF)
+            return msgspec.structs.replace(alarm, why=RELAYED_ONLY, remedy=CHECK_MANUALLY)
     return alarm
 
 
 def _by_orchestrator(
-    alarm: Alarm,
+    alarm: EscalationAlarm,
     best: Hypothesis,
     window: SlidingWindow | None,
     now_ms: int,
     resources: Mapping[str, Binding],
-) -> Alarm | None:
+) -> EscalationAlarm | None:
     """Add the orchestrator's finding to ``alarm``. Return None if the evidence has no such finding."""
     said = (it.template for it in best.evidence if it.signal.kind is SignalKind.EVENTS)
     complaint = next(said, "")
-    remedy = _as_typed(complaint, best, resources)
+    remedy = _remedy_command(complaint, best, resources)
     if not remedy:
         return None
     why = "its orchestrator names what is at fault"
-    if _is_said_no_more(complaint, best.service, window, now_ms):
+    if _is_finding_cleared(complaint, best.service, window, now_ms):
         why, remedy = "what its orchestrator named is over", ""
     return msgspec.structs.replace(alarm, why=why, remedy=remedy, line=complaint)
 
 
-def _is_said_no_more(
+def _is_finding_cleared(
     complaint: str, service: ServiceName, window: SlidingWindow | None, now_ms: int
 ) -> bool:
     """Check whether the orchestrator has a current status for ``service`` without the finding ``complaint``."""
@@ -274,19 +295,19 @@ def _is_said_no_more(
     return not any(map(complaint.startswith, said))
 
 
-def _as_typed(complaint: str, best: Hypothesis, resources: Mapping[str, Binding]) -> str:
+def _remedy_command(complaint: str, best: Hypothesis, resources: Mapping[str, Binding]) -> str:
     """Return the remedy for an orchestrator's finding, with a command that works in any directory."""
     binding = resources.get(best.service)
     if not isinstance(binding, Kubernetes):
-        return remedy_in(complaint)
+        return remedy_for_finding(complaint)
     undo = binding.undo_line if best.kind is FaultKind.BAD_DEPLOY else ""
-    return remedy_in(complaint, shlex.join(binding.kubectl), undo)
+    return remedy_for_finding(complaint, shlex.join(binding.kubectl), undo)
 
 
-def violated(council: Council) -> list[Alarm]:
+def fault_limit_alarms(council: IncidentStateMachine) -> list[EscalationAlarm]:
     """Return an alarm if more agents are proven Byzantine than consensus tolerates."""
     if not council.excess:
         return []
     liars = ", ".join(sorted(council.proven))
     why = f"{liars} are proven to lie, more than {council.genesis.f}: the replicas have halted"
-    return [Alarm(id=f"violated-{council.genesis.epoch}", kind="violated", why=why)]
+    return [EscalationAlarm(id=f"violated-{council.genesis.epoch}", kind="violated", why=why)]

@@ -3,37 +3,41 @@
 A user who is waiting for a plan needs to see both its progress and what is holding it up.
 """
 
-from engine.consensus.state_machine import Council, IncidentStatus
-from engine.consensus.state_machine.state import Attempt, Incident
-from engine.core.types import OutcomeKind, Paused, Policy, Step
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState
+from engine.core.types import IncidentStep, MaintenanceStarted, OutcomeKind, Policy
 from engine.incidents.views.commands import proposal_to_show
-from engine.incidents.views.later_text import clock_in_words
+from engine.incidents.views.later_text import format_utc_time
 
 UNDER_WAY = frozenset({IncidentStatus.CERTIFIED, IncidentStatus.UNDOING})
 """The statuses in which the incident is waiting for the actuator."""
-_LAPSED = {
-    Step.APPROVE: "nobody approved its plan in time",
-    Step.CERTIFY: "its last plan lapsed before enough agents had signed it",
-    Step.ACT: "its last plan lapsed before it was carried out",
+_TIMEOUT_REASONS = {
+    IncidentStep.APPROVE: "nobody approved its plan in time",
+    IncidentStep.CERTIFY: "its last plan lapsed before enough agents had signed it",
+    IncidentStep.ACT: "its last plan lapsed before it was carried out",
 }
 
 
-def held_back(incident: Incident, council: Council) -> str:
+def blocking_reason(incident: IncidentLifecycleState, council: IncidentStateMachine) -> str:
     """Return why the swarm is not making progress on ``incident``, or "" if nothing blocks it."""
     if not incident.status.is_automatic:
-        return _lapsed(incident, council)
+        return _timeout_reason(incident, council)
     service = council.worked_on(incident)
     if service is not None:
         order = council.planned[service].order
-        until = f" until {clock_in_words(order.until_ms)} UTC" if isinstance(order, Paused) else ""
+        until = (
+            f" until {format_utc_time(order.until_ms)} UTC"
+            if isinstance(order, MaintenanceStarted)
+            else ""
+        )
         return f"people work on {service}{until}: main.py resume {service} ends that"
     if council.frozen:
         return "all automation is frozen: main.py thaw lets it go on"
     if incident.status is IncidentStatus.AWAITING_APPROVAL:
-        return why_it_asks(incident, council)
+        return approval_reason(incident, council)
     if incident.status in UNDER_WAY and incident.attempt.why_not:
         return incident.attempt.why_not
-    return _lapsed(incident, council)
+    return _timeout_reason(incident, council)
 
 
 def not_done_because(attempt: Attempt) -> str:
@@ -43,7 +47,7 @@ def not_done_because(attempt: Attempt) -> str:
     return "" if steps and done == steps and not attempt.undo_orders else attempt.why_not
 
 
-def why_it_asks(incident: Incident, council: Council) -> str:
+def approval_reason(incident: IncidentLifecycleState, council: IncidentStateMachine) -> str:
     """Return why a plan that enough agents accept still needs an operator's approval."""
     asked = proposal_to_show(incident, council)
     if asked is not None and council.law.mode(asked.plan) is Policy.AUTO:
@@ -51,7 +55,7 @@ def why_it_asks(incident: Incident, council: Council) -> str:
     return "policy wants an operator's yes"
 
 
-def _lapsed(incident: Incident, council: Council) -> str:
+def _timeout_reason(incident: IncidentLifecycleState, council: IncidentStateMachine) -> str:
     """Return why the previous plan timed out, as long as there is no new plan. Otherwise return ""."""
     if incident.status is IncidentStatus.HANDED_OVER:
         last = incident.attempt
@@ -59,7 +63,9 @@ def _lapsed(incident: Incident, council: Council) -> str:
         last = incident.attempts[-2]
     else:
         return ""
-    step = next((it for it in _LAPSED if council.says_enough(last.elapsed.get(it, ()))), None)
+    step = next(
+        (it for it in _TIMEOUT_REASONS if council.says_enough(last.elapsed.get(it, ()))), None
+    )
     if step is None:
         return ""
-    return f"{_LAPSED[step]}{f': {last.why_not}' if last.why_not else ''}"
+    return f"{_TIMEOUT_REASONS[step]}{f': {last.why_not}' if last.why_not else ''}"

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
-from engine.consensus.state_machine.state import Incident
-from engine.notify.engine_status import Fact
-from engine.notify.summary.model import Account
+from engine.consensus.state_machine.state import IncidentLifecycleState
+from engine.notify.engine_status import NotificationField
+from engine.notify.summary.model import IncidentSummary
 from engine.telemetry.probe_failures import HEALTH_CHECK, PROBE, REFUSED, TIMEOUT, CheckFailure
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -12,8 +12,8 @@ MAX_CHECKS = 3
 
 
 def failed_checks(
-    incident: Incident, account: Account, window: SlidingWindow | None
-) -> Iterator[Fact]:
+    incident: IncidentLifecycleState, account: IncidentSummary, window: SlidingWindow | None
+) -> Iterator[NotificationField]:
     """Yield one fact with the failed checks that concern ``incident``, if there are any."""
     suspects = account.suspects[:1]
     found = [f"{it.service} {it.check}" for it in suspects if it.check]
@@ -28,7 +28,7 @@ def failed_checks(
             and not _is_outdated(it, window)
         ]
     if found:
-        yield Fact("Failed check", "; ".join(list(dict.fromkeys(found))[:MAX_CHECKS]))
+        yield NotificationField("Failed check", "; ".join(list(dict.fromkeys(found))[:MAX_CHECKS]))
 
 
 def _is_outdated(failure: CheckFailure, window: SlidingWindow) -> bool:

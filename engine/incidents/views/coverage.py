@@ -9,20 +9,20 @@ from collections.abc import Collection, Mapping, Sequence
 from msgspec.structs import replace
 
 from engine.consensus.cluster.fleet_manifest import ServiceSpec
-from engine.core.types import Generation, RestartService, ServiceName
-from engine.remediation.resources.bindings import Binding, action_by
+from engine.core.types import InstanceId, RestartService, ServiceName
+from engine.remediation.resources.bindings import Binding, describe_action
 from engine.stream.state import Health, ServiceRow, SourceRow
-from engine.telemetry.shedding import TOO_MUCH
+from engine.telemetry.shedding import OVERLOAD_MESSAGE
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.telemetry.source_register import SourceRegister, SourceState
 
-HEARD_WITHIN_MS = 8_000
+RECENT_DATA_MS = 8_000
 LOGS_WITHIN_MS = 120_000
-TOLD_EVERY_MS = 5_000
+ROUND_TO_MS = 5_000
 """A source's last-seen time is rounded down to this, so that rows do not change on every refresh."""
-MOST_SILENT = 2
+MAX_SILENT_SOURCES = 2
 """Maximum number of silent sources named in notices. The rest are only counted."""
-MOST_NAMED = 3
+MAX_NAMED_SERVICES = 3
 """Maximum number of services named in a notice. The rest are only counted."""
 
 
@@ -36,7 +36,7 @@ def blind_spots(window: SlidingWindow, bound: Collection[str], now_ms: int) -> l
     unknown = [it for it in window.manifest.service if not window.knows_status(it.name, now_ms)]
     never = [it for it in unknown if it.name not in bound and not it.place]
     # Right after startup, no status has arrived yet.
-    awaited = window.watched_ms(now_ms) >= HEARD_WITHIN_MS
+    awaited = window.watched_ms(now_ms) >= RECENT_DATA_MS
     silent = [it for it in unknown if it.name in bound and not it.place and awaited]
     found = []
     if never:
@@ -50,7 +50,7 @@ def blind_spots(window: SlidingWindow, bound: Collection[str], now_ms: int) -> l
     return found
 
 
-def covered(
+def with_coverage(
     rows: Mapping[str, ServiceRow],
     window: SlidingWindow,
     resources: Mapping[str, Binding],
@@ -65,14 +65,15 @@ def covered(
             row,
             seen_by=""
             if row.place and row.health is Health.UNKNOWN
-            else ", ".join(signs(window, ServiceName(name), now_ms, in_calls)),
-            mended_by=_hands(row) or (_mender(resources[name]) if name in resources else ""),
+            else ", ".join(active_signals(window, ServiceName(name), now_ms, in_calls)),
+            mended_by=_node_executor(row)
+            or (_restart_tool(resources[name]) if name in resources else ""),
         )
         for name, row in rows.items()
     }
 
 
-def _hands(row: ServiceRow) -> str:
+def _node_executor(row: ServiceRow) -> str:
     return f"hands at {row.place}" if row.place else ""
 
 
@@ -81,7 +82,7 @@ def _in_calls(window: SlidingWindow, now_ms: int) -> frozenset[str]:
     return frozenset(it for link in window.links if window.hears_link(link, now_ms) for it in link)
 
 
-def signs(
+def active_signals(
     window: SlidingWindow,
     service: ServiceName,
     now_ms: int,
@@ -95,7 +96,7 @@ def signs(
         in_calls = _in_calls(window, now_ms)
     found = {
         "status": window.knows_status(service, now_ms),
-        "health": bool(window.answers(service, now_ms - HEARD_WITHIN_MS, now_ms)),
+        "health": bool(window.answers(service, now_ms - RECENT_DATA_MS, now_ms)),
         "calls": service in in_calls,
         "logs": window.logged_ms(service) >= now_ms - LOGS_WITHIN_MS,
         "alerts": bool(window.alerts(service)),
@@ -109,7 +110,7 @@ def source_rows(register: SourceRegister, now_ms: int) -> dict[str, SourceRow]:
         it.name: SourceRow(
             it.name,
             _health_of(it),
-            it.spoke_ms // TOLD_EVERY_MS * TOLD_EVERY_MS,
+            it.spoke_ms // ROUND_TO_MS * ROUND_TO_MS,
             it.taken,
             it.left_out,
             it.why,
@@ -122,15 +123,15 @@ def source_rows(register: SourceRegister, now_ms: int) -> dict[str, SourceRow]:
 
 def silent_sources(rows: Mapping[str, SourceRow]) -> list[str]:
     """Return notices about sources that are unexpectedly silent or are shedding telemetry."""
-    if any(row.health is Health.WARN and TOO_MUCH in row.why for row in rows.values()):
-        return [f"telemetry is shed: {TOO_MUCH}; alerts are all taken", *_silent(rows)]
+    if any(row.health is Health.WARN and OVERLOAD_MESSAGE in row.why for row in rows.values()):
+        return [f"telemetry is shed: {OVERLOAD_MESSAGE}; alerts are all taken", *_silent(rows)]
     return _silent(rows)
 
 
 def _silent(rows: Mapping[str, SourceRow]) -> list[str]:
     silent = [row for row in rows.values() if row.health is Health.BROKEN]
-    found = [f"{row.name} is silent: {row.why}" for row in silent[:MOST_SILENT]]
-    more = len(silent) - MOST_SILENT
+    found = [f"{row.name} is silent: {row.why}" for row in silent[:MAX_SILENT_SOURCES]]
+    more = len(silent) - MAX_SILENT_SOURCES
     return [*found, f"{more} more sources are silent"] if more > 0 else found
 
 
@@ -142,10 +143,10 @@ def _health_of(source: SourceState) -> Health:
     return Health.WARN if source.loses or source.warns else Health.OK
 
 
-def _mender(binding: Binding) -> str:
+def _restart_tool(binding: Binding) -> str:
     """Return the binding type that restarts a service, or "" if the service is only monitored."""
-    restart = RestartService(ServiceName(""), Generation(0, 0, ""))
-    is_watched_only = action_by(binding, restart).startswith("nothing")
+    restart = RestartService(ServiceName(""), InstanceId(0, 0, ""))
+    is_watched_only = describe_action(binding, restart).startswith("nothing")
     return "" if is_watched_only else str(binding.__struct_config__.tag)
 
 
@@ -155,6 +156,6 @@ def _has_gone_blind(window: SlidingWindow, now_ms: int) -> bool:
 
 
 def _named(services: Sequence[ServiceSpec]) -> str:
-    names = ", ".join(service.name for service in services[:MOST_NAMED])
-    more = len(services) - MOST_NAMED
+    names = ", ".join(service.name for service in services[:MAX_NAMED_SERVICES])
+    more = len(services) - MAX_NAMED_SERVICES
     return f"{names} and {more} more" if more > 0 else names

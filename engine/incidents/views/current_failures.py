@@ -6,16 +6,16 @@ would stay hidden behind it, so the notifier gets these failures beside the diag
 
 from collections.abc import Iterator
 
-from engine.agents.logged_causes import insists, line_of_cause
-from engine.agents.recovery import is_outside
-from engine.agents.scope import causes_of, joined_services, scope_of, seen_first
-from engine.consensus.state_machine import Council, IncidentStatus
-from engine.consensus.state_machine.state import Incident
+from engine.agents.logged_causes import find_cause_line, logs_cause_repeatedly
+from engine.agents.recovery import is_external_caller
+from engine.agents.scope import causes_of, initial_services, joined_services, scope_of
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.types import ServiceName
 from engine.notify.engine_status import Failure
-from engine.notify.summary.impact import Feelings
-from engine.notify.summary.model import Account
-from engine.notify.summary.phrases import TOLD, in_tense
+from engine.notify.summary.impact import ImpactTracker
+from engine.notify.summary.model import IncidentSummary
+from engine.notify.summary.phrases import CAUSE_PHRASES, in_tense
 from engine.telemetry.probe_failures import NOT_FIXED_BY_RESTART, PROBE
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -29,18 +29,18 @@ _REPAIRING = frozenset({IncidentStatus.CERTIFIED, IncidentStatus.ACTED, Incident
 
 
 def current_failures(
-    incident: Incident,
-    council: Council,
+    incident: IncidentLifecycleState,
+    council: IncidentStateMachine,
     window: SlidingWindow | None,
-    account: Account,
+    account: IncidentSummary,
     opened_ms: int,
     now_ms: int,
-    feelings: Feelings | None,
+    feelings: ImpactTracker | None,
 ) -> tuple[Failure, ...]:
     """Return the failed checks, failed requests and logged causes within the scope of ``incident``."""
     if window is None or council.worked_on(incident) is not None:
         return ()
-    services = causes_of(incident) | seen_first(incident, council.manifest)
+    services = causes_of(incident) | initial_services(incident, council.manifest)
     found = list(_checks(incident, council, window, services, opened_ms, now_ms))
     failing = feelings.failing if feelings is not None else None
     has_probe = any(map(window.is_own_page, window.links))
@@ -61,8 +61,8 @@ def current_failures(
 
 
 def _checks(
-    incident: Incident,
-    council: Council,
+    incident: IncidentLifecycleState,
+    council: IncidentStateMachine,
     window: SlidingWindow,
     services: frozenset[ServiceName],
     opened_ms: int,
@@ -86,12 +86,14 @@ def _checks(
         )
 
 
-def _owner(council: Council, probed: str) -> str:
+def _owner(council: IncidentStateMachine, probed: str) -> str:
     """Return the incident that reports a failed probe, or "" if agents will open a new one."""
     manifest = council.manifest
     confirmed = [it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED]
     about_users = [
-        it for it in confirmed if any(is_outside(a.signal.caller, manifest) for a in it.anomalies)
+        it
+        for it in confirmed
+        if any(is_external_caller(a.signal.caller, manifest) for a in it.anomalies)
     ]
     candidates = about_users or [
         it
@@ -103,7 +105,7 @@ def _owner(council: Council, probed: str) -> str:
 
 def _logged_causes(
     window: SlidingWindow,
-    account: Account,
+    account: IncidentSummary,
     services: frozenset[ServiceName],
     opened_ms: int,
     now_ms: int,
@@ -111,10 +113,10 @@ def _logged_causes(
     """Yield the known causes that services began to log after the incident had opened."""
     diagnosed = {it.told for it in account.suspects[:1]}
     for service in sorted(services):
-        line = line_of_cause(window, service, now_ms)
-        if line is None or line.cause in diagnosed or line.cause not in TOLD:
+        line = find_cause_line(window, service, now_ms)
+        if line is None or line.cause in diagnosed or line.cause not in CAUSE_PHRASES:
             continue
         is_old = any(it.cause == line.cause for it in window.logs(service, 0, opened_ms))
-        if not is_old and insists(window, service, now_ms):
-            text = in_tense(TOLD[line.cause], over=False).format(service)
+        if not is_old and logs_cause_repeatedly(window, service, now_ms):
+            text = in_tense(CAUSE_PHRASES[line.cause], over=False).format(service)
             yield Failure(text, service, is_confirmed=True)

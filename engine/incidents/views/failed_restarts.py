@@ -2,25 +2,27 @@
 
 from collections.abc import Iterable, Mapping
 
-from engine.agents.probe_evidence import let_users_wait
-from engine.core.lifecycle import STARTS, Who
-from engine.core.types import Alteration, Altered, ServiceName
-from engine.notify.summary.actions import doer
-from engine.notify.summary.phrases import ALTERED
+from engine.agents.probe_evidence import services_blocking_users
+from engine.core.lifecycle import STARTING_STATES, Who
+from engine.core.types import ServiceChangeKind, ServiceChangeObserved, ServiceName
+from engine.notify.summary.actions import actor_name
+from engine.notify.summary.phrases import CHANGE_PHRASES
 from engine.telemetry.sliding_window import SlidingWindow
 
-__all__ = ["started_in_vain"]
+__all__ = ["failed_restart_advice"]
 
-SOON_MS = 10_000
+STARTUP_ALLOWANCE_MS = 10_000
 """A service that accepts connections but answers none for this long is not just slow to start."""
 CHANGED_MS = 3_600_000
-_BROUGHT = frozenset({Alteration.RELEASED, Alteration.CONFIGURED, Alteration.SCALED})
+_CHANGE_KINDS = frozenset(
+    {ServiceChangeKind.RELEASED, ServiceChangeKind.CONFIGURED, ServiceChangeKind.SCALED}
+)
 
 
-def started_in_vain(
+def failed_restart_advice(
     service: ServiceName,
     window: SlidingWindow,
-    lives: Mapping[ServiceName, Iterable[Altered]],
+    lives: Mapping[ServiceName, Iterable[ServiceChangeObserved]],
     now_ms: int,
 ) -> tuple[str, str] | None:
     """Return a reason and a remedy if a recent restart of ``service`` did not help, otherwise None.
@@ -28,25 +30,28 @@ def started_in_vain(
     ``lives`` holds each service's recent changes.
     """
     view = window.life(service)
-    if view is None or view.life.state not in STARTS or view.serving_ms:
+    if view is None or view.life.state not in STARTING_STATES or view.serving_ms:
         return None
     is_somebodys = view.life.by in (Who.PERSON, Who.DEPLOYMENT)
-    if not is_somebodys or now_ms - view.life.since_ms < SOON_MS:
+    if not is_somebodys or now_ms - view.life.since_ms < STARTUP_ALLOWANCE_MS:
         return None
-    if service not in let_users_wait(window, now_ms):
+    if service not in services_blocking_users(window, now_ms):
         return None
     why = "somebody has restarted it, which has not helped: it still keeps whoever asks it waiting"
     awaited = window.waits_for(service)
     look = f"look at {', '.join(awaited)}, for which it waits"
     if not awaited:
         look = f"look what {service} waits for: a lock, or somebody outside"
-    return why, f"{look}; or undo what was changed last{_newest(service, window, lives, now_ms)}"
+    return (
+        why,
+        f"{look}; or undo what was changed last{_last_change_hint(service, window, lives, now_ms)}",
+    )
 
 
-def _newest(
+def _last_change_hint(
     service: ServiceName,
     window: SlidingWindow,
-    lives: Mapping[ServiceName, Iterable[Altered]],
+    lives: Mapping[ServiceName, Iterable[ServiceChangeObserved]],
     now_ms: int,
 ) -> str:
     """Describe the last change that the log records for ``service`` or the services that it calls."""
@@ -57,9 +62,9 @@ def _newest(
         it
         for name in (service, *near)
         for it in lives.get(name, ())
-        if it.what in _BROUGHT and now_ms - it.at_ms < CHANGED_MS
+        if it.what in _CHANGE_KINDS and now_ms - it.at_ms < CHANGED_MS
     ]
     if not known:
         return ", such as a plugin or a setting"
     last = max(known, key=lambda it: it.at_ms)
-    return f": {doer(last.by)} {ALTERED[last.what].format(last.service)}"
+    return f": {actor_name(last.by)} {CHANGE_PHRASES[last.what].format(last.service)}"

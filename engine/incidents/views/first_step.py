@@ -6,44 +6,44 @@ import msgspec
 
 from engine.agents.clean_exits import has_quit
 from engine.agents.suppression import is_stopped
-from engine.consensus.state_machine import Council, voting
-from engine.consensus.state_machine.state import Incident, Proposal
-from engine.core.types import ServiceName, Verdict
-from engine.incidents.views.commands import commands_in_words
-from engine.notify.engine_status import Alarm
-from engine.notify.summary.actions import failed_in
-from engine.notify.summary.phrases import listed
+from engine.consensus.state_machine import IncidentStateMachine, voting
+from engine.consensus.state_machine.state import IncidentLifecycleState, ProposalState
+from engine.core.types import AssessmentVerdict, ServiceName
+from engine.incidents.views.commands import describe_plan_commands
+from engine.notify.engine_status import EscalationAlarm
+from engine.notify.summary.actions import failed_actions
+from engine.notify.summary.phrases import join_with_and
 from engine.remediation.resources.bindings import Binding, LocalBinding
 from engine.telemetry.sliding_window import SlidingWindow
 
 __all__ = ["NOTHING_LEFT", "NOT_FOUND", "with_first_step"]
 
 NOTHING_LEFT = "the swarm has nothing left to try, or may not try it"
-MOST_NAMED = 4
+MAX_NAMED_SERVICES = 4
 NOT_FOUND = "the agents have not found the cause"
 
 
 def with_first_step(
-    alarm: Alarm,
-    incident: Incident,
-    council: Council,
+    alarm: EscalationAlarm,
+    incident: IncidentLifecycleState,
+    council: IncidentStateMachine,
     window: SlidingWindow | None,
     now_ms: int,
     resources: Mapping[str, Binding],
-) -> Alarm:
+) -> EscalationAlarm:
     """Return ``alarm`` with a default remedy if it has none, and with the reason if a fix lost the vote."""
     lost = _outvoted(incident, council)
     if lost is not None and alarm.why == NOTHING_LEFT:
         needed = voting.threshold_of(lost.plan.risk, council.genesis)
-        agreed = f"{lost.count(Verdict.ACCEPT)} of {council.genesis.n} agents agreed to a repair"
+        agreed = f"{lost.count(AssessmentVerdict.ACCEPT)} of {council.genesis.n} agents agreed to a repair"
         alarm = msgspec.structs.replace(alarm, why=f"nothing was done: {agreed}, {needed} have to")
     if alarm.remedy:
         return alarm
     signs = [it.signal.service for it in incident.anomalies]
     service = alarm.service or next(iter(signs), ServiceName(""))
-    if service in {it.service for attempt in incident.attempts for it in failed_in(attempt)}:
+    if service in {it.service for attempt in incident.attempts for it in failed_actions(attempt)}:
         remedy = f"look at the log of {service}: it could not be started"
-    elif window is not None and _is_gone(window, service, now_ms):
+    elif window is not None and _needs_manual_start(window, service, now_ms):
         binding = resources.get(service)
         spec = council.manifest.spec(service)
         remedy = f"start {service}" + (f" on node {spec.place}" if spec and spec.place else "")
@@ -51,25 +51,27 @@ def with_first_step(
             line = binding.resume_line if is_stopped(window, service) else binding.start_line
             remedy = f"{remedy}: {line}" if line else remedy
     elif lost is not None:
-        remedy = commands_in_words(lost.plan, resources, council.manifest)
+        remedy = describe_plan_commands(lost.plan, resources, council.manifest)
     elif alarm.service or not service:
         remedy = f"look at the log of {service}" if service else ""
     else:
-        remedy = _look_down_from(service, council)
+        remedy = _check_dependencies_hint(service, council)
     return msgspec.structs.replace(alarm, remedy=remedy)
 
 
-def _look_down_from(service: ServiceName, council: Council) -> str:
+def _check_dependencies_hint(service: ServiceName, council: IncidentStateMachine) -> str:
     """Suggest checking the logs of ``service`` and its dependencies, for when the cause is unknown."""
     found = [service]
     for caller in found:
         callees = (it.callee for it in council.manifest.call if it.caller == caller)
         found += [it for it in dict.fromkeys(callees) if it not in found]
-    named = found[:MOST_NAMED]
-    return f"look at the log{'s' if len(named) > 1 else ''} of {listed(named)}"
+    named = found[:MAX_NAMED_SERVICES]
+    return f"look at the log{'s' if len(named) > 1 else ''} of {join_with_and(named)}"
 
 
-def _outvoted(incident: Incident, council: Council) -> Proposal | None:
+def _outvoted(
+    incident: IncidentLifecycleState, council: IncidentStateMachine
+) -> ProposalState | None:
     """Return the newest proposal that at least one correct agent accepted but that had too few votes."""
     if any(it.certificate is not None for it in incident.attempts):
         return None
@@ -78,13 +80,13 @@ def _outvoted(incident: Incident, council: Council) -> Proposal | None:
         for attempt in incident.attempts
         for it in attempt.proposals.values()
         if it.refused
-        and it.count(Verdict.ACCEPT) > council.genesis.f
-        and not voting.is_carried(it, council.genesis)
+        and it.count(AssessmentVerdict.ACCEPT) > council.genesis.f
+        and not voting.has_passed(it, council.genesis)
     ]
     return found[-1] if found else None
 
 
-def _is_gone(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+def _needs_manual_start(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
     """Check whether ``service`` is down and must be started manually. A job restarts on its schedule."""
     spec = window.manifest.spec(service)
     if not window.knows_status(service, now_ms) or (spec is not None and spec.job):

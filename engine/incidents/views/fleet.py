@@ -3,39 +3,46 @@
 from msgspec.structs import replace
 
 from engine.agents.clean_exits import has_quit, has_quit_unmissed
-from engine.agents.orchestrator_findings import complaints_of
-from engine.agents.probe_evidence import broken_promises
+from engine.agents.orchestrator_findings import current_findings
+from engine.agents.probe_evidence import user_probe_anomalies
 from engine.agents.recovery import ALARM_PERMILLE
 from engine.agents.scope import causes_of
-from engine.agents.suppression import calm_from_ms
+from engine.agents.suppression import suppressed_until_ms
 from engine.consensus.cluster.fleet_manifest import ServiceSpec, ServiceStatus
-from engine.consensus.state_machine import Council, IncidentStatus
-from engine.core.lifecycle import NOT_YET, ON_DEMAND, STARTS, Hold, State, Who
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.core.lifecycle import (
+    NOT_RUN_YET,
+    ON_DEMAND,
+    STARTING_STATES,
+    ActionHold,
+    ProcessLifecycleState,
+    Who,
+)
 from engine.core.types import ServiceName
 from engine.incidents.views.check_facts import with_failed_check
-from engine.incidents.views.later_text import clock_in_words
+from engine.incidents.views.later_text import format_utc_time
 from engine.stream.state import Health, LinkRow, ServiceRow
-from engine.telemetry.samples import HealthAnswer
+from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.series import Counts, LinkSeries
 from engine.telemetry.sliding_window import UNKNOWN_CALLER, SlidingWindow
 
 SPAN_MS = 6_000
 """The period over which rates and error shares are computed: slightly more than five samples."""
-UNHEARD_MS = 15_000
+NODE_SILENT_MS = 15_000
 """Silence after which a remote service's health is unknown. A node checks its services every six seconds."""
-TOLD_MS = 600_000
+LAST_EXIT_SHOWN_MS = 600_000
 """How long after a restart a row shows why the previous process exited."""
 AGO_STEP_S = 5
 """Ages are rounded down to this, so that rows do not change on every refresh."""
 WARN_SHARE = 0.02
-WARN_LEAST = 2
+WARN_MIN_COUNT = 2
 """Minimum number of bad requests for a warning. One late request in six seconds is normal."""
 BROKEN_SHARE = 0.1
-BROKEN_LEAST = 3
+BROKEN_MIN_COUNT = 3
 _PROBLEMS = {
-    HealthAnswer.SILENT: (Health.BROKEN, "does not answer"),
-    HealthAnswer.REFUSED: (Health.BROKEN, "refuses connections"),
-    HealthAnswer.UNWELL: (Health.WARN, "says it is not well"),
+    HealthCheckResult.SILENT: (Health.BROKEN, "does not answer"),
+    HealthCheckResult.REFUSED: (Health.BROKEN, "refuses connections"),
+    HealthCheckResult.UNWELL: (Health.WARN, "says it is not well"),
 }
 
 _WORSE = (Health.UNKNOWN, Health.OK, Health.WARN, Health.BROKEN)
@@ -47,7 +54,7 @@ def link_rows(window: SlidingWindow, now_ms: int) -> dict[str, LinkRow]:
     for (caller, callee), series in window.links.items():
         if caller == UNKNOWN_CALLER:
             continue
-        counts = _lately(series, now_ms)
+        counts = _recent_counts(series, now_ms)
         rows[f"{caller}>{callee}"] = LinkRow(
             caller, callee, _rate(counts), _failing(counts), 0.0, _mean_ms(counts)
         )
@@ -56,24 +63,29 @@ def link_rows(window: SlidingWindow, now_ms: int) -> dict[str, LinkRow]:
 
 def service_rows(window: SlidingWindow, now_ms: int) -> dict[str, ServiceRow]:
     """Return a row for each service in the manifest."""
-    calm = calm_from_ms(window, window.manifest, now_ms, of_requests=True)
+    calm = suppressed_until_ms(window, window.manifest, now_ms, of_requests=True)
     # The user-facing probe runs too rarely to show up in the last few seconds' counts.
     unserved = {
-        it.signal.service: it.likelihood_permille for it in broken_promises(window, now_ms, 0, calm)
+        it.signal.service: it.likelihood_permille
+        for it in user_probe_anomalies(window, now_ms, 0, calm)
     }
-    excused = {it.signal.service for it in broken_promises(window, now_ms, 0)} - unserved.keys()
+    excused = {
+        it.signal.service for it in user_probe_anomalies(window, now_ms, 0)
+    } - unserved.keys()
     rows: dict[str, ServiceRow] = {
         spec.name: _service_row(spec, window, now_ms, unserved.get(spec.name, 0))
         for spec in window.manifest.service
     }
     for name in excused:
-        why = _excuse(name, window, now_ms)
+        why = _starting_dependency_note(name, window, now_ms)
         if why and rows[name].health is Health.OK:
             rows[name] = replace(rows[name], health=Health.WARN, note=why)
     return rows
 
 
-def as_agents_see(rows: dict[str, ServiceRow], council: Council) -> dict[str, ServiceRow]:
+def with_incident_health(
+    rows: dict[str, ServiceRow], council: IncidentStateMachine
+) -> dict[str, ServiceRow]:
     """Return ``rows`` with a warning on each healthy-looking service that has an open, unfixed incident."""
     found = dict(rows)
     for incident in council.open_incidents:
@@ -92,7 +104,7 @@ def _service_row(
     """Build one service's row. ``unserved`` is the likelihood, in per mille, that its probe is failing."""
     status = window.status(spec.name)
     into = [
-        _lately(series, now_ms)
+        _recent_counts(series, now_ms)
         for link, series in window.links.items()
         if link[1] == spec.name and not window.is_own_page(link)
     ]
@@ -101,19 +113,19 @@ def _service_row(
     if health is not Health.BROKEN and window.alerts(spec.name):
         health, note = Health.WARN, "an alert fires"
     told = not window.awaits_all and together.attempts > 0
-    work = _at_work(spec.name, window, now_ms)
+    work = _ongoing_operation(spec.name, window, now_ms)
     if not work and (health is not Health.UNKNOWN or told):
         # Failing requests can only worsen the health that alerts and health checks report.
         by_share = _by_share(max(together.failures, together.late), together.attempts)
         health = max(health, by_share, key=_WORSE.index)
     if work:
-        note = _start_in_words(spec.name, window, now_ms) or note
+        note = _describe_start(spec.name, window, now_ms) or note
     if unserved and health is not Health.BROKEN:
         health = Health.BROKEN if unserved >= ALARM_PERMILLE else Health.WARN
         note = "does not serve its users"
     if not work and health in (Health.WARN, Health.BROKEN):
         note = with_failed_check(note, window, spec.name, now_ms)
-    if spec.place and _is_unheard(spec.name, window, now_ms):
+    if spec.place and _is_node_silent(spec.name, window, now_ms):
         health, note, work = Health.UNKNOWN, f"{spec.place} is not heard", ""
     run = status.generation if status is not None else None
     return ServiceRow(
@@ -131,10 +143,10 @@ def _service_row(
     )
 
 
-def _is_unheard(name: str, window: SlidingWindow, now_ms: int) -> bool:
+def _is_node_silent(name: str, window: SlidingWindow, now_ms: int) -> bool:
     """Check whether a remote service has no recent status or health check, so its state is unknown."""
     return not (
-        window.knows_status(name, now_ms) or window.answers(name, now_ms - UNHEARD_MS, now_ms)
+        window.knows_status(name, now_ms) or window.answers(name, now_ms - NODE_SILENT_MS, now_ms)
     )
 
 
@@ -146,7 +158,7 @@ def _health(
     if status is None or window.is_stale(now_ms) or not window.knows_status(name, now_ms):
         if window.awaits_all or not answers:
             return Health.UNKNOWN, "" if window.awaits_all else "no status"
-    elif work := _at_work(name, window, now_ms):
+    elif work := _ongoing_operation(name, window, now_ms):
         return Health.WARN, work
     elif has_quit(window, name):
         is_missed = not has_quit_unmissed(window, ServiceName(name), now_ms)
@@ -154,7 +166,11 @@ def _health(
             Health.BROKEN if is_missed else Health.WARN,
             f"not running: ended by itself, {status.exit}",
         )
-    elif not status.alive and not _has_ended_well(status) and not _is_excused(name, window, now_ms):
+    elif (
+        not status.alive
+        and not _has_completed(status)
+        and not _is_in_grace_period(name, window, now_ms)
+    ):
         return Health.BROKEN, f"exited: {status.exit}" if status.exit else "is gone"
     elif idle := _why_idle(name, window, now_ms):
         return Health.BROKEN, idle
@@ -170,18 +186,18 @@ def _health(
         return last[0] if last else Health.WARN, "a signal has stopped it"
     if problem:
         return problem
-    if status is not None and _has_ended_well(status):
+    if status is not None and _has_completed(status):
         return Health.OK, _IDLE.get(status.exit, "has done its work")
     failing = (
-        it for it in complaints_of(window, ServiceName(name), now_ms) if it.is_of_one_replica
+        it for it in current_findings(window, ServiceName(name), now_ms) if it.is_of_one_replica
     )
     replica = next(failing, None)
     return (
-        (Health.WARN, replica.in_words) if replica else (Health.OK, _started_again(status, now_ms))
+        (Health.WARN, replica.in_words) if replica else (Health.OK, _restart_note(status, now_ms))
     )
 
 
-def _is_excused(name: str, window: SlidingWindow, now_ms: int) -> bool:
+def _is_in_grace_period(name: str, window: SlidingWindow, now_ms: int) -> bool:
     """Check whether a service is in its start-up grace period, before its orchestrator reports it as up."""
     view = window.life(name)
     return view is not None and view.is_excused(now_ms)
@@ -189,31 +205,35 @@ def _is_excused(name: str, window: SlidingWindow, now_ms: int) -> bool:
 
 def _why_idle(name: str, window: SlidingWindow, now_ms: int) -> str:
     """Return the orchestrator's reason why none of a service's running processes is serving, or ""."""
-    for it in complaints_of(window, ServiceName(name), now_ms):
+    for it in current_findings(window, ServiceName(name), now_ms):
         if it.meaning.keeps_from_work and not it.serves:
             is_own = it.thing.endswith(f" {name}")
             return it.in_words.removeprefix(f"{it.thing} ") if is_own else it.in_words
     return ""
 
 
-def _has_ended_well(status: ServiceStatus) -> bool:
-    return status.life is not None and status.life.state is State.ENDED
+def _has_completed(status: ServiceStatus) -> bool:
+    return status.life is not None and status.life.state is ProcessLifecycleState.ENDED
 
 
-def _at_work(name: str, window: SlidingWindow, now_ms: int) -> str:
+def _ongoing_operation(name: str, window: SlidingWindow, now_ms: int) -> str:
     """Describe an ongoing restart, deployment or manual stop of a service. Return "" if there is none."""
     view = window.life(name)
     if view is None or not window.knows_status(name, now_ms):
         return ""
-    if view.life.state is State.STOPPED:
+    if view.life.state is ProcessLifecycleState.STOPPED:
         by_upgrade = view.life.by is Who.DEPLOYMENT and view.life.hold
         return f"stopped: {view.life.hold}" if by_upgrade else "stopped by somebody"
-    if view.life.hold is Hold.DEPLOYMENT and view.life.state in STARTS and not view.life.up_ms:
+    if (
+        view.life.hold is ActionHold.DEPLOYMENT
+        and view.life.state in STARTING_STATES
+        and not view.life.up_ms
+    ):
         return _AT_WORK[Who.DEPLOYMENT]
     return _AT_WORK.get(view.life.by, "") if view.is_coming(now_ms) and not view.erring_ms else ""
 
 
-def _start_in_words(name: str, window: SlidingWindow, now_ms: int) -> str:
+def _describe_start(name: str, window: SlidingWindow, now_ms: int) -> str:
     """Describe when a starting service was started and when its grace period ends. Otherwise return ""."""
     view = window.life(name)
     if view is None or not view.is_starting(now_ms) or not view.life.since_ms:
@@ -221,20 +241,20 @@ def _start_in_words(name: str, window: SlidingWindow, now_ms: int) -> str:
     ago_s = max(0, now_ms - view.life.since_ms) // 1_000 // AGO_STEP_S * AGO_STEP_S
     ago = f"{ago_s} s ago" if ago_s else "just now"
     from_ms = view.judged_from_ms if view.is_overdue(now_ms) else view.outage_from_ms
-    judged = f"judged from {clock_in_words(from_ms)} UTC on"
+    judged = f"judged from {format_utc_time(from_ms)} UTC on"
     return f"started {ago}{_BY.get(view.life.by, '')}; {judged}"
 
 
-def _excuse(name: str, window: SlidingWindow, now_ms: int) -> str:
+def _starting_dependency_note(name: str, window: SlidingWindow, now_ms: int) -> str:
     """Return a note naming the starting dependency that explains why ``name`` fails its users, or ""."""
     for spec in window.manifest.service:
-        said = _start_in_words(spec.name, window, now_ms)
+        said = _describe_start(spec.name, window, now_ms)
         if said and spec.name != name and name in window.manifest.callers_of(spec.name):
             return f"fails its users, as {spec.name} was {said}"
     return ""
 
 
-_IDLE = {NOT_YET: "has not run yet", ON_DEMAND: ON_DEMAND}
+_IDLE = {NOT_RUN_YET: "has not run yet", ON_DEMAND: ON_DEMAND}
 _AT_WORK = {
     Who.SWARM: "restarted by the swarm, is starting",
     Who.PERSON: "restarted by somebody, is starting",
@@ -249,23 +269,23 @@ _BY = {
 }
 
 
-def _started_again(status: ServiceStatus | None, now_ms: int) -> str:
+def _restart_note(status: ServiceStatus | None, now_ms: int) -> str:
     """Return a note with the last exit reason, if the orchestrator has recently restarted the service."""
     run = status.generation if status is not None else None
     if status is None or run is None or not status.last_exit:
         return ""
-    lately = now_ms - run.started_ms <= TOLD_MS
+    lately = now_ms - run.started_ms <= LAST_EXIT_SHOWN_MS
     return f"started again after {status.last_exit}" if lately else ""
 
 
 def _by_share(bad: int, attempts: int) -> Health:
     """Return the health that results from ``bad`` failed or late requests out of ``attempts``."""
-    if bad >= max(BROKEN_LEAST, attempts * BROKEN_SHARE):
+    if bad >= max(BROKEN_MIN_COUNT, attempts * BROKEN_SHARE):
         return Health.BROKEN
-    return Health.WARN if bad >= max(WARN_LEAST, attempts * WARN_SHARE) else Health.OK
+    return Health.WARN if bad >= max(WARN_MIN_COUNT, attempts * WARN_SHARE) else Health.OK
 
 
-def _lately(series: LinkSeries, now_ms: int) -> Counts:
+def _recent_counts(series: LinkSeries, now_ms: int) -> Counts:
     """Return the counts of the last few seconds. For a slower source, use its last sample until that is stale."""
     counts, newest = series.counts(now_ms - SPAN_MS, now_ms), series.newest
     if counts.span_ms or newest is None or now_ms - newest.end_ms > 2 * newest.counts.span_ms:

@@ -2,47 +2,56 @@
 
 from collections.abc import Collection, Mapping
 
-from engine.agents.scope import causes_of, joined_subjects, seen_first
-from engine.agents.suppression import why_it_waits
+from engine.agents.scope import causes_of, initial_services, joined_subjects
+from engine.agents.suppression import restart_block_reason
 from engine.consensus.cluster.certificate import plan_digest
-from engine.consensus.state_machine import Council, IncidentStatus, voting
-from engine.consensus.state_machine.state import WITH_PEOPLE, Incident, Proposal
-from engine.core.types import (
-    Plan,
-    Policy,
-    Verdict,
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus, voting
+from engine.consensus.state_machine.state import (
+    OPERATOR_OWNED_STATUSES,
+    IncidentLifecycleState,
+    ProposalState,
 )
-from engine.incidents.views.blockers import held_back
-from engine.incidents.views.commands import NOTHING, commands_in_words
+from engine.core.types import (
+    AssessmentVerdict,
+    Policy,
+    RemediationPlan,
+)
+from engine.incidents.views.blockers import blocking_reason
+from engine.incidents.views.commands import NO_BINDINGS, describe_plan_commands
 from engine.incidents.views.commands import proposal_to_show as proposal_to_show
 from engine.incidents.views.operation_text import hypothesis_in_words
-from engine.incidents.views.timelines import Story
-from engine.notify.summary.builder import account_of
-from engine.notify.summary.formatting import what
+from engine.incidents.views.timelines import IncidentTimelines
+from engine.notify.summary.builder import build_summary
+from engine.notify.summary.formatting import describe_problem
 from engine.remediation.resources.bindings import Binding
 from engine.stream.state import IncidentRow
 from engine.telemetry.sliding_window import SlidingWindow
 
-MOST_BESIDE = 8
+MAX_OTHER_INCIDENTS = 8
 LINGER_MS = 600_000
 """How long a closed incident stays on screen: ten minutes."""
 LINGER_UNFOUNDED_MS = 15_000
 """How long a closed incident that only one agent observed stays on screen."""
-LINGER_BESIDE_MS = 15_000
+LINGER_WITH_OTHERS_MS = 15_000
 """How long a resolved incident stays on screen while another one is waiting for a person."""
 _ANSWERABLE = frozenset({IncidentStatus.PROPOSED, IncidentStatus.AWAITING_APPROVAL})
 
 
-def hurts(incident: Incident, council: Council, failing: Collection[str]) -> bool:
+def affects_users(
+    incident: IncidentLifecycleState, council: IncidentStateMachine, failing: Collection[str]
+) -> bool:
     """Check whether ``incident`` can explain one of the services in ``failing``, whose probes fail."""
     manifest = council.manifest
-    places = causes_of(incident) | seen_first(incident, manifest)
+    places = causes_of(incident) | initial_services(incident, manifest)
     return any(not {it, *manifest.callers_of(it)}.isdisjoint(failing) for it in places)
 
 
 def incident_to_show(
-    council: Council, story: Story, now_ms: int, failing: Collection[str] = ()
-) -> Incident | None:
+    council: IncidentStateMachine,
+    story: IncidentTimelines,
+    now_ms: int,
+    failing: Collection[str] = (),
+) -> IncidentLifecycleState | None:
     """Return the incident that the UI should show, or None.
 
     The order of preference is: the oldest that the swarm is working on, one that has just closed,
@@ -52,14 +61,14 @@ def incident_to_show(
     """
     open_ones = council.open_incidents
     founded = [it for it in open_ones if it.status is not IncidentStatus.CLAIMED]
-    felt = [it for it in founded if hurts(it, council, failing)]
+    felt = [it for it in founded if affects_users(it, council, failing)]
     founded = felt or founded
-    at_work = [it for it in founded if it.status not in WITH_PEOPLE]
+    at_work = [it for it in founded if it.status not in OPERATOR_OWNED_STATUSES]
     if at_work:
         asks = IncidentStatus.AWAITING_APPROVAL
         return next((it for it in at_work if it.status is not asks), at_work[0])
     if founded:
-        ended = None if felt else _ended_last(council, story, now_ms, LINGER_BESIDE_MS)
+        ended = None if felt else _ended_last(council, story, now_ms, LINGER_WITH_OTHERS_MS)
         return ended or founded[-1]
     if open_ones:
         return open_ones[-1]
@@ -67,17 +76,21 @@ def incident_to_show(
     return None if failing else _ended_last(council, story, now_ms, LINGER_MS)
 
 
-def beside(shown: Incident | None, council: Council) -> list[Incident]:
+def other_open_incidents(
+    shown: IncidentLifecycleState | None, council: IncidentStateMachine
+) -> list[IncidentLifecycleState]:
     """Return the open incidents other than ``shown``, oldest first, up to the display limit."""
     return [
         it
         for it in council.open_incidents
         if it is not shown and it.status is not IncidentStatus.CLAIMED
-    ][:MOST_BESIDE]
+    ][:MAX_OTHER_INCIDENTS]
 
 
-def _ended_last(council: Council, story: Story, now_ms: int, linger_ms: int) -> Incident | None:
-    ends: list[tuple[int, Incident]] = []
+def _ended_last(
+    council: IncidentStateMachine, story: IncidentTimelines, now_ms: int, linger_ms: int
+) -> IncidentLifecycleState | None:
+    ends: list[tuple[int, IncidentLifecycleState]] = []
     for incident in council.incidents.values():
         unfounded = incident.status is IncidentStatus.UNFOUNDED
         closed_ms = story.closed_ms.get(incident.key)
@@ -88,11 +101,11 @@ def _ended_last(council: Council, story: Story, now_ms: int, linger_ms: int) -> 
 
 
 def incident_row(
-    incident: Incident,
-    proposal: Proposal | None,
-    council: Council,
-    story: Story,
-    resources: Mapping[str, Binding] = NOTHING,
+    incident: IncidentLifecycleState,
+    proposal: ProposalState | None,
+    council: IncidentStateMachine,
+    story: IncidentTimelines,
+    resources: Mapping[str, Binding] = NO_BINDINGS,
     window: SlidingWindow | None = None,
     now_ms: int = 0,
     failing: Collection[str] = (),
@@ -105,8 +118,8 @@ def incident_row(
     plan = proposal.plan if proposal is not None else None
     diagnosis = incident.last_diagnosis
     hypotheses = diagnosis.hypotheses if diagnosis is not None else ()
-    accepts = proposal.count(Verdict.ACCEPT) if proposal is not None else 0
-    rejects = proposal.count(Verdict.REJECT) if proposal is not None else 0
+    accepts = proposal.count(AssessmentVerdict.ACCEPT) if proposal is not None else 0
+    rejects = proposal.count(AssessmentVerdict.REJECT) if proposal is not None else 0
     certificate = incident.attempt.certificate
     return IncidentRow(
         key=incident.key,
@@ -119,12 +132,12 @@ def incident_row(
         hypotheses=tuple(hypothesis_in_words(hypothesis) for hypothesis in hypotheses),
         suspect=hypotheses[0].service if hypotheses else "",
         target=plan.actions[0].service if plan is not None and plan.actions else "",
-        plan=commands_in_words(plan, resources, council.manifest)
+        plan=describe_plan_commands(plan, resources, council.manifest)
         if plan is not None
         else _waiting(incident, council, window, now_ms),
         plan_digest=plan_digest(plan).hex() if plan is not None else "",
         risk=plan.risk if plan is not None else "",
-        blast_radius=_reach(plan) if plan is not None else (),
+        blast_radius=_blast_radius(plan) if plan is not None else (),
         not_after_ms=plan.not_after_ms if plan is not None else 0,
         needs_approval=_needs_approval(incident, proposal, council),
         accepts=accepts,
@@ -133,13 +146,16 @@ def incident_row(
         certificate=story.certificates[incident.key].hex()
         if certificate is not None and incident.key in story.certificates
         else "",
-        held=held_back(incident, council),
-        hurts_users=not incident.status.is_closed and hurts(incident, council, failing),
+        held=blocking_reason(incident, council),
+        hurts_users=not incident.status.is_closed and affects_users(incident, council, failing),
     )
 
 
 def _waiting(
-    incident: Incident, council: Council, window: SlidingWindow | None, now_ms: int
+    incident: IncidentLifecycleState,
+    council: IncidentStateMachine,
+    window: SlidingWindow | None,
+    now_ms: int,
 ) -> str:
     """Explain why there is no plan, if the reason is a maintenance window or a suppression."""
     service = council.worked_on(incident)
@@ -149,31 +165,35 @@ def _waiting(
     return f"none yet: {why}" if why else ""
 
 
-def why_no_plan(incident: Incident, window: SlidingWindow | None, now_ms: int) -> str:
+def why_no_plan(incident: IncidentLifecycleState, window: SlidingWindow | None, now_ms: int) -> str:
     """Return why fixes for an open incident's top suspect are suppressed, or "" if they are not."""
     diagnosed = incident.last_diagnosis
     if window is None or not incident.status.is_automatic or diagnosed is None:
         return ""
-    why = next((why_it_waits(window, it.service, now_ms) for it in diagnosed.hypotheses[:1]), "")
+    why = next(
+        (restart_block_reason(window, it.service, now_ms) for it in diagnosed.hypotheses[:1]), ""
+    )
     return f"{diagnosed.hypotheses[0].service} is left alone, as {why}" if why else ""
 
 
-def _reach(plan: Plan) -> tuple[str, ...]:
+def _blast_radius(plan: RemediationPlan) -> tuple[str, ...]:
     more = (f"{plan.reached_unnamed} more",) if plan.reached_unnamed else ()
     return (*plan.reached, *more)
 
 
-def title_of(incident: Incident, council: Council | None = None) -> str:
+def title_of(incident: IncidentLifecycleState, council: IncidentStateMachine | None = None) -> str:
     """Return a short title that says what is wrong."""
-    return what(account_of(incident, council))
+    return describe_problem(build_summary(incident, council))
 
 
-def with_joined(title: str, incident: Incident, council: Council) -> str:
+def with_joined(title: str, incident: IncidentLifecycleState, council: IncidentStateMachine) -> str:
     """Return ``title`` followed by the other services that were merged into ``incident``."""
     return ", ".join((title, *joined_subjects(incident, council)))
 
 
-def _needs_approval(incident: Incident, proposal: Proposal | None, council: Council) -> bool:
+def _needs_approval(
+    incident: IncidentLifecycleState, proposal: ProposalState | None, council: IncidentStateMachine
+) -> bool:
     if proposal is None or proposal.refused or proposal.approval is not None:
         return False
     mode = council.mode(proposal.plan)

@@ -2,57 +2,57 @@
 
 from typing import assert_never
 
-from engine.consensus.cluster.policy import ordered_rules
+from engine.consensus.cluster.policy import decode_rules
 from engine.consensus.state_machine.incident_history import incident_in
 from engine.core.codec import Malformed
 from engine.core.types import (
-    Acted,
-    Adjust,
+    AgentKeyReplaced,
     Anomaly,
-    Approved,
-    Assessed,
-    Certified,
-    Configured,
-    Convicted,
-    Corroborated,
-    Deploy,
-    Diagnosed,
-    Elapsed,
+    AssessmentVerdict,
+    AutomationFrozen,
+    AutomationUnfrozen,
+    CertificateSigned,
     EndSession,
-    Evidence,
+    EquivocationProven,
     FlushCache,
-    Frozen,
-    Generation,
+    ForecastWarning,
     Hypothesis,
-    Knob,
-    Noted,
-    Opened,
+    HypothesisEvidence,
+    IncidentCorroborated,
+    IncidentDiagnosed,
+    IncidentOpened,
+    IncidentRecovered,
+    IncidentTakenOver,
+    IncidentWorsened,
+    InstanceId,
+    NoteAdded,
     Operation,
     OutcomeKind,
-    Plan,
-    Probed,
-    Proposed,
-    Recovered,
-    Refused,
+    PlanApproved,
+    PlanAssessed,
+    PlanProposed,
+    PlanRejected,
+    PolicyChanged,
+    RedeployRelease,
+    RemediationPlan,
     Repair,
-    Replaced,
     RestartService,
     RollBack,
-    Signal,
+    RuntimeParameterKind,
+    SetParameter,
+    SignalId,
     SignalKind,
-    TakenOver,
-    Thawed,
-    Undone,
+    SloProbeReported,
+    StepExecuted,
+    StepTimedOut,
     UndoRequested,
-    Verdict,
-    Warned,
-    Worse,
+    UndoStepExecuted,
 )
-from engine.incidents.views.later_text import clock_in_words, describe_later
+from engine.incidents.views.later_text import describe_later, format_utc_time
 
-MOST_NAMED = 2
+MAX_NAMED = 2
 """Maximum number of anomalies, hypotheses or reasons that are listed. The rest are only counted."""
-MOST_PIDS = 1 << 22
+MAX_PID = 1 << 22
 """The largest process ID on Linux."""
 _OUTCOMES = {
     OutcomeKind.DONE: "done",
@@ -64,65 +64,67 @@ _OUTCOMES = {
 def describe(operation: Operation) -> str:  # noqa: C901 -- one line an operation
     """Describe ``operation`` in one line, without its author or its tag."""
     match operation:
-        case Opened() | Corroborated():
+        case IncidentOpened() | IncidentCorroborated():
             return _listed([anomaly_in_words(anomaly) for anomaly in operation.anomalies])
-        case Diagnosed():
+        case IncidentDiagnosed():
             return _diagnosis_in_words(operation)
-        case Warned():
-            at = clock_in_words(operation.crosses_at_ms)
-            span = (
-                f"{clock_in_words(operation.earliest_ms)} to {clock_in_words(operation.latest_ms)}"
-            )
+        case ForecastWarning():
+            at = format_utc_time(operation.crosses_at_ms)
+            span = f"{format_utc_time(operation.earliest_ms)} to {format_utc_time(operation.latest_ms)}"
             return f"{signal_in_words(operation.signal)} crosses its limit at {at} UTC ({span})"
-        case Proposed():
+        case PlanProposed():
             return plan_in_words(operation.plan)
-        case Assessed():
+        case PlanAssessed():
             return _assessment_in_words(operation)
-        case Approved() | Refused() | UndoRequested():
+        case PlanApproved() | PlanRejected() | UndoRequested():
             return f"plan {operation.plan.hex()[:12]}, as of version {operation.version}"
-        case Frozen():
+        case AutomationFrozen():
             return "all automation stops"
-        case Thawed():
+        case AutomationUnfrozen():
             return "automation goes on"
-        case TakenOver():
+        case IncidentTakenOver():
             return "the swarm only watches from here on"
-        case Noted():
+        case NoteAdded():
             return operation.text
-        case Certified():
+        case CertificateSigned():
             return f"signs certificate {operation.body.hex()[:12]}"
-        case Probed():
+        case SloProbeReported():
             colour = "green" if operation.green else "red"
             return f"{operation.subject} {colour} for {operation.held_ms / 1000:.0f} s"
-        case Acted():
-            run = f", now {run_in_words(operation.generation)}" if operation.generation else ""
+        case StepExecuted():
+            run = (
+                f", now {describe_process_instance(operation.generation)}"
+                if operation.generation
+                else ""
+            )
             return f"step {operation.step + 1} {_OUTCOMES[operation.outcome]}{run}"
-        case Undone():
+        case UndoStepExecuted():
             return f"undo of step {operation.step + 1} {_OUTCOMES[operation.outcome]}"
-        case Worse():
+        case IncidentWorsened():
             return f"its window looks worse than before{_attempt(operation.attempt)}"
-        case Recovered():
+        case IncidentRecovered():
             return f"its window is back to habit{_attempt(operation.attempt)}"
-        case Elapsed():
+        case StepTimedOut():
             return f"{operation.step} has had its time{_attempt(operation.attempt)}"
-        case Convicted():
+        case EquivocationProven():
             return f"{operation.culprit}: {operation.kind}"
-        case Replaced():
+        case AgentKeyReplaced():
             return f"a new key for {operation.agent}, from the next epoch on"
-        case Configured():
+        case PolicyChanged():
             return f"{_policy_in_words(operation)}, from the next epoch on"
         case _:
             return describe_later(operation)
 
 
-def run_in_words(generation: Generation) -> str:
+def describe_process_instance(generation: InstanceId) -> str:
     """Describe a process instance as ``pid 4104``, or as ``run 5a3c09`` for a container, pod or task."""
     pid = generation.pid
-    return f"pid {pid}" if pid <= MOST_PIDS else f"run {pid:x}"[:10]
+    return f"pid {pid}" if pid <= MAX_PID else f"run {pid:x}"[:10]
 
 
-def _policy_in_words(configured: Configured) -> str:
+def _policy_in_words(configured: PolicyChanged) -> str:
     try:
-        return f"policy {ordered_rules(configured.rules).in_words()}"
+        return f"policy {decode_rules(configured.rules).in_words()}"
     except Malformed as error:
         return f"no policy ({error})"
 
@@ -132,20 +134,20 @@ def action_in_words(action: Repair) -> str:
     match action:
         case RestartService(service, generation):
             release = f", release {generation.release}" if generation.release else ""
-            return f"restart {service} ({run_in_words(generation)}{release})"
+            return f"restart {service} ({describe_process_instance(generation)}{release})"
         case RollBack(service, generation, to_release):
             return f"roll {service} back from {generation.release} to {to_release}"
-        case Deploy(service, to_release):
+        case RedeployRelease(service, to_release):
             return f"deploy {service} {to_release}"
-        case Adjust(service, Knob.ROUTE, _, new, about):
+        case SetParameter(service, RuntimeParameterKind.ROUTE, _, new, about):
             return f"have {about} reach {service} by its {new} way"
-        case Adjust(service, Knob.REPLICAS, old, new):
+        case SetParameter(service, RuntimeParameterKind.REPLICAS, old, new):
             needed = ", for as long as that is needed" if action.lapses_s else ""
             return f"have {new} runs of {service} and not {old}{needed}"
-        case Adjust(service, Knob.INSTANCE, _, new, about):
+        case SetParameter(service, RuntimeParameterKind.INSTANCE, _, new, about):
             place = "leave out" if new == "out" else "take in again"
             return f"{place} run {about} of {service}"
-        case Adjust(service, knob, old, new, about):
+        case SetParameter(service, knob, old, new, about):
             which = f" of {about}" if about else ""
             back = f", for {action.lapses_s} s" if action.lapses_s else ""
             return f"set {knob}{which} of {service} from {old} to {new}{back}"
@@ -159,12 +161,12 @@ def action_in_words(action: Repair) -> str:
             assert_never(action)
 
 
-def actions_in_words(plan: Plan) -> str:
+def actions_in_words(plan: RemediationPlan) -> str:
     """Describe a plan's actions in order."""
     return ", then ".join(action_in_words(action) for action in plan.actions)
 
 
-def plan_in_words(plan: Plan) -> str:
+def plan_in_words(plan: RemediationPlan) -> str:
     """Describe a plan's actions, risk, undo steps and blast radius."""
     undo = ", then ".join(action_in_words(action) for action in plan.undo) or "none"
     reach = ", ".join(plan.reached) or "nothing else"
@@ -178,7 +180,7 @@ def hypothesis_in_words(hypothesis: Hypothesis) -> str:
     return f"{hypothesis.service} {hypothesis.kind} {probability:.2f}"
 
 
-def signal_in_words(signal: Signal) -> str:
+def signal_in_words(signal: SignalId) -> str:
     """Describe a signal, as in ``orders→payments errors``."""
     where = f"{signal.caller}→{signal.service}" if signal.caller else signal.service
     return f"{where} {signal.kind}"
@@ -210,7 +212,7 @@ def anomaly_in_words(anomaly: Anomaly) -> str:
     return f"{words} off its habit"
 
 
-def evidence_in_words(evidence: Evidence) -> str:
+def evidence_in_words(evidence: HypothesisEvidence) -> str:
     """Describe evidence and its weight, as in ``payments liveness +4.2``, with any log template."""
     if earlier := incident_in(evidence):
         return f"like {earlier} {evidence.weight_permille / 1000:+.1f}"
@@ -218,7 +220,7 @@ def evidence_in_words(evidence: Evidence) -> str:
     return f"{signal_in_words(evidence.signal)}{template} {evidence.weight_permille / 1000:+.1f}"
 
 
-def _diagnosis_in_words(diagnosed: Diagnosed) -> str:
+def _diagnosis_in_words(diagnosed: IncidentDiagnosed) -> str:
     if not diagnosed.hypotheses:
         return "inconclusive"
     best = diagnosed.hypotheses[0]
@@ -226,19 +228,23 @@ def _diagnosis_in_words(diagnosed: Diagnosed) -> str:
     ranking = [hypothesis_in_words(hypothesis) for hypothesis in diagnosed.hypotheses]
     if reasons:
         ranking[0] += f" ({reasons})"
-    ruled_out = ", ".join(f"{it.service} {it.kind}" for it in diagnosed.ruled_out[:MOST_NAMED])
+    ruled_out = ", ".join(f"{it.service} {it.kind}" for it in diagnosed.ruled_out[:MAX_NAMED])
     return _listed(ranking) + (f"; ruled out: {ruled_out}" if ruled_out else "")
 
 
-def _assessment_in_words(assessed: Assessed) -> str:
+def _assessment_in_words(assessed: PlanAssessed) -> str:
     reasons = _listed([evidence_in_words(evidence) for evidence in assessed.evidence])
-    score = f" {assessed.score_permille / 1000:.2f}" if assessed.verdict != Verdict.ABSTAIN else ""
+    score = (
+        f" {assessed.score_permille / 1000:.2f}"
+        if assessed.verdict != AssessmentVerdict.ABSTAIN
+        else ""
+    )
     return f"{assessed.verdict}{score}" + (f": {reasons}" if reasons else "")
 
 
 def _listed(words: list[str]) -> str:
-    named = ", ".join(words[:MOST_NAMED])
-    return named + (f" and {len(words) - MOST_NAMED} more" if len(words) > MOST_NAMED else "")
+    named = ", ".join(words[:MAX_NAMED])
+    return named + (f" and {len(words) - MAX_NAMED} more" if len(words) > MAX_NAMED else "")
 
 
 def _attempt(number: int) -> str:

@@ -11,31 +11,31 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from engine.agents.probe_evidence import WAITED_MS, lately
-from engine.core.types import Tried
+from engine.agents.probe_evidence import MIN_BLOCKED_MS, recent_streak
+from engine.core.types import AgentProbeReport
 from engine.notify.summary.impact import is_discontinuous
 from engine.stream.state import Health, LinkRow
 from engine.telemetry.series import LinkSeries
-from engine.telemetry.sliding_window import STANDS_MS, Link, SlidingWindow
+from engine.telemetry.sliding_window import CHECK_VALID_MS, Link, SlidingWindow
 
-__all__ = ["Served"]
+__all__ = ["UserProbeTracker"]
 
-WELL, SLOW, FAILING, HANGING = "found well", "slow", "failing", "hanging"
-UNASKED = "no data"
+HEALTHY, SLOW, FAILING, HANGING = "found well", "slow", "failing", "hanging"
+NO_DATA = "no data"
 MAX_SUCCESS_AGE_MS = 120_000
 """Maximum age of a success that still counts as current. Probes run several times a minute."""
-MOST_TRIED = 32
+MAX_AGENT_RESULTS = 32
 """Maximum number of agent probe results kept. During a failure each agent probes every few seconds."""
 _HEALTH = {
-    WELL: Health.OK,
+    HEALTHY: Health.OK,
     SLOW: Health.WARN,
     FAILING: Health.BROKEN,
     HANGING: Health.BROKEN,
-    UNASKED: Health.UNKNOWN,
+    NO_DATA: Health.UNKNOWN,
 }
 
 
-class _Answer(NamedTuple):
+class _LatestProbe(NamedTuple):
     """The latest probe result of one agent or of the engine."""
 
     at_ms: int
@@ -46,18 +46,18 @@ class _Answer(NamedTuple):
     """The agent that probed. Empty for the engine itself."""
 
 
-class Served:
+class UserProbeTracker:
     """Tracks since when each user-facing probe has had its status, which outlives the raw results."""
 
     def __init__(self) -> None:
         """Start with no results."""
         self._since: dict[Link, tuple[Health, int]] = {}
-        self._tried: deque[Tried] = deque(maxlen=MOST_TRIED)
+        self._tried: deque[AgentProbeReport] = deque(maxlen=MAX_AGENT_RESULTS)
         self._well_ms: dict[Link, int] = {}
         """The time of each probe's last success."""
         self._told_ms = 0
 
-    def hear(self, tried: Tried) -> None:
+    def hear(self, tried: AgentProbeReport) -> None:
         """Record an agent's probe result."""
         if tried not in self._tried:  # Agents repeat their results.
             self._tried.append(tried)
@@ -102,28 +102,28 @@ class Served:
 
     def _answers_of(
         self, link: Link, series: LinkSeries, window: SlidingWindow, now_ms: int, enough: int
-    ) -> list[_Answer]:
+    ) -> list[_LatestProbe]:
         """Return the newest results on which ``enough`` agents agree. The engine's own result suffices alone."""
         answers = [
-            _Answer(min(it.at_ms, now_ms), it.failing_ms, it.took_ms, it.agent)
+            _LatestProbe(min(it.at_ms, now_ms), it.failing_ms, it.took_ms, it.agent)
             for it in self._tried
-            if it.service == link[1] and now_ms - it.at_ms <= STANDS_MS
+            if it.service == link[1] and now_ms - it.at_ms <= CHECK_VALID_MS
         ]
         if window.hears_link(link, now_ms):
-            own, newest = lately(series, 0, now_ms), series.newest
+            own, newest = recent_streak(series, 0, now_ms), series.newest
             took_ms = newest.counts.busy_ms if newest is not None else 0
             failing_ms = own.asked_ms if own.errors else 0
-            answers.append(_Answer(series.last_ms or now_ms, failing_ms, took_ms, ""))
-        return _alike(answers, enough)
+            answers.append(_LatestProbe(series.last_ms or now_ms, failing_ms, took_ms, ""))
+        return _agreeing_results(answers, enough)
 
     def _judged(
-        self, link: Link, answers: list[_Answer], series: LinkSeries, now_ms: int
+        self, link: Link, answers: list[_LatestProbe], series: LinkSeries, now_ms: int
     ) -> tuple[str, int]:
         """Return the probe's current status and the time since which the results show it."""
         if not answers:
-            return UNASKED, series.last_ms or now_ms
+            return NO_DATA, series.last_ms or now_ms
         if answers[0].failing_ms:
-            word = HANGING if answers[0].took_ms >= WAITED_MS else FAILING
+            word = HANGING if answers[0].took_ms >= MIN_BLOCKED_MS else FAILING
             well_ms = self._well_ms.get(link, 0)
             # A run of intermittent failures began before the last success: use the failed request.
             since_ms = min(
@@ -132,15 +132,15 @@ class Served:
             )
             return word, max(since_ms, well_ms)
         if now_ms - answers[0].at_ms > MAX_SUCCESS_AGE_MS:
-            return UNASKED, answers[0].at_ms
+            return NO_DATA, answers[0].at_ms
         self._well_ms[link] = max(self._well_ms.get(link, 0), answers[0].at_ms)
-        own = lately(series, 0, now_ms)
-        return (SLOW, own.asked_ms) if own.late else (WELL, answers[-1].at_ms)
+        own = recent_streak(series, 0, now_ms)
+        return (SLOW, own.asked_ms) if own.late else (HEALTHY, answers[-1].at_ms)
 
 
-def _alike(answers: Iterable[_Answer], enough: int) -> list[_Answer]:
+def _agreeing_results(answers: Iterable[_LatestProbe], enough: int) -> list[_LatestProbe]:
     """Return the newest agreeing results, newest first: from ``enough`` agents, or from the engine."""
-    well, ill = list[_Answer](), list[_Answer]()
+    well, ill = list[_LatestProbe](), list[_LatestProbe]()
     for it in sorted(answers, key=lambda it: -it.at_ms):
         alike = ill if it.failing_ms else well
         alike.append(it)

@@ -7,20 +7,20 @@ from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.stream.state import QuestionRow
 from engine.telemetry.likely_service import likely_service
 from engine.telemetry.service_names import ServiceNames
-from engine.telemetry.unknown_services import Strangers
+from engine.telemetry.unknown_services import UnknownServices
 
-__all__ = ["Questions"]
+__all__ = ["UnknownNameQuestions"]
 
-MOST_ASKED = 8
+MAX_OPEN_QUESTIONS = 8
 """Maximum number of questions shown at once. More appear as these are answered."""
-ANEW_EVERY_MS = 2_000
+REFRESH_EVERY_MS = 2_000
 """Interval for rebuilding the rows, whose counters change constantly. Source rows use the same one."""
 
 
-class Questions:
+class UnknownNameQuestions:
     """Builds one question for each unknown service name in the telemetry."""
 
-    def __init__(self, strangers: Strangers) -> None:
+    def __init__(self, strangers: UnknownServices) -> None:
         """Build questions for the unknown services in ``strangers``."""
         self.pages: Mapping[str, str] = {}
         """The health check URL of each service."""
@@ -32,7 +32,7 @@ class Questions:
     def rows(self, manifest: Manifest, now_ms: int) -> dict[str, QuestionRow]:
         """Return the unanswered questions by name, keeping their order stable."""
         made_ms, asked_of, rows = self._rows
-        if asked_of is not manifest or not 0 <= now_ms - made_ms < ANEW_EVERY_MS:
+        if asked_of is not manifest or not 0 <= now_ms - made_ms < REFRESH_EVERY_MS:
             rows = {row.name: row for row in self._asked(manifest)}
             self._rows = (now_ms, manifest, rows)
         return {name: row for name, row in rows.items() if name not in self.others}
@@ -54,7 +54,7 @@ class Questions:
             why = guess.why if guess is not None else ""
             row = QuestionRow(it.name, f"{it} of {quoted}: {ask}", service, order, why)
             (likely if service else unlikely).append(row)
-        yield from likely[:MOST_ASKED]
+        yield from likely[:MAX_OPEN_QUESTIONS]
         # A user who sends a whole cluster's telemetry is not asked about every name in it.
-        if len(unlikely) <= MOST_ASKED:
-            yield from unlikely[: MOST_ASKED - len(likely[:MOST_ASKED])]
+        if len(unlikely) <= MAX_OPEN_QUESTIONS:
+            yield from unlikely[: MAX_OPEN_QUESTIONS - len(likely[:MAX_OPEN_QUESTIONS])]

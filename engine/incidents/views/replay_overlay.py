@@ -6,20 +6,20 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from engine.consensus.cluster.genesis import Genesis
-from engine.core.types import AgentId, Entry, TraceEvent, Vitals
+from engine.core.types import AgentId, LedgerEntry, TraceEvent, Vitals
 from engine.incidents.views.probe import SECONDS
 from engine.stream.state import ScreenState
 
-_NOBODY = ScreenState()
+_NO_STATE = ScreenState()
 
 
-class Remembered:
+class ReplayOverlay:
     """Merges the most recent state history record into the state that is derived from the ledger."""
 
     def __init__(self, genesis: Genesis) -> None:
         """Start with no recorded state."""
         self._agents = [member.id for member in genesis.agents]
-        self._seen = _NOBODY
+        self._seen = _NO_STATE
         self._slo: deque[int] = deque(maxlen=SECONDS)
 
     def see(self, seen: ScreenState) -> None:
@@ -31,7 +31,7 @@ class Remembered:
     def beside(self, folded: ScreenState, now_ms: int) -> ScreenState:
         """Return the state to show: values from ``folded`` where the ledger has them, else recorded ones."""
         seen = self._seen
-        if seen is _NOBODY:
+        if seen is _NO_STATE:
             return folded
         agents = {
             name: replace(row, vote=known.vote, convicted=known.convicted)
@@ -56,12 +56,12 @@ class Remembered:
 
     def vitals(self, status: TraceEvent) -> Vitals:
         """Derive the sender's vitals from a traced status message."""
-        return _well(status.sender, status.view, status.sequence_number)
+        return _healthy_vitals(status.sender, status.view, status.sequence_number)
 
-    def voters(self, entry: Entry) -> Iterable[Vitals]:
+    def voters(self, entry: LedgerEntry) -> Iterable[Vitals]:
         """Derive vitals for all agents from a committed entry, which shows that a quorum was in its view."""
-        return [_well(agent, entry.view, entry.sequence_number) for agent in self._agents]
+        return [_healthy_vitals(agent, entry.view, entry.sequence_number) for agent in self._agents]
 
 
-def _well(agent: AgentId, view: int, executed: int) -> Vitals:
+def _healthy_vitals(agent: AgentId, view: int, executed: int) -> Vitals:
     return Vitals(agent, view, executed, "idle", 0, 0, 0, ready=True)

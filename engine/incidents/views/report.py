@@ -10,24 +10,24 @@ from typing import NamedTuple
 import msgspec
 
 from engine.consensus.cluster.action_catalogue import tag_of
-from engine.consensus.state_machine import Council, Happening, IncidentStatus
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus, StateEvent
 from engine.consensus.state_machine.entry_times import Timestamp
-from engine.consensus.state_machine.state import Incident, Proposal
-from engine.consensus.state_machine.voting import is_carried
-from engine.core.types import Frozen, IncidentKey, Repair, RollBack, Thawed
-from engine.incidents.views.commands import proposal_to_show, would_do
+from engine.consensus.state_machine.state import IncidentLifecycleState, ProposalState
+from engine.consensus.state_machine.voting import has_passed
+from engine.core.types import AutomationFrozen, AutomationUnfrozen, IncidentKey, Repair, RollBack
+from engine.incidents.views.commands import describe_proposed_fix, proposal_to_show
 from engine.incidents.views.incident import title_of
 from engine.incidents.views.operation_text import describe
-from engine.notify.summary.actions import done_by, failed_in
+from engine.notify.summary.actions import completed_actions, failed_actions
 from engine.remediation.resources.bindings import Binding
 
-MAX_SAID = 8
+MAX_OPERATOR_NOTES = 8
 """Maximum number of operator commands and notes kept per incident."""
 _PLANNED = frozenset({"observed", "awaiting approval", "decided"})
 """The event kinds after which the swarm has settled on a plan."""
 
 
-class Run(NamedTuple):
+class ProcessChange(NamedTuple):
     """An observed change of a service's process or release."""
 
     seen_ms: int
@@ -37,7 +37,7 @@ class Run(NamedTuple):
     release: str
 
 
-class Account(msgspec.Struct):
+class IncidentReportRow(msgspec.Struct):
     """The report's data about one incident."""
 
     key: IncidentKey
@@ -70,19 +70,22 @@ class Account(msgspec.Struct):
         return self.status is IncidentStatus.RECOVERED
 
 
-class Accounts:
+class IncidentReportBuilder:
     """Follows the log and builds one report row per incident."""
 
-    def __init__(self, council: Council, resources: Mapping[str, Binding]) -> None:
+    def __init__(self, council: IncidentStateMachine, resources: Mapping[str, Binding]) -> None:
         """Follow the state machine ``council``. ``resources`` supplies the commands that plans would run."""
         self._council = council
         self._resources = resources
-        self.found: dict[IncidentKey, Account] = {}
+        self.found: dict[IncidentKey, IncidentReportRow] = {}
 
-    def ordered(self, happenings: Iterable[Happening], received_ms: int) -> None:
+    def ordered(self, happenings: Iterable[StateEvent], received_ms: int) -> None:
         """Process the events of the next entry."""
         for it in happenings:
-            if isinstance(it.operation, Frozen | Thawed) and it.kind != "ignored":
+            if (
+                isinstance(it.operation, AutomationFrozen | AutomationUnfrozen)
+                and it.kind != "ignored"
+            ):
                 for held in self._council.open_incidents:
                     self._hear(self.found.get(held.key), it)
             incident = self._council.incidents.get(it.incident) if it.incident else None
@@ -90,12 +93,12 @@ class Accounts:
                 continue
             account = self.found.get(incident.key)
             if account is None:
-                account = self.found[incident.key] = Account(incident.key, received_ms)
+                account = self.found[incident.key] = IncidentReportRow(incident.key, received_ms)
             self._tell(account, incident, it, received_ms)
         for incident in self._council.open_incidents:
             self._see(self.found.get(incident.key), incident)
 
-    def take(self, happenings: Sequence[Happening], time: Timestamp) -> None:
+    def take(self, happenings: Sequence[StateEvent], time: Timestamp) -> None:
         """Process the next entry's events, allowing for a clock step before that entry."""
         if time.step_ms:
             for account in (it for it in self.found.values() if not it.closed_ms):
@@ -106,7 +109,7 @@ class Accounts:
             if it.kind in ("opened", "closed") and it.incident and it.incident in self.found:
                 self.found[it.incident].times_observed &= time.is_observed
 
-    def since(self, since_ms: int) -> list[Account]:
+    def since(self, since_ms: int) -> list[IncidentReportRow]:
         """Return the incidents that were open after ``since_ms`` and that more than one agent observed."""
         unseen = (IncidentStatus.CLAIMED, IncidentStatus.UNFOUNDED)
         return [
@@ -115,7 +118,13 @@ class Accounts:
             if (not it.closed_ms or it.closed_ms >= since_ms) and it.status not in unseen
         ]
 
-    def _tell(self, account: Account, incident: Incident, it: Happening, at_ms: int) -> None:
+    def _tell(
+        self,
+        account: IncidentReportRow,
+        incident: IncidentLifecycleState,
+        it: StateEvent,
+        at_ms: int,
+    ) -> None:
         self._see(account, incident)
         if it.kind == "closed":
             account.closed_ms = max(account.opened_ms, at_ms)
@@ -123,29 +132,33 @@ class Accounts:
         if chosen is not None and (it.kind in _PLANNED or self._is_carried(chosen, it)):
             account.planned_ms = account.planned_ms or at_ms
             account.actions = chosen.plan.actions
-            account.plan = would_do(incident, self._council, self._resources)
+            account.plan = describe_proposed_fix(incident, self._council, self._resources)
         self._hear(account, it)
 
-    def _is_carried(self, chosen: Proposal, it: Happening) -> bool:
+    def _is_carried(self, chosen: ProposalState, it: StateEvent) -> bool:
         """Check whether ``it`` is a vote after which ``chosen`` has enough support.
 
         A freeze delays the decision, but voting continues during it.
         """
-        return it.kind == "assessed" and is_carried(chosen, self._council.genesis)
+        return it.kind == "assessed" and has_passed(chosen, self._council.genesis)
 
-    def _hear(self, account: Account | None, it: Happening) -> None:
+    def _hear(self, account: IncidentReportRow | None, it: StateEvent) -> None:
         is_order = it.author in self._council.genesis.operators
         if account is not None and it.operation is not None and is_order:
-            verb = "said that" if isinstance(it.operation, Frozen | Thawed) else it.kind
+            verb = (
+                "said that"
+                if isinstance(it.operation, AutomationFrozen | AutomationUnfrozen)
+                else it.kind
+            )
             words = f"{it.author}: {verb} {describe(it.operation)}".rstrip()
-            account.said = (*account.said, words)[-MAX_SAID:]
+            account.said = (*account.said, words)[-MAX_OPERATOR_NOTES:]
 
-    def _see(self, account: Account | None, incident: Incident) -> None:
+    def _see(self, account: IncidentReportRow | None, incident: IncidentLifecycleState) -> None:
         if account is None:
             return
         account.status, account.title = incident.status, title_of(incident, self._council)
-        account.done = any(map(done_by, incident.attempts))
-        account.failed = not account.done and any(map(failed_in, incident.attempts))
+        account.done = any(map(completed_actions, incident.attempts))
+        account.failed = not account.done and any(map(failed_actions, incident.attempts))
         account.own_pids = frozenset(
             run.pid for attempt in incident.attempts for run in attempt.generations.values()
         )
@@ -154,7 +167,7 @@ class Accounts:
 # --- What actually happened -----------------------------------------------------------------------
 
 
-class Instead(NamedTuple):
+class ActualOutcome(NamedTuple):
     """What happened to the services during an incident, and whether it matches the swarm's plan."""
 
     words: tuple[str, ...]
@@ -162,16 +175,19 @@ class Instead(NamedTuple):
     """Whether it matches the plan. None if that is unknown."""
 
 
-def instead(
-    account: Account, runs: Sequence[Run], now_ms: int, ours: Collection[int] = ()
-) -> Instead:
+def actual_outcome(
+    account: IncidentReportRow,
+    runs: Sequence[ProcessChange],
+    now_ms: int,
+    ours: Collection[int] = (),
+) -> ActualOutcome:
     """Return what others did during the incident, according to the process changes in ``runs``.
 
     ``ours`` holds the IDs of the processes that the swarm started in any incident.
     """
     until_ms = account.closed_ms or now_ms
     before = {it.service: it for it in runs if it.seen_ms <= account.opened_ms}
-    words, changed = [], dict[str, tuple[Run, Run]]()
+    words, changed = [], dict[str, tuple[ProcessChange, ProcessChange]]()
     known = dict(before)
     for run in runs:
         old = known.get(run.service)
@@ -187,16 +203,16 @@ def instead(
         if run.pid not in ours:
             words.append(f"{run.service} {what}, not by the swarm")
     if account.done or account.failed or not account.actions:
-        return Instead(tuple(words), account.fits)
+        return ActualOutcome(tuple(words), account.fits)
     if any(action.service not in before for action in account.actions):
-        return Instead((*words, "unknown: nobody saw how its services ran"), None)
+        return ActualOutcome((*words, "unknown: nobody saw how its services ran"), None)
     if not account.closed_ms:
-        return Instead(tuple(words), None)
+        return ActualOutcome(tuple(words), None)
     fits = all(_is_done_by(action, changed.get(action.service)) for action in account.actions)
-    return Instead(tuple(words) if changed else ("no service was restarted",), fits)
+    return ActualOutcome(tuple(words) if changed else ("no service was restarted",), fits)
 
 
-def _is_done_by(action: Repair, change: tuple[Run, Run] | None) -> bool:
+def _is_done_by(action: Repair, change: tuple[ProcessChange, ProcessChange] | None) -> bool:
     """Check whether the observed ``change`` is what ``action`` would have caused."""
     if change is None:
         return False
@@ -206,7 +222,7 @@ def _is_done_by(action: Repair, change: tuple[Run, Run] | None) -> bool:
     return tag_of(action) == "restart-service" and after.release == before.release
 
 
-class Fit(msgspec.Struct):
+class PlanAccuracy(msgspec.Struct):
     """How often the plans for one fix on one service matched what resolved the incident."""
 
     fits: int = 0
@@ -214,12 +230,14 @@ class Fit(msgspec.Struct):
     unknown: int = 0
 
 
-def tally(told: Iterable[tuple[Account, Instead]]) -> dict[tuple[str, str], Fit]:
+def tally_plan_accuracy(
+    told: Iterable[tuple[IncidentReportRow, ActualOutcome]],
+) -> dict[tuple[str, str], PlanAccuracy]:
     """Count how often the swarm's plan was right, by service and kind of fix."""
-    found: dict[tuple[str, str], Fit] = {}
+    found: dict[tuple[str, str], PlanAccuracy] = {}
     for account, other in told:
         for action in account.actions:
-            fit = found.setdefault((action.service, tag_of(action)), Fit())
+            fit = found.setdefault((action.service, tag_of(action)), PlanAccuracy())
             if other.fits is None:
                 fit.unknown += 1
             elif other.fits:

@@ -6,22 +6,22 @@ from typing import Protocol
 from msgspec.structs import replace
 
 from engine.consensus.epochs import Epochs
-from engine.consensus.state_machine import Council, Happening
-from engine.core.types import AgentId, Entry, Tried, Vitals
-from engine.incidents.views.alarms import handed_over, violated
-from engine.incidents.views.commands import NOTHING, proposal_to_show
-from engine.incidents.views.coverage import blind_spots, covered, silent_sources, source_rows
-from engine.incidents.views.fleet import as_agents_see, link_rows, service_rows
-from engine.incidents.views.incident import beside, incident_row, incident_to_show
+from engine.consensus.state_machine import IncidentStateMachine, StateEvent
+from engine.core.types import AgentId, AgentProbeReport, LedgerEntry, Vitals
+from engine.incidents.views.alarms import escalation_alarms, fault_limit_alarms
+from engine.incidents.views.commands import NO_BINDINGS, proposal_to_show
+from engine.incidents.views.coverage import blind_spots, silent_sources, source_rows, with_coverage
+from engine.incidents.views.fleet import link_rows, service_rows, with_incident_health
+from engine.incidents.views.incident import incident_row, incident_to_show, other_open_incidents
 from engine.incidents.views.operation_text import describe, signal_in_words
 from engine.incidents.views.probe import ProbeHistory
-from engine.incidents.views.probe_status import Served
-from engine.incidents.views.questions import Questions
-from engine.incidents.views.swarm import Heard, Process, agent_rows, swarm_row
-from engine.incidents.views.timelines import Story
+from engine.incidents.views.probe_status import UserProbeTracker
+from engine.incidents.views.questions import UnknownNameQuestions
+from engine.incidents.views.swarm import AgentProcessInfo, ReceivedVitals, agent_rows, swarm_row
+from engine.incidents.views.timelines import IncidentTimelines
 from engine.remediation.resources.bindings import Binding
 from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow, SourceRow, SwarmRow
-from engine.stream.wire import Event
+from engine.stream.wire import LaneEvent
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.telemetry.source_register import SourceRegister
 
@@ -33,7 +33,7 @@ LOST_MS = 5_000
 """Time without enough healthy agents after which the quorum is reported as lost."""
 
 
-class Supervised(Protocol):
+class SupervisedProcess(Protocol):
     """The supervisor's information about one process."""
 
     @property
@@ -57,7 +57,7 @@ class Supervised(Protocol):
         ...
 
 
-class Counting(Protocol):
+class DropCounter(Protocol):
     """The part of the message trace that the UI needs: its count of dropped events."""
 
     dropped: int
@@ -68,9 +68,9 @@ class Projection:
 
     def __init__(
         self,
-        council: Council,
+        council: IncidentStateMachine,
         window: SlidingWindow,
-        resources: Mapping[str, Binding] = NOTHING,
+        resources: Mapping[str, Binding] = NO_BINDINGS,
         register: SourceRegister | None = None,
         after: Epochs | None = None,
     ) -> None:
@@ -82,17 +82,17 @@ class Projection:
         """
         self._register = register or SourceRegister()
         self._sources: tuple[int, dict[str, SourceRow]] = (0, {})
-        self.questions = Questions(self._register.strangers)
+        self.questions = UnknownNameQuestions(self._register.strangers)
         """The questions to the user about unknown service names in the telemetry."""
         self._council = council
         self._window = window
-        self.story = Story(council, resources, after)
+        self.story = IncidentTimelines(council, resources, after)
         """The incident timelines, which are derived from the log alone."""
         self._probe = ProbeHistory(council.manifest.objective)
-        self._heard: dict[AgentId, Heard] = {}
+        self._heard: dict[AgentId, ReceivedVitals] = {}
         self._agents = frozenset(member.id for member in council.genesis.agents)
         self._fleet: tuple[int, dict[str, ServiceRow], dict[str, LinkRow]] | None = None
-        self._served = Served()
+        self._served = UserProbeTracker()
         self._ready_ms: int | None = None
         """When a quorum of agents was last healthy. None before the first time."""
 
@@ -107,7 +107,9 @@ class Projection:
 
     # --- Input ------------------------------------------------------------------------------------
 
-    def ordered(self, entry: Entry, happenings: Sequence[Happening], received_ms: int) -> None:
+    def ordered(
+        self, entry: LedgerEntry, happenings: Sequence[StateEvent], received_ms: int
+    ) -> None:
         """Process the next entry and the events that the state machine produced for it."""
         self.story.ordered(entry, happenings, received_ms)
 
@@ -118,14 +120,14 @@ class Projection:
     def heard(self, vitals: Vitals, now_ms: int) -> None:
         """Record an agent's vitals. Vitals from non-members are ignored."""
         if vitals.agent in self._agents:
-            self._heard[vitals.agent] = Heard(vitals, now_ms)
+            self._heard[vitals.agent] = ReceivedVitals(vitals, now_ms)
 
-    def tried(self, tried: Tried) -> None:
+    def tried(self, tried: AgentProbeReport) -> None:
         """Record an agent's result for a user-facing probe."""
         if tried.agent in self._agents:
             self._served.hear(tried)
 
-    def news(self) -> list[Event]:
+    def news(self) -> list[LaneEvent]:
         """Return and clear the timeline entries and batches added since the last call, oldest first."""
         news = list(self.story.news)
         self.story.news.clear()
@@ -137,8 +139,8 @@ class Projection:
         self,
         now_ms: int,
         *,
-        processes: Sequence[Supervised] = (),
-        trace: Counting | None = None,
+        processes: Sequence[SupervisedProcess] = (),
+        trace: DropCounter | None = None,
         bus_dropped: int = 0,
         notices: Sequence[str] = (),
     ) -> ScreenState:
@@ -149,7 +151,9 @@ class Projection:
         failing = {it.callee for it in links.values() if it.health is Health.BROKEN}
         incident = incident_to_show(council, story, now_ms, failing)
         proposal = proposal_to_show(incident, council) if incident is not None else None
-        running = {it.name: Process(it.pid, it.restarts, it.started_ms) for it in processes}
+        running = {
+            it.name: AgentProcessInfo(it.pid, it.restarts, it.started_ms) for it in processes
+        }
         agents = agent_rows(council, self._heard, running, proposal, now_ms)
         swarm = swarm_row(
             council,
@@ -174,10 +178,12 @@ class Projection:
                     *(it, proposal_to_show(it, council), council, story, self.resources),
                     *(self._window, now_ms, failing),
                 )
-                for it in beside(incident, council)
+                for it in other_open_incidents(incident, council)
             },
             # The engine probes rarely, so the agents' findings take precedence.
-            services=services if self._window.awaits_all else as_agents_see(services, council),
+            services=services
+            if self._window.awaits_all
+            else with_incident_health(services, council),
             links=links,
             agents=agents,
             timeline=story.timeline(incident.key) if incident is not None else (),
@@ -196,7 +202,9 @@ class Projection:
         if self._fleet is None or not 0 <= now_ms - self._fleet[0] < FLEET_EVERY_MS:
             self._fleet = (
                 now_ms,
-                covered(service_rows(self._window, now_ms), self._window, self.resources, now_ms),
+                with_coverage(
+                    service_rows(self._window, now_ms), self._window, self.resources, now_ms
+                ),
                 self._served.told(
                     link_rows(self._window, now_ms), self._window, now_ms, self._council.genesis.f
                 ),
@@ -225,10 +233,10 @@ class Projection:
             notices.append(burning)
         notices += [
             alarm.in_words
-            for alarm in handed_over(self._council, self._window, now_ms, self.resources)
+            for alarm in escalation_alarms(self._council, self._window, now_ms, self.resources)
             if alarm.line or alarm.remedy
         ]
-        notices += [f"{alarm.why}; people must look" for alarm in violated(self._council)]
+        notices += [f"{alarm.why}; people must look" for alarm in fault_limit_alarms(self._council)]
         notices += [f"{agent} is convicted" for agent in sorted(self._council.proven)]
         notices += self._forecasts()
         return tuple(notices)

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.state_machine import Council
-from engine.consensus.state_machine.state import Proposal
+from engine.consensus.state_machine import IncidentStateMachine
+from engine.consensus.state_machine.state import ProposalState
 from engine.core.types import AgentId, AuthorId, Vitals
 from engine.stream.state import AgentRow, Health, SwarmRow
 
@@ -13,14 +13,14 @@ SILENT_MS = 4_000
 """Silence after which an agent counts as down. Agents report every second."""
 
 
-class Heard(NamedTuple):
+class ReceivedVitals(NamedTuple):
     """An agent's most recent vitals, and when they arrived."""
 
     vitals: Vitals
     at_ms: int
 
 
-class Process(NamedTuple):
+class AgentProcessInfo(NamedTuple):
     """The supervisor's information about an agent's process."""
 
     pid: int
@@ -30,10 +30,10 @@ class Process(NamedTuple):
 
 
 def agent_rows(
-    council: Council,
-    heard: Mapping[AgentId, Heard],
-    processes: Mapping[str, Process],
-    proposal: Proposal | None,
+    council: IncidentStateMachine,
+    heard: Mapping[AgentId, ReceivedVitals],
+    processes: Mapping[str, AgentProcessInfo],
+    proposal: ProposalState | None,
     now_ms: int,
 ) -> dict[str, AgentRow]:
     """Return a row for each agent of the current epoch."""
@@ -63,8 +63,8 @@ def agent_rows(
 
 
 def swarm_row(
-    council: Council,
-    heard: Mapping[AgentId, Heard],
+    council: IncidentStateMachine,
+    heard: Mapping[AgentId, ReceivedVitals],
     agents: Iterable[AgentRow],
     *,
     bus_dropped: int,
@@ -92,22 +92,22 @@ def swarm_row(
     )
 
 
-def agreed_view(council: Council, heard: Mapping[AgentId, Heard]) -> int:
+def agreed_view(council: IncidentStateMachine, heard: Mapping[AgentId, ReceivedVitals]) -> int:
     """Return the highest view that f + 1 agents report, so that at least one correct agent is in it."""
     views = sorted((word.vitals.view for word in heard.values()), reverse=True)
     return views[council.genesis.f] if len(views) > council.genesis.f else 0
 
 
-def primary_of(council: Council, view: int) -> AgentId:
+def primary_of(council: IncidentStateMachine, view: int) -> AgentId:
     """Return the agent that is the primary of ``view``."""
     return council.genesis.agents[view % council.genesis.n].id
 
 
 def _health(
     agent: AgentId,
-    council: Council,
-    word: Heard | None,
-    process: Process | None,
+    council: IncidentStateMachine,
+    word: ReceivedVitals | None,
+    process: AgentProcessInfo | None,
     now_ms: int,
 ) -> Health:
     if agent in council.convicted or (process is not None and process.pid == 0):
@@ -122,12 +122,12 @@ def _health(
     return Health.OK if word.vitals.ready else Health.WARN
 
 
-def _vote(agent: AgentId, proposal: Proposal | None) -> str:
+def _vote(agent: AgentId, proposal: ProposalState | None) -> str:
     given = proposal.assessments.get(AuthorId(agent)) if proposal is not None else None
     return str(given.verdict) if given is not None else ""
 
 
-def _age_s(word: Heard | None, now_ms: int) -> float:
+def _age_s(word: ReceivedVitals | None, now_ms: int) -> float:
     """Return the age of the vitals in whole seconds, or 0 if it is normal, so that rows rarely change."""
     if word is None:
         return 0.0

@@ -5,56 +5,56 @@ Programs use these fields, so that they never need to parse the entry's text.
 
 from collections.abc import Iterable, Sequence
 
-from engine.consensus.state_machine import Happening
+from engine.consensus.state_machine import StateEvent
 from engine.core.types import (
-    Acted,
     AgentId,
+    AgentKeyReplaced,
     Anomaly,
-    Assessed,
-    Convicted,
-    Corroborated,
-    Diagnosed,
-    Evidence,
-    Opened,
+    EquivocationProven,
+    ForecastWarning,
+    HypothesisEvidence,
+    IncidentCorroborated,
+    IncidentDiagnosed,
+    IncidentOpened,
     Operation,
-    Proposed,
-    Replaced,
-    Signal,
-    Undone,
-    Warned,
+    PlanAssessed,
+    PlanProposed,
+    SignalId,
+    StepExecuted,
+    UndoStepExecuted,
 )
 
-__all__ = ["about", "convicted_by", "outcome_of"]
+__all__ = ["convicted_by", "outcome_of", "subjects_of"]
 
 
 def outcome_of(operation: Operation | None) -> str:
     """Return an action's outcome or an assessment's verdict as one word, or "" for other operations."""
     match operation:
-        case Acted() | Undone():
+        case StepExecuted() | UndoStepExecuted():
             return str(operation.outcome)
-        case Assessed():
+        case PlanAssessed():
             return str(operation.verdict)
         case _:
             return ""
 
 
-def about(operation: Operation | None) -> tuple[str, ...]:
+def subjects_of(operation: Operation | None) -> tuple[str, ...]:
     """Return the services and agents that ``operation`` concerns, most important first, without duplicates."""
     match operation:
-        case Opened() | Corroborated():
+        case IncidentOpened() | IncidentCorroborated():
             names = _of_signals(operation.anomalies)
-        case Warned():
+        case ForecastWarning():
             names = _of_signal(operation.signal)
-        case Diagnosed():
+        case IncidentDiagnosed():
             names = [hypothesis.service for hypothesis in operation.hypotheses]
-        case Proposed():
+        case PlanProposed():
             plan = operation.plan
             names = [*(action.service for action in plan.actions), *plan.reached]
-        case Assessed():
+        case PlanAssessed():
             names = _of_signals(operation.evidence)
-        case Convicted():
+        case EquivocationProven():
             names = [operation.culprit]
-        case Replaced():
+        case AgentKeyReplaced():
             names = [operation.agent]
         case _:
             names = []
@@ -62,20 +62,20 @@ def about(operation: Operation | None) -> tuple[str, ...]:
 
 
 def convicted_by(
-    happenings: Sequence[Happening], before: frozenset[AgentId], after: frozenset[AgentId]
+    happenings: Sequence[StateEvent], before: frozenset[AgentId], after: frozenset[AgentId]
 ) -> tuple[str, ...]:
-    """Return the agents that one entry quarantined implicitly, without a ``Convicted`` operation."""
+    """Return the agents that one entry quarantined implicitly, without a ``EquivocationProven`` operation."""
     named = {
         happening.operation.culprit
         for happening in happenings
-        if isinstance(happening.operation, Convicted)
+        if isinstance(happening.operation, EquivocationProven)
     }
     return tuple(sorted(after - before - named))
 
 
-def _of_signals(said: Iterable[Anomaly | Evidence]) -> list[str]:
+def _of_signals(said: Iterable[Anomaly | HypothesisEvidence]) -> list[str]:
     return [name for it in said for name in _of_signal(it.signal)]
 
 
-def _of_signal(signal: Signal) -> list[str]:
+def _of_signal(signal: SignalId) -> list[str]:
     return [signal.service, signal.caller] if signal.caller else [signal.service]

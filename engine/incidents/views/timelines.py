@@ -10,41 +10,47 @@ from msgspec.structs import replace
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.consensus.committee import Committee
 from engine.consensus.epochs import Epochs
-from engine.consensus.state_machine import Council, Happening, voting
-from engine.consensus.state_machine.entry_times import HORIZON, Reports, Timestamp, agreed, collect
-from engine.consensus.state_machine.packing import Packer, unpacker_of
-from engine.consensus.state_machine.state import Incident
+from engine.consensus.state_machine import IncidentStateMachine, StateEvent, voting
+from engine.consensus.state_machine.entry_times import (
+    HORIZON,
+    Reports,
+    Timestamp,
+    agreed_timestamp,
+    collect,
+)
+from engine.consensus.state_machine.packing import Packer, make_unpacker
+from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.codec import Malformed, encode
 from engine.core.types import (
-    Acted,
     AgentId,
+    AssessmentVerdict,
     Digest,
-    Entry,
     EntryTimes,
-    Explained,
     IncidentKey,
-    Recovered,
-    Undone,
-    Verdict,
-    Worse,
+    IncidentRecovered,
+    IncidentWorsened,
+    LedgerEntry,
+    StepExecuted,
+    StepFailureExplained,
+    UndoStepExecuted,
 )
-from engine.incidents.views.blockers import why_it_asks
-from engine.incidents.views.commands import NOTHING, would_do
+from engine.incidents.views.blockers import approval_reason
+from engine.incidents.views.commands import NO_BINDINGS, describe_proposed_fix
 from engine.incidents.views.operation_text import describe
-from engine.incidents.views.timeline_fields import about, convicted_by, outcome_of
+from engine.incidents.views.timeline_fields import convicted_by, outcome_of, subjects_of
 from engine.remediation.resources.bindings import Binding
 from engine.stream.state import LedgerRow, TimelineEntry
-from engine.stream.wire import Event, Lane
+from engine.stream.wire import Lane, LaneEvent
 
 MAX_ENTRIES = 200
 MAX_BATCHES = 50
-MAX_NEWS = 65_536
+MAX_PENDING_EVENTS = 65_536
 """Maximum number of events waiting to be sent. It equals the stream's own limit."""
 MAX_INCIDENTS = 8
 """Maximum number of incidents whose timelines are kept."""
 MAX_OPERATIONS = 12
 """Maximum number of operations listed for one batch. The rest are only counted."""
-_SAID_BY_ITS_CONSEQUENCE = frozenset({"certified", "elapsed", "probed", "acted on"})
+_SHOWN_BY_EFFECT = frozenset({"certified", "elapsed", "probed", "acted on"})
 _NOT_SHOWN = frozenset({"entry-times", "probe-summary"})
 TOLERANCE_MS = 2_000
 """A time of receipt this close to the agents' time is kept, so that displayed times do not jump."""
@@ -54,18 +60,18 @@ _NO_PLAN = "nobody has a plan"
 """The reason that the state machine gives for ending an attempt without a proposal."""
 _SHORTER = {"awaiting approval": "asks"}
 """Shorter names for event kinds, which are shown in a narrow column."""
-_KEPT = (
+_SNAPSHOT_FIELDS = (
     *("_by_certificate", "_timelines", "_proven", "_convicted", "_batches"),
     *("opened_ms", "closed_ms", "certificates"),
     *("_reports", "_applied"),
 )
 """The attributes that are saved in a snapshot."""
-_EVERYWHERE = frozenset(
+_GLOBAL_EVENT_KINDS = frozenset(
     {"frozen", "thawed", "convicted", "replaced", "configured", "epoch", "paused", "resumed"}
 )
 
 
-class Story:
+class IncidentTimelines:
     """Builds the timeline of each incident from the log.
 
     An entry first gets its time of receipt, which is corrected when the agents' times for it arrive.
@@ -73,8 +79,8 @@ class Story:
 
     def __init__(
         self,
-        council: Council,
-        resources: Mapping[str, Binding] = NOTHING,
+        council: IncidentStateMachine,
+        resources: Mapping[str, Binding] = NO_BINDINGS,
         after: Epochs | None = None,
         most: int = MAX_INCIDENTS,
         *,
@@ -111,12 +117,14 @@ class Story:
         self._batches: deque[LedgerRow] = deque(maxlen=MAX_BATCHES)
         self.opened_ms: dict[IncidentKey, int] = {}
         self.closed_ms: dict[IncidentKey, int] = {}
-        self.news: deque[Event] = deque(maxlen=MAX_NEWS)
+        self.news: deque[LaneEvent] = deque(maxlen=MAX_PENDING_EVENTS)
         """The timeline entries and batches that the stream has not yet taken, in order of arrival."""
         self.certificates: dict[IncidentKey, Digest] = {}
         """The digest of each incident's newest complete certificate."""
 
-    def ordered(self, entry: Entry, happenings: Sequence[Happening], received_ms: int) -> None:
+    def ordered(
+        self, entry: LedgerEntry, happenings: Sequence[StateEvent], received_ms: int
+    ) -> None:
         """Process the next entry and the events that the state machine produced for it."""
         self._epochs.take(entry)
         if not self._is_dated and self._council.law.fold >= EntryTimes.SINCE:
@@ -129,7 +137,7 @@ class Story:
             self._epochs.head[1].hex()[:12],
         )
         self._batches.append(batch)
-        self.news.append(Event(Lane.LEDGER, ledger=batch))
+        self.news.append(LaneEvent(Lane.LEDGER, ledger=batch))
         proven = self._council.proven
         self._convicted = convicted_by(happenings, self._proven, proven)
         self._proven = proven
@@ -155,10 +163,10 @@ class Story:
 
     # --- Time correction --------------------------------------------------------------------------
 
-    def _take_times(self, entry: Entry, received_ms: int) -> None:
+    def _take_times(self, entry: LedgerEntry, received_ms: int) -> None:
         genesis = self._council.genesis
         for number in collect(self._reports, entry, genesis):
-            time, old = agreed(self._reports[number], genesis), self._applied.get(number)
+            time, old = agreed_timestamp(self._reports[number], genesis), self._applied.get(number)
             if time is None or old is None:
                 continue
             if abs(time.at_ms - old.at_ms) <= TOLERANCE_MS:
@@ -181,9 +189,9 @@ class Story:
                 self._batches[place] = replace(batch, at_ms=batch.at_ms + by_ms)
         for place in range(-1, -len(self.news) - 1, -1):
             event = self.news[place]
-            if _place_of(event) < number:
+            if _sequence_number_of(event) < number:
                 break
-            if _place_of(event) == number:
+            if _sequence_number_of(event) == number:
                 self.news[place] = _moved(event, by_ms)
 
     def _step_clock(self, number: int, step_ms: int) -> None:
@@ -210,9 +218,13 @@ class Story:
     def state(self) -> bytes:
         """Return a snapshot from which the timelines can continue after the last processed entry."""
         packer = Packer()
-        parts = [self._epochs.head, self._epochs.kept(), *(getattr(self, it) for it in _KEPT)]
+        parts = [
+            self._epochs.head,
+            self._epochs.kept(),
+            *(getattr(self, it) for it in _SNAPSHOT_FIELDS),
+        ]
         packed = packer.pack(parts)
-        return encode((_KEPT, list(packer.kinds.items()), packed))
+        return encode((_SNAPSHOT_FIELDS, list(packer.kinds.items()), packed))
 
     def resume(self, state: bytes) -> None:
         """Restore a snapshot from ``state``, and queue its timeline entries and batches to be sent again.
@@ -222,27 +234,27 @@ class Story:
         """
         try:
             names, kinds, packed = msgspec.msgpack.decode(state)
-            head, epochs, *parts = cast("list[Any]", unpacker_of(dict(kinds))(packed))
+            head, epochs, *parts = cast("list[Any]", make_unpacker(dict(kinds))(packed))
         except (msgspec.MsgspecError, TypeError, ValueError, LookupError) as error:
             raise Malformed(f"timelines: {error}") from None
         # Snapshots of format 3 lack the agents' times.
-        if tuple(names) not in (_KEPT, _KEPT[:-2]):
+        if tuple(names) not in (_SNAPSHOT_FIELDS, _SNAPSHOT_FIELDS[:-2]):
             raise Malformed("timelines have other parts in this release")
         self._epochs = Epochs(self._epochs.committees[0], head=head, kept=epochs)
         self._reports, self._applied = {}, {}
         for name, part in zip(names, parts, strict=True):
             setattr(self, name, part)
         told = {
-            row: Event(Lane.TIMELINE, key, timeline=row)
+            row: LaneEvent(Lane.TIMELINE, key, timeline=row)
             for key, timeline in self._timelines.items()
             for row in timeline
         }
-        events = [*(Event(Lane.LEDGER, ledger=row) for row in self._batches), *told.values()]
-        self.news = deque(sorted(events, key=_place_of), maxlen=MAX_NEWS)
+        events = [*(LaneEvent(Lane.LEDGER, ledger=row) for row in self._batches), *told.values()]
+        self.news = deque(sorted(events, key=_sequence_number_of), maxlen=MAX_PENDING_EVENTS)
 
     # --- Timeline entries -------------------------------------------------------------------------
 
-    def _tell(self, happening: Happening, at_ms: int) -> None:
+    def _tell(self, happening: StateEvent, at_ms: int) -> None:
         if happening.kind in _NOT_SHOWN:
             return
         key = self._incident_of(happening)
@@ -254,18 +266,18 @@ class Story:
         kind, who, text = said
         outcome, concerned = self._meaning(happening, key)
         row = TimelineEntry(at_ms, happening.sequence_number, kind, who, text, outcome, concerned)
-        everywhere = key is None and happening.kind in _EVERYWHERE
+        everywhere = key is None and happening.kind in _GLOBAL_EVENT_KINDS
         for timeline in self._where(key, everywhere=everywhere):
             timeline.append(row)
-        self.news.append(Event(Lane.TIMELINE, key or "", timeline=row))
+        self.news.append(LaneEvent(Lane.TIMELINE, key or "", timeline=row))
 
     def _meaning(
-        self, happening: Happening, key: IncidentKey | None
+        self, happening: StateEvent, key: IncidentKey | None
     ) -> tuple[str, tuple[str, ...]]:
         """Return an event's outcome and the services or agents that it concerns."""
         operation = happening.operation
         if operation is not None:
-            return outcome_of(operation), about(operation)
+            return outcome_of(operation), subjects_of(operation)
         incident = self._council.incidents.get(key) if key is not None else None
         if happening.kind == "closed" and incident is not None:
             return str(incident.status), ()
@@ -294,14 +306,14 @@ class Story:
         for digest in [digest for digest, its in self._by_certificate.items() if its == key]:
             del self._by_certificate[digest]
 
-    def _incident_of(self, happening: Happening) -> IncidentKey | None:
-        if isinstance(happening.operation, Acted | Explained | Undone):
+    def _incident_of(self, happening: StateEvent) -> IncidentKey | None:
+        if isinstance(happening.operation, StepExecuted | StepFailureExplained | UndoStepExecuted):
             return self._by_certificate.get(happening.operation.certificate)
         if happening.kind == "ignored" and happening.incident not in self._timelines:
             return None
         return happening.incident
 
-    def _note_times(self, happening: Happening, key: IncidentKey, at_ms: int) -> None:
+    def _note_times(self, happening: StateEvent, key: IncidentKey, at_ms: int) -> None:
         if happening.kind == "opened":
             self.opened_ms.setdefault(key, at_ms)
         elif happening.kind == "closed":
@@ -315,10 +327,10 @@ class Story:
         elif happening.kind == "certificate" and attempt.certificate is not None:
             self.certificates[key] = certificate_digest(attempt.certificate.body)
 
-    def _said(self, happening: Happening, key: IncidentKey | None) -> tuple[str, str, str] | None:
+    def _said(self, happening: StateEvent, key: IncidentKey | None) -> tuple[str, str, str] | None:
         """Return the kind, author and text of an event's timeline entry, or None if it gets none."""
         kind, who, operation = happening.kind, str(happening.author), happening.operation
-        if kind in _SAID_BY_ITS_CONSEQUENCE:
+        if kind in _SHOWN_BY_EFFECT:
             return None
         if kind == "ignored":
             # Late operations from agents are routine, but an operator must see that a command had
@@ -329,14 +341,16 @@ class Story:
             return tag, who, f"without effect: {happening.note}"
         if operation is not None:
             incident = self._council.incidents.get(key) if key is not None else None
-            if isinstance(operation, Recovered | Worse) and not _was_planned(incident):
+            if isinstance(operation, IncidentRecovered | IncidentWorsened) and not _was_planned(
+                incident
+            ):
                 operation = replace(operation, attempt=1)  # Nothing was tried yet.
             return kind, who, describe(operation)
         if kind == "attempt" and happening.note == _NO_PLAN:
             return None  # Nothing was tried. Only the escalation is worth showing.
         return _SHORTER.get(kind, kind), "council", self._consequence(happening, key)
 
-    def _consequence(self, happening: Happening, key: IncidentKey | None) -> str:
+    def _consequence(self, happening: StateEvent, key: IncidentKey | None) -> str:
         incident = self._council.incidents.get(key) if key is not None else None
         if incident is None:
             return happening.note
@@ -344,11 +358,11 @@ class Story:
             case "open":
                 return f"{len(incident.witnesses)} agents see it: it is an incident"
             case "awaiting approval":
-                return f"enough agents accept; {why_it_asks(incident, self._council)}"
+                return f"enough agents accept; {approval_reason(incident, self._council)}"
             case "decided":
                 return self._counted(incident)
             case "observed":
-                return f"{would_do(incident, self._council, self.resources)}; it may only observe"
+                return f"{describe_proposed_fix(incident, self._council, self.resources)}; it may only observe"
             case "certificate":
                 attempt, genesis = incident.attempt, self._council.genesis
                 name = self.certificates.get(incident.key, b"").hex()[:12]
@@ -364,35 +378,35 @@ class Story:
             case _:
                 return happening.note
 
-    def _counted(self, incident: Incident) -> str:
+    def _counted(self, incident: IncidentLifecycleState) -> str:
         proposal = incident.attempt.live
         genesis = self._council.genesis
         if proposal is None:
             return ""
         needed = voting.threshold_of(proposal.plan.risk, genesis)
-        accepts = proposal.count(Verdict.ACCEPT)
+        accepts = proposal.count(AssessmentVerdict.ACCEPT)
         return f"accepted by {accepts} of {genesis.n} ({needed} needed)"
 
 
-def _was_planned(incident: Incident | None) -> bool:
+def _was_planned(incident: IncidentLifecycleState | None) -> bool:
     """Check whether any attempt of ``incident`` had a plan."""
     return incident is None or any(it.proposals for it in incident.attempts)
 
 
-def _moved(event: Event, by_ms: int) -> Event:
+def _moved(event: LaneEvent, by_ms: int) -> LaneEvent:
     if event.ledger is not None:
         return replace(event, ledger=replace(event.ledger, at_ms=event.ledger.at_ms + by_ms))
     assert event.timeline is not None, "a story tells of batches and of incidents"
     return replace(event, timeline=replace(event.timeline, at_ms=event.timeline.at_ms + by_ms))
 
 
-def _place_of(event: Event) -> int:
+def _sequence_number_of(event: LaneEvent) -> int:
     row = event.ledger or event.timeline
     assert row is not None, "a story tells of batches and of incidents"
     return row.sequence_number
 
 
-def _operations(happenings: Sequence[Happening]) -> tuple[str, ...]:
+def _operations(happenings: Sequence[StateEvent]) -> tuple[str, ...]:
     named = [
         f"{happening.author}: {happening.operation.__struct_config__.tag}"
         + (" (ignored)" if happening.kind == "ignored" else "")

@@ -7,26 +7,26 @@ import msgspec
 
 from engine.core.codec import Malformed
 from engine.llm.mcp import messages, stateless
-from engine.llm.mcp.transports import Wire
+from engine.llm.mcp.transports import McpTransport
 
-MOST_PAGES = 20
+MAX_TOOL_LIST_PAGES = 20
 """Maximum number of pages read from a server's tool list."""
 _NAME = {"name": "incident-commander", "version": "1"}
 
 
-class Refused(Malformed):
+class McpErrorResponse(Malformed):
     """The MCP server responded with a JSON-RPC error."""
 
-    def __init__(self, fault: messages.Fault) -> None:
+    def __init__(self, fault: messages.JsonRpcError) -> None:
         """Use the server's error message as the exception message."""
         super().__init__(fault.message)
         self.fault = fault
 
 
-class Client:
+class McpClient:
     """A client session with one MCP server."""
 
-    def __init__(self, wire: Wire) -> None:
+    def __init__(self, wire: McpTransport) -> None:
         """Use ``wire`` as the transport."""
         self._wire = wire
         self._number = 0
@@ -50,18 +50,18 @@ class Client:
         }
         try:
             said = await self.ask("initialize", greeting)
-        except Refused as refusal:
+        except McpErrorResponse as refusal:
             await self._without_greeting(refusal)
             return
         if said.get("protocolVersion") not in messages.VERSIONS:
             raise Malformed(f"it speaks MCP {said.get('protocolVersion')} only")
         await self._wire.send(messages.notification("notifications/initialized"))
 
-    async def _without_greeting(self, refusal: Refused) -> None:
-        self._about = {"_meta": stateless.said_by(_NAME)}
+    async def _without_greeting(self, refusal: McpErrorResponse) -> None:
+        self._about = {"_meta": stateless.request_metadata(_NAME)}
         try:
             spoken = (await self.ask("server/discover", {})).get("supportedVersions")
-        except Refused as error:
+        except McpErrorResponse as error:
             if error.fault.code != stateless.UNSUPPORTED:
                 raise refusal from None
             spoken = error.fault.data.get("supported") if isinstance(error.fault.data, dict) else []
@@ -73,14 +73,14 @@ class Client:
         """Return the input schema of each of the server's tools, by tool name."""
         found: dict[str, dict[str, Any]] = {}
         params: dict[str, Any] = {}
-        for _ in range(MOST_PAGES):
+        for _ in range(MAX_TOOL_LIST_PAGES):
             page = await self.ask("tools/list", params)
             tools = page.get("tools")
             for it in tools if isinstance(tools, list) else []:
                 if isinstance(it, dict) and isinstance(it.get("inputSchema"), dict):
                     with suppress(Malformed):  # Skip tools with invalid header annotations.
                         if self._about:
-                            stateless.mirrored(it["inputSchema"])
+                            stateless.header_parameters(it["inputSchema"])
                         found[str(it.get("name"))] = it["inputSchema"]
             if not page.get("nextCursor"):
                 break
@@ -108,17 +108,19 @@ class Client:
                 await self._decline(message)
             elif message.id == self._number:
                 if message.error is not None:
-                    raise Refused(message.error)
+                    raise McpErrorResponse(message.error)
                 result = message.result or {}
                 if result.get("resultType", stateless.COMPLETE) != stateless.COMPLETE:
                     raise Malformed("it wants to be told more first, which nobody here does")
                 return result
 
-    async def _decline(self, asked: messages.Message) -> None:
+    async def _decline(self, asked: messages.JsonRpcMessage) -> None:
         """Answer a ping from the server, and reject its other requests, such as for a model or files."""
         if asked.method == "ping":
-            await self._wire.send(messages.answer(asked.id, {}))
+            await self._wire.send(messages.success_response(asked.id, {}))
         elif asked.id is not msgspec.UNSET:
             await self._wire.send(
-                messages.failure(asked.id, messages.NO_SUCH_METHOD, "nothing is offered here")
+                messages.error_response(
+                    asked.id, messages.NO_SUCH_METHOD, "nothing is offered here"
+                )
             )

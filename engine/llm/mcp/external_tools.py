@@ -9,38 +9,52 @@ from collections.abc import AsyncGenerator, Collection, Mapping, Sequence
 from contextlib import asynccontextmanager
 
 from engine.core.codec import Malformed
-from engine.llm.mcp import transports as wires
-from engine.llm.mcp.client import Client
-from engine.llm.mcp.settings import Case, ForeignServer, arguments_for, objection_to
-from engine.llm.mcp.tool_results import Told, short, silent, told
+from engine.llm.mcp import transports
+from engine.llm.mcp.client import McpClient
+from engine.llm.mcp.settings import (
+    ExternalMcpServerConfig,
+    ToolCallContext,
+    arguments_for,
+    validate_arguments,
+)
+from engine.llm.mcp.tool_results import (
+    ExternalToolResult,
+    failed_result,
+    parse_tool_result,
+    sanitize_and_truncate,
+)
 from engine.stream.past_incidents import PastIncident
 
-BEFORE_MS = 600_000
+QUERY_LOOKBACK_MS = 600_000
 """The time range passed to a tool starts this long before the incident was detected."""
 
 
-def case_of(incident: PastIncident, now_ms: int) -> Case:
+def tool_context_for(incident: PastIncident, now_ms: int) -> ToolCallContext:
     """Return the values of ``incident`` that can be substituted into tool arguments."""
-    return Case(
+    return ToolCallContext(
         incident=incident.key,
         service=incident.service or next(iter(incident.services), ""),
         kind=incident.kind,
         title=incident.title,
-        since_ms=incident.opened_ms - BEFORE_MS,
+        since_ms=incident.opened_ms - QUERY_LOOKBACK_MS,
         until_ms=incident.closed_ms or now_ms,
     )
 
 
-async def ask_all(servers: Mapping[str, ForeignServer], case: Case) -> Sequence[Told]:
+async def call_configured_tools(
+    servers: Mapping[str, ExternalMcpServerConfig], case: ToolCallContext
+) -> Sequence[ExternalToolResult]:
     """Call every configured tool for ``case`` and return the results in the settings' order.
 
     A failed call produces a result that contains the error.
     """
-    found = await asyncio.gather(*(_ask(name, server, case) for name, server in servers.items()))
+    found = await asyncio.gather(
+        *(_query_server(name, server, case) for name, server in servers.items())
+    )
     return [it for answers in found for it in answers]
 
 
-async def offered_by(server: ForeignServer) -> Collection[str]:
+async def list_server_tools(server: ExternalMcpServerConfig) -> Collection[str]:
     """Return the names of all tools that ``server`` offers.
 
     Raises:
@@ -49,34 +63,36 @@ async def offered_by(server: ForeignServer) -> Collection[str]:
     try:
         async with (
             asyncio.timeout(server.timeout_s),
-            _greeted(server) as client,
+            _connect_client(server) as client,
         ):
             return set(await client.tools())
     except TimeoutError:
         raise Malformed(f"it took more than {server.timeout_s:g} s") from None
     except Malformed as error:
-        raise Malformed(short(str(error))) from None
+        raise Malformed(sanitize_and_truncate(str(error))) from None
 
 
 @asynccontextmanager
-async def _greeted(server: ForeignServer) -> AsyncGenerator[Client]:
+async def _connect_client(server: ExternalMcpServerConfig) -> AsyncGenerator[McpClient]:
     wire = (
-        wires.behind(server.url, server.token_variable)
+        transports.open_http_transport(server.url, server.token_variable)
         if server.url
-        else wires.process(server.command, server.environment)
+        else transports.open_stdio_transport(server.command, server.environment)
     )
     async with wire as opened:
-        client = Client(opened)
+        client = McpClient(opened)
         await client.hello()
         yield client
 
 
-async def _ask(name: str, server: ForeignServer, case: Case) -> list[Told]:
-    answers: list[Told] = []
+async def _query_server(
+    name: str, server: ExternalMcpServerConfig, case: ToolCallContext
+) -> list[ExternalToolResult]:
+    answers: list[ExternalToolResult] = []
     why_not = ""
     try:
         async with asyncio.timeout(server.timeout_s):
-            async with _greeted(server) as client:
+            async with _connect_client(server) as client:
                 offered = await client.tools()
                 for tool in server.tools:
                     # Append one at a time, so that results received before a timeout are kept.
@@ -86,23 +102,23 @@ async def _ask(name: str, server: ForeignServer, case: Case) -> list[Told]:
     except Malformed as error:
         why_not = str(error)
     rest = list(server.tools)[len(answers) :]
-    return [*answers, *(silent(name, tool, why_not) for tool in rest)]
+    return [*answers, *(failed_result(name, tool, why_not) for tool in rest)]
 
 
 async def _call(
     name: str,
-    server: ForeignServer,
+    server: ExternalMcpServerConfig,
     tool: str,
-    case: Case,
-    client: Client,
+    case: ToolCallContext,
+    client: McpClient,
     offered: Mapping[str, Mapping[str, object]],
-) -> Told:
+) -> ExternalToolResult:
     if tool not in offered:
         known = ", ".join(offered) or "nothing"
-        return silent(name, tool, f"the server has no such tool; it offers {known}")
+        return failed_result(name, tool, f"the server has no such tool; it offers {known}")
     arguments = arguments_for(case, server.tools[tool])
     try:
-        objection_to(arguments, offered[tool])
-        return told(name, tool, await client.call(tool, arguments))
+        validate_arguments(arguments, offered[tool])
+        return parse_tool_result(name, tool, await client.call(tool, arguments))
     except Malformed as error:
-        return silent(name, tool, str(error))
+        return failed_result(name, tool, str(error))

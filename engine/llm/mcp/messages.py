@@ -19,7 +19,7 @@ VERSIONS = ("2025-11-25", "2025-06-18", "2025-03-26", "2024-11-05")
 
 The later revision is in ``engine.llm.mcp.stateless``.
 """
-MOST_AT_ONCE = 100
+MAX_BATCH_SIZE = 100
 """Maximum number of messages in one batch."""
 PARSE_ERROR, INVALID_REQUEST, NO_SUCH_METHOD, INVALID_PARAMS = -32700, -32600, -32601, -32602
 RESOURCE_NOT_FOUND = -32002
@@ -28,7 +28,7 @@ RESOURCE_NOT_FOUND = -32002
 Id = int | str | msgspec.UnsetType | None
 
 
-class Fault(msgspec.Struct, frozen=True, omit_defaults=True):
+class JsonRpcError(msgspec.Struct, frozen=True, omit_defaults=True):
     """The error object of a JSON-RPC response."""
 
     code: int
@@ -36,7 +36,7 @@ class Fault(msgspec.Struct, frozen=True, omit_defaults=True):
     data: Any = None
 
 
-class Message(msgspec.Struct, frozen=True, omit_defaults=True):
+class JsonRpcMessage(msgspec.Struct, frozen=True, omit_defaults=True):
     """A JSON-RPC request, notification or response."""
 
     jsonrpc: str = ""
@@ -48,30 +48,30 @@ class Message(msgspec.Struct, frozen=True, omit_defaults=True):
     method: str = ""
     params: dict[str, Any] = {}
     result: dict[str, Any] | None = None
-    error: Fault | None = None
+    error: JsonRpcError | None = None
 
 
-def request(number: int, method: str, params: dict[str, Any]) -> Message:
+def request(number: int, method: str, params: dict[str, Any]) -> JsonRpcMessage:
     """Build a JSON-RPC request with the id ``number``."""
-    return Message("2.0", number, method, params)
+    return JsonRpcMessage("2.0", number, method, params)
 
 
-def notification(method: str) -> Message:
+def notification(method: str) -> JsonRpcMessage:
     """Build a JSON-RPC notification, which gets no response."""
-    return Message("2.0", method=method)
+    return JsonRpcMessage("2.0", method=method)
 
 
-def answer(to: Id, result: dict[str, Any]) -> Message:
+def success_response(to: Id, result: dict[str, Any]) -> JsonRpcMessage:
     """Build the successful response to the request with the id ``to``."""
-    return Message("2.0", to, result=result)
+    return JsonRpcMessage("2.0", to, result=result)
 
 
-def failure(to: Id, code: int, message: str, data: object = None) -> Message:
+def error_response(to: Id, code: int, message: str, data: object = None) -> JsonRpcMessage:
     """Build the error response to the request with the id ``to``."""
-    return Message("2.0", to, error=Fault(code, message, data))
+    return JsonRpcMessage("2.0", to, error=JsonRpcError(code, message, data))
 
 
-def read(line: bytes) -> Message:
+def read(line: bytes) -> JsonRpcMessage:
     """Parse ``line`` as a single JSON-RPC message.
 
     Raises:
@@ -80,7 +80,7 @@ def read(line: bytes) -> Message:
     return _message(_parsed(line))
 
 
-def read_all(line: bytes) -> list[Message]:
+def read_all(line: bytes) -> list[JsonRpcMessage]:
     """Parse ``line`` as one message or as a batch, which revision 2025-03-26 allows.
 
     Raises:
@@ -89,7 +89,7 @@ def read_all(line: bytes) -> list[Message]:
     return [_message(it) for it in _parts(line)]
 
 
-def heard(line: bytes) -> list[Message]:
+def read_server_messages(line: bytes) -> list[JsonRpcMessage]:
     """Parse a server's messages, skipping invalid notifications so that no response is lost."""
     return [_message(it) for it in _parts(line) if not _is_notification(it) or _is_message(it)]
 
@@ -98,8 +98,8 @@ def _parts(line: bytes) -> list[object]:
     found = _parsed(line)
     if not isinstance(found, list):
         return [found]
-    if not 0 < len(found) <= MOST_AT_ONCE:
-        raise Malformed(f"a list has 1 to {MOST_AT_ONCE} messages, not {len(found)}")
+    if not 0 < len(found) <= MAX_BATCH_SIZE:
+        raise Malformed(f"a list has 1 to {MAX_BATCH_SIZE} messages, not {len(found)}")
     return found
 
 
@@ -112,7 +112,7 @@ def _parsed(line: bytes) -> object:
         raise Malformed(f"no message of JSON-RPC: {error}") from None
 
 
-def _message(found: object) -> Message:
+def _message(found: object) -> JsonRpcMessage:
     """Convert parsed JSON to a message, treating null and empty lists as absent fields.
 
     Many servers send null for absent fields, although JSON-RPC allows it only for ids. PHP servers
@@ -121,7 +121,7 @@ def _message(found: object) -> Message:
     if isinstance(found, dict):
         found = {key: it for key, it in found.items() if key == "id" or it not in (None, [])}
     try:
-        return msgspec.convert(found, Message)
+        return msgspec.convert(found, JsonRpcMessage)
     except msgspec.ValidationError as error:
         raise Malformed(f"no message of JSON-RPC: {error}") from None
 
@@ -137,11 +137,11 @@ def _is_message(found: object) -> bool:
         return False
 
 
-def written(message: Message) -> bytes:
+def encode_line(message: JsonRpcMessage) -> bytes:
     """Encode ``message`` as one line of JSON."""
     return msgspec.json.encode(message) + b"\n"
 
 
-def too_long() -> Malformed:
+def too_long_error() -> Malformed:
     """Return the error for a server response that exceeds the size limit."""
     return Malformed(f"it answered more than {MAX_BYTES >> 20} MiB at once")

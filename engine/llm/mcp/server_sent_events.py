@@ -3,12 +3,12 @@
 from engine.core.codec import Malformed
 from engine.llm.mcp import messages
 
-MOST_PAUSE_S = 60.0
-_MOST_ID = 1_024
+MAX_RETRY_DELAY_S = 60.0
+_MAX_EVENT_ID_LENGTH = 1_024
 """Maximum length of an event id, which is sent back in an HTTP header."""
 
 
-class Events:
+class SseParser:
     """Parser state for one event stream, kept across reconnections."""
 
     def __init__(self) -> None:
@@ -35,11 +35,11 @@ class Events:
                 self._data.append(value)
                 self._size += len(line)
                 if self._size > messages.MAX_BYTES:
-                    raise messages.too_long()
+                    raise messages.too_long_error()
             case b"id":
-                self.last = _name(value)
+                self.last = _parse_event_id(value)
             case b"retry" if value.isdigit() and len(value) < 9:
-                self.pause_s = min(int(value) / 1_000, MOST_PAUSE_S)
+                self.pause_s = min(int(value) / 1_000, MAX_RETRY_DELAY_S)
             case _:
                 pass  # Ignore comments and the event type.
         return b""
@@ -55,8 +55,8 @@ class Events:
         return data
 
 
-def _name(value: bytes) -> str:
+def _parse_event_id(value: bytes) -> str:
     name = value.decode(errors="replace")
-    if len(name) > _MOST_ID or not (name.isascii() and name.isprintable()):
+    if len(name) > _MAX_EVENT_ID_LENGTH or not (name.isascii() and name.isprintable()):
         raise Malformed("it names an event as no header can")
     return name

@@ -9,12 +9,12 @@ import msgspec
 
 from engine.core.codec import Malformed
 
-PLACES = ("incident", "service", "kind", "title", "since", "until", "since_ms", "until_ms")
+PLACEHOLDERS = ("incident", "service", "kind", "title", "since", "until", "since_ms", "until_ms")
 """The placeholder names that a tool argument may contain in braces."""
-_PLACE = re.compile(r"\{(\w*)\}")
+_PLACEHOLDER = re.compile(r"\{(\w*)\}")
 
 
-class ForeignServer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class ExternalMcpServerConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Settings of one external MCP server. Only the tools listed here are ever called."""
 
     tools: Annotated[dict[str, dict[str, Any]], msgspec.Meta(min_length=1)]
@@ -38,13 +38,13 @@ class ForeignServer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         if bool(self.command) == bool(self.url):
             raise ValueError("name command or url, and not both")
         for tool, arguments in self.tools.items():
-            for name in _places_in(arguments):
-                if name not in PLACES:
-                    known = ", ".join(f"{{{it}}}" for it in PLACES)
+            for name in _placeholders_in(arguments):
+                if name not in PLACEHOLDERS:
+                    known = ", ".join(f"{{{it}}}" for it in PLACEHOLDERS)
                     raise ValueError(f"{tool}: there is no {{{name}}}; these exist: {known}")
 
 
-class Case(msgspec.Struct, frozen=True):
+class ToolCallContext(msgspec.Struct, frozen=True):
     """The incident values substituted into tool arguments.
 
     None comes from an LLM or raw telemetry.
@@ -58,7 +58,7 @@ class Case(msgspec.Struct, frozen=True):
     until_ms: int
 
 
-def arguments_for(case: Case, written: Mapping[str, Any]) -> dict[str, Any]:
+def arguments_for(case: ToolCallContext, written: Mapping[str, Any]) -> dict[str, Any]:
     """Return the configured arguments ``written`` with placeholders filled in from ``case``."""
     values: dict[str, Any] = {
         **msgspec.structs.asdict(case),
@@ -69,10 +69,12 @@ def arguments_for(case: Case, written: Mapping[str, Any]) -> dict[str, Any]:
     def filled(value: Any) -> Any:  # noqa: ANN401 -- whatever TOML can hold
         match value:
             case str():
-                whole = _PLACE.fullmatch(value)
+                whole = _PLACEHOLDER.fullmatch(value)
                 # A value that is only a placeholder keeps its type, so a number stays a number.
                 return (
-                    values[whole[1]] if whole else _PLACE.sub(lambda it: str(values[it[1]]), value)
+                    values[whole[1]]
+                    if whole
+                    else _PLACEHOLDER.sub(lambda it: str(values[it[1]]), value)
                 )
             case list():
                 return [filled(it) for it in value]
@@ -84,7 +86,7 @@ def arguments_for(case: Case, written: Mapping[str, Any]) -> dict[str, Any]:
     return {name: filled(value) for name, value in written.items()}
 
 
-def objection_to(arguments: Mapping[str, Any], schema: Mapping[str, Any]) -> None:
+def validate_arguments(arguments: Mapping[str, Any], schema: Mapping[str, Any]) -> None:
     """Check ``arguments`` against the required names and simple types in a tool's schema.
 
     Raises:
@@ -116,14 +118,14 @@ _TYPES: dict[str, Any] = {
 }
 
 
-def _places_in(value: Any) -> list[str]:  # noqa: ANN401 -- whatever TOML can hold
+def _placeholders_in(value: Any) -> list[str]:  # noqa: ANN401 -- whatever TOML can hold
     match value:
         case str():
-            return _PLACE.findall(value)
+            return _PLACEHOLDER.findall(value)
         case list():
-            return [name for it in value for name in _places_in(it)]
+            return [name for it in value for name in _placeholders_in(it)]
         case dict():
-            return [name for it in value.values() for name in _places_in(it)]
+            return [name for it in value.values() for name in _placeholders_in(it)]
         case _:
             return []
 

@@ -9,7 +9,7 @@ from collections.abc import Generator, Iterator, Mapping
 from typing import Any
 
 from engine.core.codec import Malformed
-from engine.llm.mcp.messages import Message
+from engine.llm.mcp.messages import JsonRpcMessage
 
 REVISION = "2026-07-28"
 PREFIX = "io.modelcontextprotocol/"
@@ -17,18 +17,18 @@ VERSION, CAPABILITIES = f"{PREFIX}protocolVersion", f"{PREFIX}clientCapabilities
 UNSUPPORTED = -32022
 """Error code for an unsupported protocol revision. The error data lists the supported ones."""
 COMPLETE = "complete"
-_MARK = "x-mcp-header"
+_HEADER_ANNOTATION = "x-mcp-header"
 _TOKEN = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
 _PLAIN = re.compile(r"[!-~]([\t -~]*[!-~])?")
 _ENCODED = re.compile(r"=\?base64\?.*\?=", re.DOTALL)
 
 
-def said_by(client: Mapping[str, str]) -> dict[str, Any]:
+def request_metadata(client: Mapping[str, str]) -> dict[str, Any]:
     """Return the ``_meta`` object that ``client`` sends with every request."""
     return {VERSION: REVISION, f"{PREFIX}clientInfo": dict(client), CAPABILITIES: {}}
 
 
-def headers_of(asked: Message, schema: Mapping[str, Any]) -> dict[str, str]:
+def headers_of(asked: JsonRpcMessage, schema: Mapping[str, Any]) -> dict[str, str]:
     """Return the HTTP headers that mirror fields of the request ``asked``.
 
     ``schema`` is the input schema of the tool being called.
@@ -39,7 +39,7 @@ def headers_of(asked: Message, schema: Mapping[str, Any]) -> dict[str, str]:
     headers = {"MCP-Protocol-Version": about[VERSION], "Mcp-Method": asked.method}
     if name := asked.params.get("name", asked.params.get("uri")):
         headers["Mcp-Name"] = _value(name)
-    for header, path in mirrored(schema).items():
+    for header, path in header_parameters(schema).items():
         found: Any = asked.params.get("arguments")
         for step in path:
             found = found.get(step) if isinstance(found, dict) else None
@@ -48,48 +48,48 @@ def headers_of(asked: Message, schema: Mapping[str, Any]) -> dict[str, str]:
     return headers
 
 
-def mirrored(schema: Mapping[str, Any]) -> dict[str, tuple[str, ...]]:
+def header_parameters(schema: Mapping[str, Any]) -> dict[str, tuple[str, ...]]:
     """Return the path of each argument that must also be sent as a header, by header name.
 
     Raises:
         Malformed: The schema has an invalid ``x-mcp-header`` annotation.
     """
     found: dict[str, tuple[str, ...]] = {}
-    for path, part in _reached(schema, ()):
-        name = part[_MARK]
+    for path, part in _annotated_properties(schema, ()):
+        name = part[_HEADER_ANNOTATION]
         if not isinstance(name, str) or not _TOKEN.fullmatch(name):
-            raise Malformed(f"{_MARK} is no name of a header")
+            raise Malformed(f"{_HEADER_ANNOTATION} is no name of a header")
         if name.lower() in map(str.lower, found):
-            raise Malformed(f"{_MARK} {name} stands there twice")
+            raise Malformed(f"{_HEADER_ANNOTATION} {name} stands there twice")
         if part.get("type") not in ("string", "integer", "boolean"):
-            raise Malformed(f"{_MARK} {name} is of no simple type")
+            raise Malformed(f"{_HEADER_ANNOTATION} {name} is of no simple type")
         found[name] = path
-    if len(found) < sum(1 for _ in _marked(schema)):
-        raise Malformed(f"{_MARK} stands where it cannot be read")
+    if len(found) < sum(1 for _ in _all_annotations(schema)):
+        raise Malformed(f"{_HEADER_ANNOTATION} stands where it cannot be read")
     return found
 
 
-def _reached(
+def _annotated_properties(
     schema: Mapping[str, Any], path: tuple[str, ...]
 ) -> Iterator[tuple[tuple[str, ...], Mapping[str, Any]]]:
-    if path and _MARK in schema:
+    if path and _HEADER_ANNOTATION in schema:
         yield path, schema
     parts = schema.get("properties")
     for name, part in parts.items() if isinstance(parts, dict) else ():
         if isinstance(part, dict):
-            yield from _reached(part, (*path, name))
+            yield from _annotated_properties(part, (*path, name))
 
 
-def _marked(value: object) -> Generator[None]:
+def _all_annotations(value: object) -> Generator[None]:
     """Yield once for each ``x-mcp-header`` annotation at any depth of ``value``."""
     if isinstance(value, list):
         for it in value:
-            yield from _marked(it)
+            yield from _all_annotations(it)
     elif isinstance(value, Mapping):
         for key, it in value.items():
-            if key == _MARK and not isinstance(it, dict):
+            if key == _HEADER_ANNOTATION and not isinstance(it, dict):
                 yield
-            yield from _marked(it)
+            yield from _all_annotations(it)
 
 
 def _value(it: object) -> str:

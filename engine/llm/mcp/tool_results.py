@@ -12,12 +12,12 @@ MAX_CHARACTERS = 8_000
 MAX_LINE = 500
 
 
-def one_line(text: str) -> str:
+def sanitize_line(text: str) -> str:
     """Remove secrets and non-printable characters from ``text``."""
     return "".join(it if it.isprintable() else " " for it in redact(text))
 
 
-class Told(msgspec.Struct, frozen=True):
+class ExternalToolResult(msgspec.Struct, frozen=True):
     """The sanitized result of one call to an external MCP tool."""
 
     server: str
@@ -42,12 +42,12 @@ class Told(msgspec.Struct, frozen=True):
         return "\n".join([head, *(f"> {line}" for line in self.lines), *ends])
 
 
-def silent(server: str, tool: str, why_not: str) -> Told:
+def failed_result(server: str, tool: str, why_not: str) -> ExternalToolResult:
     """Return a failed result. The reason is sanitized because it may contain server output."""
-    return Told(server, tool, why_not=short(why_not))
+    return ExternalToolResult(server, tool, why_not=sanitize_and_truncate(why_not))
 
 
-def told(server: str, tool: str, result: dict[str, Any]) -> Told:
+def parse_tool_result(server: str, tool: str, result: dict[str, Any]) -> ExternalToolResult:
     """Convert the result of ``tools/call`` to sanitized text of limited size."""
     content = result.get("content")
     blocks = [it for it in content if isinstance(it, dict)] if isinstance(content, list) else []
@@ -59,8 +59,10 @@ def told(server: str, tool: str, result: dict[str, Any]) -> Told:
     left_out = [f"{dropped} lines"] if dropped else []
     left_out += [f"{others} parts that are no text"] if others else []
     if result.get("isError"):
-        return Told(server, tool, why_not=" ".join(lines) or "it failed and did not say why")
-    return Told(server, tool, tuple(lines), " and ".join(left_out))
+        return ExternalToolResult(
+            server, tool, why_not=" ".join(lines) or "it failed and did not say why"
+        )
+    return ExternalToolResult(server, tool, tuple(lines), " and ".join(left_out))
 
 
 def _bounded(lines: Sequence[str]) -> tuple[list[str], int]:
@@ -68,7 +70,7 @@ def _bounded(lines: Sequence[str]) -> tuple[list[str], int]:
     kept: list[str] = []
     room = MAX_CHARACTERS
     for line in lines[:MAX_LINES]:
-        safe = short(line)
+        safe = sanitize_and_truncate(line)
         room -= len(safe)
         if room < 0:
             break
@@ -76,7 +78,7 @@ def _bounded(lines: Sequence[str]) -> tuple[list[str], int]:
     return kept, len(lines) - len(kept)
 
 
-def short(line: str) -> str:
+def sanitize_and_truncate(line: str) -> str:
     """Sanitize ``line`` and truncate it to ``MAX_LINE`` characters."""
-    safe = one_line(line)
+    safe = sanitize_line(line)
     return f"{safe[:MAX_LINE]}…" if len(safe) > MAX_LINE else safe

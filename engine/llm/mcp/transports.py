@@ -11,29 +11,29 @@ import aiohttp
 import msgspec
 
 from engine.core.codec import Malformed
-from engine.core.io.http_body import up_to
-from engine.core.process.parent_watch import dying_with
+from engine.core.io.http_body import read_up_to
+from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.supervisor import end
 from engine.llm.mcp import messages
-from engine.llm.mcp.messages import Message
-from engine.llm.mcp.server_sent_events import Events
+from engine.llm.mcp.messages import JsonRpcMessage
+from engine.llm.mcp.server_sent_events import SseParser
 
-_ALWAYS = ("PATH", "HOME", "LANG")
+_INHERITED_VARIABLES = ("PATH", "HOME", "LANG")
 _SESSION, _VERSION = "Mcp-Session-Id", "MCP-Protocol-Version"
-_TOLD = 8_192
+_MAX_ERROR_BYTES = 8_192
 """Number of bytes read from an error message.
 
 It is large so that redaction sees a whole secret before the text is truncated.
 """
 NO_HEADERS: Mapping[str, str] = {}
-_LEAST_PAUSE_S = 0.1
+_MIN_RECONNECT_DELAY_S = 0.1
 """Minimum delay before reconnecting to an event stream, regardless of the server's retry value."""
 
 
-class Wire(Protocol):
+class McpTransport(Protocol):
     """A connection to one MCP server."""
 
-    async def send(self, message: Message, headers: Mapping[str, str] = NO_HEADERS) -> None:
+    async def send(self, message: JsonRpcMessage, headers: Mapping[str, str] = NO_HEADERS) -> None:
         """Send ``message``, with ``headers`` if the transport supports them.
 
         Raises:
@@ -41,7 +41,7 @@ class Wire(Protocol):
         """
         ...
 
-    async def receive(self) -> Message:
+    async def receive(self) -> JsonRpcMessage:
         """Return the next message from the server.
 
         Raises:
@@ -53,19 +53,19 @@ class Wire(Protocol):
 # --- stdio ----------------------------------------------------------------------------------------
 
 
-class Pipes:
+class StdioTransport:
     """Transport to an MCP server that runs as a child process, with one message per line."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Use the child's stdout ``reader`` and stdin ``writer``."""
         self._reader, self._writer = reader, writer
-        self._waiting: list[Message] = []
+        self._waiting: list[JsonRpcMessage] = []
         self._printed: Malformed | None = None
         """The error for the first output line that was not a JSON-RPC message, if any."""
 
     async def send(
         self,
-        message: Message,
+        message: JsonRpcMessage,
         headers: Mapping[str, str] = NO_HEADERS,
     ) -> None:
         """Write ``message`` to the server.
@@ -73,28 +73,30 @@ class Pipes:
         If the server has exited, ``receive`` reports the error.
         """
         with suppress(BrokenPipeError, ConnectionResetError):
-            self._writer.write(messages.written(message))
+            self._writer.write(messages.encode_line(message))
             await self._writer.drain()
 
-    async def receive(self) -> Message:
+    async def receive(self) -> JsonRpcMessage:
         """Read the next message from the server."""
         while not self._waiting:
             try:
                 line = await self._reader.readline()
             except ValueError:
-                raise messages.too_long() from None
+                raise messages.too_long_error() from None
             if not line:
                 raise self._printed or Malformed("it ended in the middle of a request")
             if line.lstrip(b" \t[").startswith(b"{"):
-                self._waiting = messages.heard(line)
+                self._waiting = messages.read_server_messages(line)
             elif line.strip() and self._printed is None:
-                text = line[:_TOLD].decode(errors="replace").strip()
+                text = line[:_MAX_ERROR_BYTES].decode(errors="replace").strip()
                 self._printed = Malformed(f"it printed what is no message of JSON-RPC: {text}")
         return self._waiting.pop(0)
 
 
 @asynccontextmanager
-async def process(command: Sequence[str], environment: Collection[str]) -> AsyncGenerator[Wire]:
+async def open_stdio_transport(
+    command: Sequence[str], environment: Collection[str]
+) -> AsyncGenerator[McpTransport]:
     """Start the server ``command``, yield its transport, and stop the server on exit.
 
     The server gets only PATH, HOME, LANG and the variables named in ``environment``.
@@ -102,18 +104,22 @@ async def process(command: Sequence[str], environment: Collection[str]) -> Async
     Raises:
         Malformed: The server cannot be started.
     """
-    seen = {name: os.environ[name] for name in (*_ALWAYS, *environment) if name in os.environ}
+    seen = {
+        name: os.environ[name]
+        for name in (*_INHERITED_VARIABLES, *environment)
+        if name in os.environ
+    }
     with TemporaryFile() as complaints:
         async with _child(command, seen, complaints) as wire:
             try:
                 yield wire
             except Malformed as error:
-                raise Malformed(f"{error}{_last_words(complaints)}") from None
+                raise Malformed(f"{error}{_last_stderr_line(complaints)}") from None
 
 
-def _last_words(complaints: IO[bytes]) -> str:
+def _last_stderr_line(complaints: IO[bytes]) -> str:
     """Format the last line of a server's stderr, which usually explains why it exited."""
-    complaints.seek(max(0, complaints.seek(0, os.SEEK_END) - _TOLD))
+    complaints.seek(max(0, complaints.seek(0, os.SEEK_END) - _MAX_ERROR_BYTES))
     lines = complaints.read().decode(errors="replace").strip().splitlines()
     return f"; it said: {lines[-1]}" if lines else ""
 
@@ -121,7 +127,7 @@ def _last_words(complaints: IO[bytes]) -> str:
 @asynccontextmanager
 async def _child(
     command: Sequence[str], seen: Mapping[str, str], complaints: IO[bytes]
-) -> AsyncGenerator[Wire]:
+) -> AsyncGenerator[McpTransport]:
     try:
         child = await asyncio.create_subprocess_exec(
             *command,
@@ -131,14 +137,14 @@ async def _child(
             env=seen,
             limit=messages.MAX_BYTES,
             start_new_session=True,
-            preexec_fn=dying_with(os.getpid()),
+            preexec_fn=die_with_parent_hook(os.getpid()),
         )
     except OSError as error:
         raise Malformed(f"{command[0]}: cannot be started: {error.strerror}") from None
     try:
         assert child.stdout is not None
         assert child.stdin is not None
-        yield Pipes(child.stdout, child.stdin)
+        yield StdioTransport(child.stdout, child.stdin)
     finally:
         await end(child)
 
@@ -146,7 +152,7 @@ async def _child(
 # --- HTTP -----------------------------------------------------------------------------------------
 
 
-class Posts:
+class StreamableHttpTransport:
     """MCP "streamable HTTP" transport.
 
     Each request is a POST, answered by JSON or an event stream.
@@ -157,20 +163,20 @@ class Posts:
         self._session, self._url = session, url
         self._headers: dict[str, str] = {}
         self._response: aiohttp.ClientResponse | None = None
-        self._events = Events()
-        self._waiting: list[Message] = []
+        self._events = SseParser()
+        self._waiting: list[JsonRpcMessage] = []
 
-    async def send(self, message: Message, headers: Mapping[str, str] = NO_HEADERS) -> None:
+    async def send(self, message: JsonRpcMessage, headers: Mapping[str, str] = NO_HEADERS) -> None:
         """POST ``message`` to the server. Use ``receive`` to read the response."""
         response = await self._asked(
-            "POST", {**self._headers, **headers}, messages.written(message)
+            "POST", {**self._headers, **headers}, messages.encode_line(message)
         )
         if response.status >= 300:
             said = b""
             with suppress(aiohttp.ClientError):
-                said = await up_to(_TOLD, response.content)
+                said = await read_up_to(_MAX_ERROR_BYTES, response.content)
             response.release()
-            if refusal := _refusal(said, message):
+            if refusal := _json_rpc_error(said, message):
                 self._waiting = [refusal]
                 return
             told = f"{response.status} {response.reason}: {said.decode(errors='replace')}"
@@ -179,7 +185,7 @@ class Posts:
             self._headers[_SESSION] = response.headers[_SESSION]
         if message.method and message.id is not msgspec.UNSET:
             self.close()
-            self._response, self._events, self._waiting = response, Events(), []
+            self._response, self._events, self._waiting = response, SseParser(), []
         else:
             response.release()
 
@@ -194,10 +200,10 @@ class Posts:
         except aiohttp.ClientError as error:
             raise Malformed(f"{self._url} cannot be reached: {error}") from None
 
-    async def receive(self) -> Message:
+    async def receive(self) -> JsonRpcMessage:
         """Return the next message of the current response."""
         while not self._waiting:
-            self._waiting = messages.heard(await self._more())
+            self._waiting = messages.read_server_messages(await self._more())
         return self._heard(self._waiting.pop(0))
 
     async def _more(self) -> bytes:
@@ -206,11 +212,11 @@ class Posts:
         if self._response.content_type == "text/event-stream":
             return await self._event()
         try:
-            body = await up_to(messages.MAX_BYTES + 1, self._response.content)
+            body = await read_up_to(messages.MAX_BYTES + 1, self._response.content)
         except aiohttp.ClientError as error:
             raise Malformed(f"it broke off: {error}") from None
         if len(body) > messages.MAX_BYTES:
-            raise messages.too_long()
+            raise messages.too_long_error()
         self.close()
         return body
 
@@ -229,12 +235,12 @@ class Posts:
             except aiohttp.ClientError as error:
                 why = f"it broke off: {error}"
             except ValueError as error:
-                raise error if isinstance(error, Malformed) else messages.too_long() from None
+                raise error if isinstance(error, Malformed) else messages.too_long_error() from None
             self.close()
             self._events.cut_off()
             if not self._events.last:
                 raise Malformed(why)
-            await asyncio.sleep(max(self._events.pause_s, _LEAST_PAUSE_S))
+            await asyncio.sleep(max(self._events.pause_s, _MIN_RECONNECT_DELAY_S))
             headers = {
                 **self._headers,
                 "Accept": "text/event-stream",
@@ -245,7 +251,7 @@ class Posts:
                 raise Malformed(f"{why}, and does not go on: {self._response.status}")
         raise Malformed("it answered nothing")
 
-    def _heard(self, message: Message) -> Message:
+    def _heard(self, message: JsonRpcMessage) -> JsonRpcMessage:
         version = (message.result or {}).get("protocolVersion")
         if isinstance(version, str):
             self._headers[_VERSION] = version  # All later requests must send this header.
@@ -259,7 +265,7 @@ class Posts:
 
 
 @asynccontextmanager
-async def behind(url: str, token_variable: str) -> AsyncGenerator[Wire]:
+async def open_http_transport(url: str, token_variable: str) -> AsyncGenerator[McpTransport]:
     """Yield a transport to ``url``, with the bearer token from ``token_variable`` if that is set.
 
     Raises:
@@ -274,14 +280,14 @@ async def behind(url: str, token_variable: str) -> AsyncGenerator[Wire]:
     async with aiohttp.ClientSession(
         headers=headers, read_bufsize=messages.MAX_BYTES, cookie_jar=aiohttp.DummyCookieJar()
     ) as session:
-        wire = Posts(session, url)
+        wire = StreamableHttpTransport(session, url)
         try:
             yield wire
         finally:
             wire.close()
 
 
-def _refusal(said: bytes, asked: Message) -> Message | None:
+def _json_rpc_error(said: bytes, asked: JsonRpcMessage) -> JsonRpcMessage | None:
     """Return the JSON-RPC error in the body of an HTTP error response, or None."""
     try:
         found = messages.read(said)

@@ -9,9 +9,9 @@ from datetime import tzinfo
 from typing import Any
 
 from engine.core.codec import Malformed
-from engine.notify.channel import Letter, NotTaken
-from engine.notify.delivery import Act
-from engine.notify.engine_status import Fact
+from engine.notify.channel import DeliveryError, Notification
+from engine.notify.delivery import DeliveryAction
+from engine.notify.engine_status import NotificationField
 from engine.notify.message import as_text, lines_of
 from engine.notify.secrets import Secrets
 
@@ -19,13 +19,13 @@ _MARKUP = re.compile(r"@|<(?=[!#@/]|\w+[:\s])|:(?=//)|\](?=\()|\bwww(?=\.)")
 """Matches the start of a mention, a link or a tag in the chats that Apprise posts to."""
 
 
-def _inert(fact: Fact) -> str:
+def _inert(fact: NotificationField) -> str:
     """Return ``fact`` as text. In log text, a zero-width space breaks mentions and links."""
     text = as_text(fact)
     return _MARKUP.sub("\\g<0>\N{ZERO WIDTH SPACE}", text) if fact.is_log_text else text
 
 
-def load() -> Any:  # noqa: ANN401 -- a package that need not be there
+def import_apprise() -> Any:  # noqa: ANN401 -- a package that need not be there
     """Import and return the optional ``apprise`` package.
 
     Raises:
@@ -38,28 +38,28 @@ def load() -> Any:  # noqa: ANN401 -- a package that need not be there
     return apprise
 
 
-class Apprise:
+class AppriseChannel:
     """Channel that notifies the services listed in the secret ``apprise-urls``."""
 
     def __init__(self, secrets: Secrets, zone: tzinfo | None = None) -> None:
         self._secrets = secrets
         self._zone = zone
 
-    async def send(self, letter: Letter) -> dict[str, str]:
+    async def send(self, letter: Notification) -> dict[str, str]:
         """Send ``letter`` to all configured Apprise services.
 
         Raises:
-            NotTaken: At least one service did not accept it. The others may have.
+            DeliveryError: At least one service did not accept it. The others may have.
             Malformed: The package or the secret is missing.
         """
-        package = load()
+        package = import_apprise()
         teller = package.Apprise()
         urls = self._secrets.need("apprise-urls").splitlines()
         if not all(teller.add(url.strip()) for url in urls if url.strip()):
             raise Malformed("apprise-urls: one of the lines is no address of Apprise")
         message = letter.message
         kinds = package.NotifyType
-        kind = kinds.SUCCESS if letter.act is Act.CLOSE else kinds.FAILURE
+        kind = kinds.SUCCESS if letter.act is DeliveryAction.CLOSE else kinds.FAILURE
         text = "\n".join(map(_inert, lines_of(message, self._zone)))
         taken = await asyncio.to_thread(
             teller.notify,
@@ -70,5 +70,5 @@ class Apprise:
             body_format=package.NotifyFormat.TEXT,
         )
         if not taken:
-            raise NotTaken("not every service took it", may_have_arrived=True)
+            raise DeliveryError("not every service took it", may_have_arrived=True)
         return {}

@@ -6,15 +6,15 @@ import signal
 from collections.abc import Sequence
 
 from engine.core.clock import Clock
-from engine.core.process.parent_watch import dying_with
-from engine.notify.channel import Letter, NotTaken
+from engine.core.process.parent_watch import die_with_parent_hook
+from engine.notify.channel import DeliveryError, Notification
 from engine.notify.json_payload import body_of
 from engine.notify.secrets import without_secrets
 
-WITHIN_S = 30.0
+COMMAND_TIMEOUT_S = 30.0
 
 
-async def run_with(argv: Sequence[str], message: bytes, within_s: float) -> str:
+async def run_with_stdin(argv: Sequence[str], message: bytes, within_s: float) -> str:
     """Run ``argv`` with ``message`` on stdin. Return an error text, or "" on success.
 
     Raises:
@@ -27,7 +27,7 @@ async def run_with(argv: Sequence[str], message: bytes, within_s: float) -> str:
         stdout=asyncio.subprocess.DEVNULL,
         stderr=asyncio.subprocess.DEVNULL,
         env=without_secrets(),
-        preexec_fn=dying_with(os.getpid()),
+        preexec_fn=die_with_parent_hook(os.getpid()),
         start_new_session=True,
     )
     try:
@@ -41,23 +41,23 @@ async def run_with(argv: Sequence[str], message: bytes, within_s: float) -> str:
     return f"{argv[0]} ended with {process.returncode}" if process.returncode else ""
 
 
-async def hand_to(argv: Sequence[str], within_s: float, body: bytes) -> None:
+async def deliver_to_command(argv: Sequence[str], within_s: float, body: bytes) -> None:
     """Deliver ``body`` by running ``argv`` with it on stdin.
 
     Raises:
-        NotTaken: The command failed. It may have acted on the notification before failing.
+        DeliveryError: The command failed. It may have acted on the notification before failing.
     """
     try:
-        why = await run_with(argv, body, within_s)
+        why = await run_with_stdin(argv, body, within_s)
     except TimeoutError:
         why = f"{argv[0]} took over {within_s:g} s"
     except OSError as error:
-        raise NotTaken(f"{argv[0]}: {error.strerror}") from None
+        raise DeliveryError(f"{argv[0]}: {error.strerror}") from None
     if why:
-        raise NotTaken(why, may_have_arrived=True)
+        raise DeliveryError(why, may_have_arrived=True)
 
 
-class OwnCommand:
+class CommandChannel:
     """Channel that runs a command for each notification."""
 
     def __init__(self, argv: Sequence[str], clock: Clock) -> None:
@@ -65,7 +65,9 @@ class OwnCommand:
         self._argv = argv
         self._clock = clock
 
-    async def send(self, letter: Letter) -> dict[str, str]:
-        """Run the command with ``letter`` as JSON on stdin. Raise ``NotTaken`` if it fails."""
-        await hand_to(self._argv, WITHIN_S, body_of(letter, self._clock.unix_ms()))
+    async def send(self, letter: Notification) -> dict[str, str]:
+        """Run the command with ``letter`` as JSON on stdin. Raise ``DeliveryError`` if it fails."""
+        await deliver_to_command(
+            self._argv, COMMAND_TIMEOUT_S, body_of(letter, self._clock.unix_ms())
+        )
         return {}

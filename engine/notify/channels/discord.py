@@ -10,21 +10,21 @@ import msgspec
 
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
-from engine.notify.channel import Letter, NotTaken
-from engine.notify.channels.chat import MARKS, NOTE, buttons_of
-from engine.notify.delivery import Act
-from engine.notify.engine_status import Fact
-from engine.notify.http import ask
-from engine.notify.message import Message, lines_of, text_lines
+from engine.notify.channel import DeliveryError, Notification
+from engine.notify.channels.chat import NOTE, STAGE_EMOJIS, buttons_of
+from engine.notify.delivery import DeliveryAction
+from engine.notify.engine_status import NotificationField
+from engine.notify.http import send_http_request
+from engine.notify.message import NotificationMessage, lines_of, text_lines
 from engine.notify.secrets import Secrets
-from engine.notify.settings import Tell
+from engine.notify.settings import NotifyConfig
 
 MAX_TEXT = 2_000
-MOST_WORDS = 600
+MAX_LINE_CHARACTERS = 600
 """Maximum length of one line of a message."""
 MAX_VALUES = 100_000
 """Maximum number of JSON values in a response. A list of 100 messages has about 10,000."""
-AGENT = "DiscordBot (incident-commander, 1)"
+USER_AGENT = "DiscordBot (incident-commander, 1)"
 """Discord rejects clients whose User-Agent does not have this format."""
 NO_PREVIEWS, SILENT = 1 << 2, 1 << 12
 UNKNOWN_MESSAGE = 10_008
@@ -47,9 +47,9 @@ def escape(text: str) -> str:
     return _MARKUP.sub(lambda it: f"\\{it[0]}", text)
 
 
-def shown(message: Message, zone: tzinfo | None) -> dict[str, object]:
+def render_discord_message(message: NotificationMessage, zone: tzinfo | None) -> dict[str, object]:
     """Render ``message`` as a Discord message payload."""
-    lines = [_first(message, bold=True)]
+    lines = [_headline_text(message, bold=True)]
     lines += [
         # Only the link to the incident's web page stays clickable.
         f"**{escape(it.label)}** " + (it.words if it.words == message.url else _escaped_lines(it))
@@ -65,17 +65,17 @@ def shown(message: Message, zone: tzinfo | None) -> dict[str, object]:
     return {"content": "\n".join(lines), "components": row, "allowed_mentions": {"parse": []}}
 
 
-def _escaped_lines(fact: Fact) -> str:
-    lines = [escape(it) for it in text_lines(fact, MOST_WORDS)]
+def _escaped_lines(fact: NotificationField) -> str:
+    lines = [escape(it) for it in text_lines(fact, MAX_LINE_CHARACTERS)]
     return "".join(f"\n> {it}" for it in lines) if len(lines) > 1 else "".join(lines)
 
 
-def _first(message: Message, *, bold: bool) -> str:
+def _headline_text(message: NotificationMessage, *, bold: bool) -> str:
     words = escape(message.headline())
-    return f"{MARKS[message.stage]} {f'**{words}**' if bold else words}"
+    return f"{STAGE_EMOJIS[message.stage]} {f'**{words}**' if bold else words}"
 
 
-class Refused(NotTaken):
+class DiscordApiError(DeliveryError):
     """An error response from the Discord API, with Discord's error code."""
 
     def __init__(self, status: int, code: int) -> None:
@@ -89,12 +89,12 @@ class Refused(NotTaken):
         self.code = code
 
 
-class Discord:
+class DiscordChannel:
     """Channel that posts and edits messages in one Discord channel."""
 
     def __init__(
         self,
-        tell: Tell,
+        tell: NotifyConfig,
         secrets: Secrets,
         session: aiohttp.ClientSession,
         zone: tzinfo | None = None,
@@ -109,31 +109,31 @@ class Discord:
         self._session = session
         self._zone = zone
 
-    async def send(self, letter: Letter) -> dict[str, str]:
+    async def send(self, letter: Notification) -> dict[str, str]:
         """Post or edit the Discord message for ``letter`` and return its ids.
 
         Raises:
-            NotTaken: The delivery failed or its outcome is unknown.
+            DeliveryError: The delivery failed or its outcome is unknown.
             Malformed: The token is missing.
         """
         message, place = letter.message, letter.receipt.get("ts", "")
-        if letter.act is Act.REPLY:
+        if letter.act is DeliveryAction.REPLY:
             below: dict[str, object] = {
-                "content": _first(message, bold=False),
+                "content": _headline_text(message, bold=False),
                 "allowed_mentions": {"parse": []},
                 "message_reference": {"message_id": place, "fail_if_not_exists": False},
             }
             if message.is_open_page:
                 return await self._page(letter.id, below)
             return await self._post(letter.id, below, silent=True)
-        body = shown(message, self._zone)
+        body = render_discord_message(message, self._zone)
         if letter.repeats and not place:
             place = await self._find(message.name)
         if place:
             channel = letter.receipt.get("channel", self.channel)
             try:
                 return await self._change(channel, place, body)
-            except Refused as error:
+            except DiscordApiError as error:
                 # The bot may have lost access to a previously configured channel.
                 is_gone = error.code == UNKNOWN_MESSAGE or channel != self.channel
                 if error.may_have_arrived or not is_gone:
@@ -149,7 +149,7 @@ class Discord:
         """Post a test page with the id ``name``. Return why its mention failed, or "" if it worked.
 
         Raises:
-            NotTaken: Discord did not accept the message.
+            DeliveryError: Discord did not accept the message.
             Malformed: The token is missing.
         """
         if self._mention:
@@ -205,17 +205,17 @@ class Discord:
         """Call the Discord API and return the response. A JSON array is returned under ``list``.
 
         Raises:
-            NotTaken: The request was rejected or its outcome is unknown.
+            DeliveryError: The request was rejected or its outcome is unknown.
             Malformed: The token is missing.
         """
         headers = {
             "Authorization": f"Bot {self._secrets.need('discord-bot-token')}",
             "Content-Type": "application/json",
-            "User-Agent": AGENT,
+            "User-Agent": USER_AGENT,
         }
         data = None if body is None else msgspec.json.encode(body)
         url = f"{self._api}/{path}"
-        answer = await ask(self._session, method, url, headers=headers, body=data)
+        answer = await send_http_request(self._session, method, url, headers=headers, body=data)
         try:
             said = bounded_json.read(answer.body, object, MAX_VALUES)
         except Malformed:
@@ -228,11 +228,11 @@ class Discord:
             again_s = min(float(wants_s), 600.0) if isinstance(wants_s, int | float) else 0.0
             # Edits of old messages have a separate rate limit.
             only_this = bool(found.get("code"))
-            raise NotTaken(
+            raise DeliveryError(
                 "it wants a pause", again_s=again_s or answer.again_s, only_this=only_this
             )
         code = found.get("code", 0)
-        raise Refused(answer.status, code if isinstance(code, int) else 0)
+        raise DiscordApiError(answer.status, code if isinstance(code, int) else 0)
 
 
 class _Button(msgspec.Struct, frozen=True):

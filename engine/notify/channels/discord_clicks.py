@@ -11,37 +11,37 @@ import structlog
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
 from engine.core.types import MAX_TEXT
-from engine.notify.channel import NotTaken
+from engine.notify.channel import DeliveryError
 from engine.notify.channels.chat import ACKNOWLEDGE, NOTE
-from engine.notify.channels.discord import Discord
-from engine.notify.channels.response_listener import Ear
+from engine.notify.channels.discord import DiscordChannel
+from engine.notify.channels.response_listener import ChatResponseListener
 from engine.notify.http import proxy_of
-from engine.notify.responses import Answer
+from engine.notify.responses import NotificationResponse
 from engine.notify.secrets import Secrets
 
-BEAT, IDENTIFY = 1, 2
+OP_HEARTBEAT, OP_IDENTIFY = 1, 2
 CLICK, FORM = 3, 5
 """Discord's interaction types for a button click and a submitted form."""
-SAYS, TAKES, ASKS = 4, 6, 9
+RESPOND_WITH_MESSAGE, RESPOND_SILENTLY, RESPOND_WITH_MODAL = 4, 6, 9
 """Discord's interaction response types: a message, a silent acknowledgement and a modal form."""
-ONLY_HIM = 1 << 6
+EPHEMERAL_FLAG = 1 << 6
 MAX_MESSAGE_BYTES, MAX_VALUES = 4 << 20, 200_000
 WRONG_TOKEN = 4_004
 
 log = structlog.get_logger()
 
 
-class DiscordClicks(Ear):
+class DiscordClicks(ChatResponseListener):
     """Listener for button clicks and notes on the notifier's Discord messages."""
 
     name = "Discord"
 
     def __init__(
         self,
-        discord: Discord,
+        discord: DiscordChannel,
         secrets: Secrets,
         session: aiohttp.ClientSession,
-        take: Callable[[Answer], None],
+        take: Callable[[NotificationResponse], None],
     ) -> None:
         """Pass each response to the callback ``take``."""
         super().__init__()
@@ -57,7 +57,7 @@ class DiscordClicks(Ear):
         if not limit.get("remaining", 1):
             # Connecting beyond the daily limit makes Discord revoke the token.
             again_s = limit.get("reset_after", 0) / 1_000
-            raise NotTaken("it allows no further connection today", again_s=again_s)
+            raise DeliveryError("it allows no further connection today", again_s=again_s)
         url = f"{str(found['url']).rstrip('/')}/?v=10&encoding=json"
         async with self._session.ws_connect(
             url, max_msg_size=MAX_MESSAGE_BYTES, proxy=proxy_of(url)
@@ -72,19 +72,19 @@ class DiscordClicks(Ear):
                 envelope = await socket.receive(max(0.01, beat_at - now()))
             except TimeoutError:
                 if not heard:
-                    raise NotTaken("the connection went dead") from None
-                await socket.send_json({"op": BEAT, "d": newest})
+                    raise DeliveryError("the connection went dead") from None
+                await socket.send_json({"op": OP_HEARTBEAT, "d": newest})
                 beat_at, heard = now() + every_s, False
                 continue
             if envelope.type is not aiohttp.WSMsgType.TEXT:
-                raise _ended(socket.close_code)
+                raise _close_error(socket.close_code)
             said = bounded_json.read(envelope.data, dict[str, Any], MAX_VALUES)
             newest = said.get("s") or newest
             match said.get("op"), said.get("t"):
                 case 10, _:  # Hello
                     every_s = said["d"]["heartbeat_interval"] / 1_000
                     beat_at = now() + every_s * random.random()
-                    await socket.send_json({"op": IDENTIFY, "d": self._who()})
+                    await socket.send_json({"op": OP_IDENTIFY, "d": self._who()})
                 case 11, _:  # Heartbeat acknowledged
                     heard = True
                 case 1, _:  # Heartbeat requested
@@ -92,7 +92,7 @@ class DiscordClicks(Ear):
                 case 7, _:  # Reconnect
                     return
                 case 9, _:  # Invalid session. Each retry counts toward the daily connection limit.
-                    raise NotTaken("it does not take the connection")
+                    raise DeliveryError("it does not take the connection")
                 case 0, "READY":
                     self.why = ""
                 case 0, "INTERACTION_CREATE":
@@ -112,22 +112,24 @@ class DiscordClicks(Ear):
             user = it.get("member", {}).get("user", {})
             if str(it["channel_id"]) != self._discord.channel or not user or user.get("bot"):
                 words = "Answer in the incidents' channel."
-                await self._reply(it, SAYS, {"content": words, "flags": ONLY_HIM})
+                await self._reply(
+                    it, RESPOND_WITH_MESSAGE, {"content": words, "flags": EPHEMERAL_FLAG}
+                )
                 return
             person = str(user.get("username") or user["id"])
             name = f"dc {it['id']}"
             if it["type"] == CLICK and action == NOTE:
-                await self._reply(it, ASKS, _form(message))
+                await self._reply(it, RESPOND_WITH_MODAL, _note_modal(message))
                 return
             if it["type"] == CLICK and action == ACKNOWLEDGE:
-                self._take(Answer(name, message, person, "discord"))
-            text = _written(it["data"]) if it["type"] == FORM else ""
+                self._take(NotificationResponse(name, message, person, "discord"))
+            text = _modal_text(it["data"]) if it["type"] == FORM else ""
             if text:
-                self._take(Answer(name, message, person, "discord", text))
-            await self._reply(it, TAKES)
+                self._take(NotificationResponse(name, message, person, "discord", text))
+            await self._reply(it, RESPOND_SILENTLY)
         except (LookupError, TypeError, AttributeError):
             log.info("answer_not_understood", way=self.name)
-        except NotTaken as error:
+        except DeliveryError as error:
             log.warning("click_not_answered", way=self.name, why=str(error))
 
     async def _reply(
@@ -141,19 +143,19 @@ class DiscordClicks(Ear):
         await self._discord.call("POST", f"interactions/{it['id']}/{it['token']}/callback", body)
 
 
-def _ended(code: int | None) -> NotTaken | Malformed:
+def _close_error(code: int | None) -> DeliveryError | Malformed:
     """Return the exception for the gateway's close ``code``."""
     if code == WRONG_TOKEN:
         return Malformed("discord-bot-token: Discord does not know it; write a new one")
-    return NotTaken(f"Discord ends the connection ({code})")
+    return DeliveryError(f"Discord ends the connection ({code})")
 
 
-def _written(data: dict[str, Any]) -> str:
+def _modal_text(data: dict[str, Any]) -> str:
     """Return the text that the user entered in the note form."""
     return str(data["components"][0]["components"][0]["value"])
 
 
-def _form(message: str) -> dict[str, object]:
+def _note_modal(message: str) -> dict[str, object]:
     """Return the modal form for writing a note."""
     field = {
         "type": 4,

@@ -10,40 +10,42 @@ from pathlib import Path
 import aiohttp
 import msgspec
 
-from engine.consensus.cluster.policy import Handover
+from engine.consensus.cluster.policy import EscalationConfig
 from engine.core.clock import Clock
-from engine.notify.channel import Letter, NotTaken, Way
-from engine.notify.channels.command import hand_to
-from engine.notify.http import ask
+from engine.notify.channel import Channel, DeliveryError, Notification
+from engine.notify.channels.command import deliver_to_command
+from engine.notify.http import send_http_request
 
 COMMAND, WEBHOOK = "handover command", "handover webhook"
 ABOUT = "about"
 """The receipt field that holds the key of the incident or alarm."""
 
 
-def handover_ways(handover: Handover, clock: Clock) -> dict[str, Way]:
+def handover_channels(handover: EscalationConfig, clock: Clock) -> dict[str, Channel]:
     """Return the channels that ``handover`` configures, by name."""
-    within_s, ways = handover.within_ms / 1_000, dict[str, Way]()
+    within_s, ways = handover.within_ms / 1_000, dict[str, Channel]()
     if handover.command:
-        ways[COMMAND] = _Alarms(partial(hand_to, handover.command, within_s), clock)
+        ways[COMMAND] = _HandoverChannel(
+            partial(deliver_to_command, handover.command, within_s), clock
+        )
     if handover.webhook:
-        ways[WEBHOOK] = _Alarms(partial(_post, handover.webhook, within_s), clock)
+        ways[WEBHOOK] = _HandoverChannel(partial(_post, handover.webhook, within_s), clock)
     return ways
 
 
-class _Alarms:
+class _HandoverChannel:
     def __init__(self, deliver: Callable[[bytes], Awaitable[None]], clock: Clock) -> None:
         self._deliver = deliver
         self._clock = clock
 
-    async def send(self, letter: Letter) -> dict[str, str]:
+    async def send(self, letter: Notification) -> dict[str, str]:
         message, alarm = letter.message, letter.message.alarm
         assert alarm is not None, "who is told once is given alarms alone"
         whose = {"fleet": message.fleet, "cluster": message.cluster[:12]}
         body = msgspec.json.encode({"alarm": alarm, **whose, "at_ms": self._clock.unix_ms()})
         try:
             await self._deliver(body)
-        except NotTaken as error:
+        except DeliveryError as error:
             error.only_this = True  # A rejected alarm must not delay other alarms.
             raise
         return {ABOUT: alarm.incident or alarm.id}
@@ -53,10 +55,10 @@ async def _post(url: str, within_s: float, body: bytes) -> None:
     headers = {"Content-Type": "application/json"}
     # Use a new session each time, so that no cookies or connections are reused.
     async with aiohttp.ClientSession() as session:
-        post = partial(ask, session, "POST", url, headers=headers, body=body)
+        post = partial(send_http_request, session, "POST", url, headers=headers, body=body)
         answer = await post(within_s=within_s, status_only=True, as_written=True)
     if not 200 <= answer.status < 300:
-        raise NotTaken(f"it answered {answer.status}")
+        raise DeliveryError(f"it answered {answer.status}")
 
 
 class _Recorded(msgspec.Struct):
@@ -65,7 +67,7 @@ class _Recorded(msgspec.Struct):
     """The delivery error, or empty if the alarm was delivered."""
 
 
-def told_before(record: Path) -> frozenset[str]:
+def previously_delivered_alarms(record: Path) -> frozenset[str]:
     """Return the ids of the delivered alarms in an earlier release's ``handover.jsonl``."""
     try:
         lines = record.read_bytes().splitlines()

@@ -14,23 +14,25 @@ from email.message import EmailMessage
 from email.utils import format_datetime, localtime
 
 from engine.core.codec import Malformed
-from engine.notify.channel import Letter, NotTaken
-from engine.notify.delivery import Act
-from engine.notify.message import as_text, lines_of, plain
+from engine.notify.channel import DeliveryError, Notification
+from engine.notify.delivery import DeliveryAction
+from engine.notify.message import as_text, lines_of, to_plain_line
 from engine.notify.secrets import Secrets
-from engine.notify.settings import Smtp
+from engine.notify.settings import SmtpConfig
 
-WITHIN_S = 20.0
+SMTP_TIMEOUT_S = 20.0
 """Timeout for each step of the SMTP conversation."""
 NO_SUCH_ADDRESS = frozenset({550, 551, 553})
-MOST_SAID = 160
+MAX_REPLY_CHARACTERS = 160
 """Maximum number of characters of a server's error text that are reported."""
 _FULL_NAME = re.compile(
     r"(?=.{4,253}$)([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z][a-z0-9-]*[a-z0-9]", re.IGNORECASE
 )
 
 
-def mail_of(letter: Letter, sender: str, to: Sequence[str], zone: tzinfo | None) -> EmailMessage:
+def build_email(
+    letter: Notification, sender: str, to: Sequence[str], zone: tzinfo | None
+) -> EmailMessage:
     """Build the email for ``letter``.
 
     Raises:
@@ -41,7 +43,9 @@ def mail_of(letter: Letter, sender: str, to: Sequence[str], zone: tzinfo | None)
         mail["From"] = Address("Incident Commander", addr_spec=sender)
         mail["To"] = [Address(addr_spec=it) for it in to]
     except (ValueError, IndexError) as error:
-        raise Malformed(f"mail: {plain(str(error))}; write addresses as name@example.com") from None
+        raise Malformed(
+            f"mail: {to_plain_line(str(error))}; write addresses as name@example.com"
+        ) from None
     domain = sender.rpartition("@")[2]
     # Some mail clients build threads from the headers, others from the subject.
     continues = not _starts_thread(letter)
@@ -61,14 +65,16 @@ def mail_of(letter: Letter, sender: str, to: Sequence[str], zone: tzinfo | None)
     return mail
 
 
-def _starts_thread(letter: Letter) -> bool:
+def _starts_thread(letter: Notification) -> bool:
     """Check whether the email starts a new thread, as a new incident or cause needs its own subject."""
     message = letter.message
     is_revised = letter.receipt.get("revision", str(message.revision)) != str(message.revision)
-    return letter.act is Act.OPEN or (is_revised and not message.is_storm and not message.is_over)
+    return letter.act is DeliveryAction.OPEN or (
+        is_revised and not message.is_storm and not message.is_over
+    )
 
 
-def introduced_as(host: str, address: str) -> str:
+def ehlo_name(host: str, address: str) -> str:
     """Return the name to send in EHLO: the host's FQDN, or its address literal if it has none.
 
     Servers reject an unqualified host name (RFC 5321 §4.1.1.1, §4.1.3).
@@ -79,18 +85,18 @@ def introduced_as(host: str, address: str) -> str:
     return f"[IPv6:{found}]" if found.version == 6 else f"[{found}]"
 
 
-def _said(code: int, reply: bytes | str) -> str:
+def _format_smtp_error(code: int, reply: bytes | str) -> str:
     """Format an SMTP error reply, with any email addresses removed."""
     text = reply.decode(errors="replace") if isinstance(reply, bytes) else reply
-    words = plain(re.sub(r"<[^>]*>:?|\S+@\S+", " ", text), MOST_SAID)
+    words = to_plain_line(re.sub(r"<[^>]*>:?|\S+@\S+", " ", text), MAX_REPLY_CHARACTERS)
     return f"{code}: {words}" if words else str(code)
 
 
-class Mail:
+class EmailChannel:
     """Channel that sends email through one SMTP server."""
 
     def __init__(
-        self, smtp: Smtp, to: Sequence[str], secrets: Secrets, zone: tzinfo | None = None
+        self, smtp: SmtpConfig, to: Sequence[str], secrets: Secrets, zone: tzinfo | None = None
     ) -> None:
         """Send each notification to all the addresses in ``to``."""
         self._smtp = smtp
@@ -98,14 +104,14 @@ class Mail:
         self._secrets = secrets
         self._zone = zone
 
-    async def send(self, letter: Letter) -> dict[str, str]:
+    async def send(self, letter: Notification) -> dict[str, str]:
         """Send ``letter`` as an email and return its thread identifiers.
 
         Raises:
-            NotTaken: The server accepted it for no recipient, or the outcome is unknown.
+            DeliveryError: The server accepted it for no recipient, or the outcome is unknown.
             Malformed: A secret or an address is invalid.
         """
-        mail = mail_of(letter, self._smtp.sender or self._to[0], self._to, self._zone)
+        mail = build_email(letter, self._smtp.sender or self._to[0], self._to, self._zone)
         refused = await asyncio.to_thread(self._send_now, mail)
         begins = _starts_thread(letter) or "thread" not in letter.receipt
         thread = {"thread": letter.id, "subject": letter.message.subject()}
@@ -133,25 +139,29 @@ class Mail:
             remedy = (
                 "have a certificate for this name, or name your authority: [tell.smtp] authority"
             )
-            raise NotTaken(f"its certificate: {error.verify_message}", remedy) from None
+            raise DeliveryError(f"its certificate: {error.verify_message}", remedy) from None
         except smtplib.SMTPAuthenticationError as error:
             remedy = "write the right password into the secret smtp-password"
-            raise NotTaken(f"it refuses the password ({error.smtp_code})", remedy) from None
+            raise DeliveryError(f"it refuses the password ({error.smtp_code})", remedy) from None
         except smtplib.SMTPRecipientsRefused as error:
             code, reply = next(iter(error.recipients.values()), (0, b""))
-            why = f"it refuses every recipient ({_said(code, reply)})"
+            why = f"it refuses every recipient ({_format_smtp_error(code, reply)})"
             remedy = "look at the addresses in mail" if code in NO_SUCH_ADDRESS else ""
-            raise NotTaken(why, remedy, only_this=code < 500) from None
+            raise DeliveryError(why, remedy, only_this=code < 500) from None
         except smtplib.SMTPNotSupportedError:
             remedy = "another port, or tls in [tell.smtp]"
-            raise NotTaken("it offers neither STARTTLS nor what was asked for", remedy) from None
+            raise DeliveryError(
+                "it offers neither STARTTLS nor what was asked for", remedy
+            ) from None
         except smtplib.SMTPResponseException as error:
-            raise NotTaken(f"it answered {_said(error.smtp_code, error.smtp_error)}") from None
+            raise DeliveryError(
+                f"it answered {_format_smtp_error(error.smtp_code, error.smtp_error)}"
+            ) from None
         except (smtplib.SMTPException, OSError) as error:
             # smtplib's exceptions are OSErrors too, but have no ``strerror``.
             why = getattr(error, "strerror", "") or type(error).__name__
             words = f"it cannot be reached ({why})"
-            raise NotTaken(words, may_have_arrived=sending) from None
+            raise DeliveryError(words, may_have_arrived=sending) from None
 
     def _connect(self) -> smtplib.SMTP:
         host, _, port = self._smtp.server.rpartition(":")
@@ -161,13 +171,13 @@ class Mail:
         me = socket.gethostname() or "localhost"
         if self._smtp.tls == "tls":
             server: smtplib.SMTP = smtplib.SMTP_SSL(
-                host, int(port), me, timeout=WITHIN_S, context=trust
+                host, int(port), me, timeout=SMTP_TIMEOUT_S, context=trust
             )
         else:
-            server = smtplib.SMTP(host, int(port), me, timeout=WITHIN_S)
+            server = smtplib.SMTP(host, int(port), me, timeout=SMTP_TIMEOUT_S)
         assert server.sock is not None, "the library has connected"
         # The local address is known only after connecting, and EHLO has not been sent yet.
-        server.local_hostname = introduced_as(me, server.sock.getsockname()[0])
+        server.local_hostname = ehlo_name(me, server.sock.getsockname()[0])
         if self._smtp.tls == "starttls":
             try:
                 server.starttls(context=trust)

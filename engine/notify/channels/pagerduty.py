@@ -5,39 +5,39 @@ from datetime import tzinfo
 import aiohttp
 import msgspec
 
-from engine.notify.channel import Letter, NotTaken
-from engine.notify.delivery import Act
-from engine.notify.http import ask
-from engine.notify.json_payload import iso
+from engine.notify.channel import DeliveryError, Notification
+from engine.notify.delivery import DeliveryAction
+from engine.notify.http import send_http_request
+from engine.notify.json_payload import iso_timestamp
 from engine.notify.message import lines_of
 from engine.notify.secrets import Secrets
-from engine.notify.settings import Tell
+from engine.notify.settings import NotifyConfig
 
 EVENTS = {
     "us": "https://events.pagerduty.com/v2/enqueue",
     "eu": "https://events.eu.pagerduty.com/v2/enqueue",
 }
 MAX_SUMMARY = 1_024
-ACTIONS = {Act.ACKNOWLEDGE: "acknowledge", Act.CLOSE: "resolve"}
+ACTIONS = {DeliveryAction.ACKNOWLEDGE: "acknowledge", DeliveryAction.CLOSE: "resolve"}
 
 
-def key_of(letter: Letter) -> str:
+def dedup_key_of(letter: Notification) -> str:
     """Return the PagerDuty dedup key to use for ``letter``."""
     key = letter.receipt.get("key", letter.message.name)
-    if letter.act is not Act.AGAIN:
+    if letter.act is not DeliveryAction.AGAIN:
         return key
     # An acknowledged alert does not page again, so derive a new key. It is the same on every retry.
     name, _, times = key.partition("/")
     return f"{name}/{int(times or 1) + 1}"
 
 
-def event_of(letter: Letter, zone: tzinfo | None) -> dict[str, object]:
+def event_of(letter: Notification, zone: tzinfo | None) -> dict[str, object]:
     """Build the PagerDuty event for ``letter``, without the routing key."""
     message = letter.message
     event: dict[str, object] = {
         "event_action": ACTIONS.get(letter.act, "trigger"),
         # An event with the same key joins the open alert, so a retry pages nobody twice.
-        "dedup_key": key_of(letter),
+        "dedup_key": dedup_key_of(letter),
     }
     if letter.act in ACTIONS:
         return event
@@ -48,19 +48,19 @@ def event_of(letter: Letter, zone: tzinfo | None) -> dict[str, object]:
         "severity": "info" if message.is_test else "critical",
         "custom_details": {"Incidents": ", ".join(message.keys), **facts},
     }
-    if began := iso(message.since_ms):
+    if began := iso_timestamp(message.since_ms):
         payload["timestamp"] = began
     if message.url:
         event["client_url"] = message.url
     return {**event, "client": "Incident Commander", "payload": payload}
 
 
-class PagerDuty:
+class PagerDutyChannel:
     """Channel that sends events to PagerDuty with one routing key."""
 
     def __init__(
         self,
-        tell: Tell,
+        tell: NotifyConfig,
         secrets: Secrets,
         session: aiohttp.ClientSession,
         zone: tzinfo | None = None,
@@ -71,25 +71,25 @@ class PagerDuty:
         self._session = session
         self._zone = zone
 
-    async def send(self, letter: Letter) -> dict[str, str]:
+    async def send(self, letter: Notification) -> dict[str, str]:
         """Send ``letter`` as a PagerDuty event and return its dedup key.
 
         Raises:
-            NotTaken: The delivery failed or its outcome is unknown.
+            DeliveryError: The delivery failed or its outcome is unknown.
             Malformed: The routing key is missing.
         """
         await self._send(event_of(letter, self._zone))
-        if letter.act is Act.AGAIN:
+        if letter.act is DeliveryAction.AGAIN:
             # Resolve the replaced alert, so that the incident has only one open alert.
             before = letter.receipt.get("key", letter.message.name)
             await self._send({"event_action": "resolve", "dedup_key": before})
-        return {"key": key_of(letter)}
+        return {"key": dedup_key_of(letter)}
 
     async def _send(self, event: dict[str, object]) -> None:
         event = {"routing_key": self._secrets.need("pagerduty-routing-key"), **event}
         headers = {"Content-Type": "application/json"}
         body = msgspec.json.encode(event)
-        answer = await ask(
+        answer = await send_http_request(
             self._session, "POST", self._url, headers=headers, body=body, status_only=True
         )
         if answer.status == 202:
@@ -97,6 +97,6 @@ class PagerDuty:
         why = f"it answered {answer.status}"
         if answer.status == 400:
             remedy = "look at the secret pagerduty-routing-key and at region"
-            raise NotTaken(why, remedy, again_s=300)
+            raise DeliveryError(why, remedy, again_s=300)
         unknown = answer.status >= 500
-        raise NotTaken(why, may_have_arrived=unknown, again_s=answer.again_s)
+        raise DeliveryError(why, may_have_arrived=unknown, again_s=answer.again_s)

@@ -9,14 +9,14 @@ import structlog
 
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
-from engine.notify.channel import NotTaken
-from engine.notify.http import ask
-from engine.notify.responses import Answer
+from engine.notify.channel import DeliveryError
+from engine.notify.http import send_http_request
+from engine.notify.responses import NotificationResponse
 from engine.notify.secrets import Secrets
-from engine.notify.settings import Tell
+from engine.notify.settings import NotifyConfig
 
 APIS = {"us": "https://api.pagerduty.com", "eu": "https://api.eu.pagerduty.com"}
-EVERY_S = 15.0
+POLL_INTERVAL_S = 15.0
 """Polling interval for each open alert. PagerDuty allows 960 requests per minute."""
 AFTER_FAILURE_S = 60.0
 MAX_VALUES = 100_000
@@ -66,16 +66,16 @@ class _Notes(msgspec.Struct, frozen=True):
     notes: list[_Note] = []
 
 
-class PagerDutyAnswers:
+class PagerDutyResponsePoller:
     """Poller for people's responses to the notifier's open PagerDuty alerts."""
 
     def __init__(
         self,
-        tell: Tell,
+        tell: NotifyConfig,
         secrets: Secrets,
         session: aiohttp.ClientSession,
         standing: Callable[[], Mapping[str, str]],
-        take: Callable[[Answer], None],
+        take: Callable[[NotificationResponse], None],
     ) -> None:
         """Poll the alerts in ``standing()`` and pass each response to ``take``.
 
@@ -96,11 +96,11 @@ class PagerDutyAnswers:
                 for message, key in sorted(self._standing().items()):
                     await self.ask_about(message, key)
                 self.why = ""
-            except (NotTaken, Malformed) as error:
+            except (DeliveryError, Malformed) as error:
                 self.why = str(error)
                 log.warning("pagerduty_not_asked", why=self.why)
                 await asyncio.sleep(AFTER_FAILURE_S)
-            await asyncio.sleep(EVERY_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
 
     async def ask_about(self, message: str, key: str = "") -> None:
         """Fetch the acknowledgements and notes for one notification.
@@ -108,7 +108,7 @@ class PagerDutyAnswers:
         ``key`` is the alert's dedup key if that differs from the notification's name.
 
         Raises:
-            NotTaken: The request failed.
+            DeliveryError: The request failed.
             Malformed: The token is missing, or the response is invalid.
         """
         body = await self._get("/incidents", {"incident_key": key or message})
@@ -121,13 +121,15 @@ class PagerDutyAnswers:
                 # channels.
                 if who is not None and who.is_person:
                     name = f"pd {incident.id} {it.at}"
-                    self._take(Answer(name, message, who.summary, "pagerduty"))
+                    self._take(NotificationResponse(name, message, who.summary, "pagerduty"))
             notes = await self._get(f"/incidents/{incident.id}/notes", {})
             for note in bounded_json.read(notes, _Notes, MAX_VALUES).notes:
                 if note.content:
                     said_by = note.user.summary if note.user is not None else ""
                     name = f"pd note {note.id}"
-                    self._take(Answer(name, message, said_by, "pagerduty", note.content))
+                    self._take(
+                        NotificationResponse(name, message, said_by, "pagerduty", note.content)
+                    )
 
     async def _get(self, path: str, query: dict[str, str]) -> bytes:
         token = self._secrets.need("pagerduty-api-token")
@@ -135,8 +137,10 @@ class PagerDutyAnswers:
             "Authorization": f"Token token={token}",
             "Accept": "application/vnd.pagerduty+json;version=2",
         }
-        answer = await ask(self._session, "GET", self._api + path, headers=headers, query=query)
+        answer = await send_http_request(
+            self._session, "GET", self._api + path, headers=headers, query=query
+        )
         if answer.status != 200:
             remedy = "look at the secret pagerduty-api-token" if answer.status in (401, 403) else ""
-            raise NotTaken(f"it answered {answer.status}", remedy, again_s=answer.again_s)
+            raise DeliveryError(f"it answered {answer.status}", remedy, again_s=answer.again_s)
         return answer.body

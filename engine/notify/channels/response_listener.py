@@ -7,20 +7,20 @@ import aiohttp
 import structlog
 
 from engine.core.codec import Malformed
-from engine.notify.channel import NotTaken
-from engine.notify.http import seconds_in
+from engine.notify.channel import DeliveryError
+from engine.notify.http import parse_retry_after
 
 MAX_PAUSE_S = 90.0
 """Maximum delay before reconnecting. The chat services allow at most 1,000 connections a day."""
-LASTS_S = 60.0
+MIN_CONNECTION_S = 60.0
 """A connection that ends sooner than this counts as a failure, unless the service asked to reconnect."""
-GAP_S = 1.5
+MIN_RECONNECT_GAP_S = 1.5
 """Minimum time between two connections. Slack allows an app about 50 per minute."""
 
 log = structlog.get_logger()
 
 
-class Ear:
+class ChatResponseListener:
     """Reconnecting listener for one chat service. Subclasses implement ``listen``."""
 
     name = ""
@@ -34,7 +34,7 @@ class Ear:
         """Receive responses on one connection, and return when it should be reopened at once.
 
         Raises:
-            NotTaken: The service rejected the connection or did not respond.
+            DeliveryError: The service rejected the connection or did not respond.
             Malformed: A token is missing, or the service sent an invalid response.
         """
         raise NotImplementedError
@@ -47,22 +47,22 @@ class Ear:
             try:
                 await self.listen()
                 failures = 0
-            except (NotTaken, Malformed) as error:
-                again_s = error.again_s if isinstance(error, NotTaken) else 0.0
+            except (DeliveryError, Malformed) as error:
+                again_s = error.again_s if isinstance(error, DeliveryError) else 0.0
                 self.why = str(error)
             except (aiohttp.ClientError, OSError, TimeoutError, ValueError) as error:
                 # The library's error message contains the full URL.
                 self.why = f"the connection broke off ({type(error).__name__})"
                 if isinstance(error, aiohttp.WSServerHandshakeError) and error.headers:
-                    again_s = seconds_in(error.headers.get("Retry-After", ""))
+                    again_s = parse_retry_after(error.headers.get("Retry-After", ""))
             except (LookupError, TypeError, AttributeError) as error:
                 # This happens, for example, when a captive portal responds instead of the service.
                 self.why = f"{self.name} answers what nobody understands ({type(error).__name__})"
             if self.why:
-                failures = 1 if now() - began >= LASTS_S else failures + 1
+                failures = 1 if now() - began >= MIN_CONNECTION_S else failures + 1
                 log.warning("answers_not_heard", way=self.name, why=self.why)
                 pause_s = min(MAX_PAUSE_S, 2.0 ** min(failures, 10))
                 # Add jitter, because other clients may have been rejected at the same time.
                 await asyncio.sleep(max(again_s, pause_s * (1 + random.random()) / 2))
             else:
-                await asyncio.sleep(max(0.0, began + GAP_S - now()))
+                await asyncio.sleep(max(0.0, began + MIN_RECONNECT_GAP_S - now()))

@@ -8,14 +8,14 @@ import msgspec
 
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
-from engine.notify.channel import Letter, NotTaken
-from engine.notify.channels.chat import MARKS, buttons_of
-from engine.notify.delivery import Act
-from engine.notify.engine_status import Fact
-from engine.notify.http import Answer, ask
-from engine.notify.message import Message, lines_of, plain, text_lines
+from engine.notify.channel import DeliveryError, Notification
+from engine.notify.channels.chat import STAGE_EMOJIS, buttons_of
+from engine.notify.delivery import DeliveryAction
+from engine.notify.engine_status import NotificationField
+from engine.notify.http import ChannelHttpResponse, send_http_request
+from engine.notify.message import NotificationMessage, lines_of, text_lines, to_plain_line
 from engine.notify.secrets import Secrets
-from engine.notify.settings import Tell
+from engine.notify.settings import NotifyConfig
 
 EVENT = "incident_message"
 """The metadata event type by which the notifier finds its messages again."""
@@ -24,7 +24,7 @@ MAX_TEXT = 3_000
 MAX_HEADER = 150
 MAX_VALUES = 100_000
 """Maximum number of JSON values in a response. A list of 1,000 channels has 60,000."""
-PAGE, MOST_PAGES = 100, 20
+PAGE_SIZE, MAX_PAGES = 100, 20
 """Page size and page limit when searching for a message whose receipt was lost.
 
 Threads are listed oldest first, channels newest first.
@@ -39,7 +39,9 @@ REMEDIES = {
     "token_expired": "write a new token into the secret slack-bot-token",
     "account_inactive": "install the app anew",
 }
-UNKNOWN = frozenset({"internal_error", "fatal_error", "service_unavailable", "request_timeout"})
+UNCERTAIN_ERRORS = frozenset(
+    {"internal_error", "fatal_error", "service_unavailable", "request_timeout"}
+)
 """Slack error codes after which the message may have been posted anyway."""
 MAX_LOG_LINE = 600
 CLOSED = frozenset({"edit_window_closed", "cant_update_message"})
@@ -50,13 +52,17 @@ def escape(text: str) -> str:
     return text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
 
 
-def shown(message: Message, zone: tzinfo | None, *, buttons: bool) -> dict[str, object]:
+def render_slack_message(
+    message: NotificationMessage, zone: tzinfo | None, *, buttons: bool
+) -> dict[str, object]:
     """Render ``message`` as Slack blocks, with a plain-text fallback."""
-    headline = f"{MARKS[message.stage]} {message.headline()}"
-    lines = [f"*{escape(it.label)}* {_words(it, message)}" for it in lines_of(message, zone)]
+    headline = f"{STAGE_EMOJIS[message.stage]} {message.headline()}"
+    lines = [
+        f"*{escape(it.label)}* {_format_field_value(it, message)}" for it in lines_of(message, zone)
+    ]
     if len(headline) > MAX_HEADER:
         # The next step is at the end of the headline, where it would be truncated.
-        lines.insert(0, f"*{escape(plain(message.status))}*")
+        lines.insert(0, f"*{escape(to_plain_line(message.status))}*")
     text = "\n".join(lines)
     while len(text) > MAX_TEXT:
         lines = [*lines[:-2], "…"]
@@ -73,7 +79,7 @@ def shown(message: Message, zone: tzinfo | None, *, buttons: bool) -> dict[str, 
     return {"text": _cut(escape(headline), MAX_TEXT), "blocks": blocks}
 
 
-def _words(it: Fact, message: Message) -> str:
+def _format_field_value(it: NotificationField, message: NotificationMessage) -> str:
     """Format a field's value for Slack.
 
     Only the link to the incident's web page stays clickable.
@@ -86,7 +92,7 @@ def _words(it: Fact, message: Message) -> str:
     return f"<{message.url}>" if message.url and it.words == message.url else escape(it.words)
 
 
-def _known_as(name: str) -> dict[str, object]:
+def _message_metadata(name: str) -> dict[str, object]:
     """Return the payload fields that identify a message and disable automatic links and mentions."""
     payload = {"event_type": EVENT, "event_payload": {"name": name}}
     return {"metadata": payload, "parse": "none"}
@@ -101,12 +107,12 @@ def _cut(text: str, most: int) -> str:
     return text if len(text) <= most else f"{text[: most - 1]}…"
 
 
-class Slack:
+class SlackChannel:
     """Channel that posts and edits messages in one Slack channel."""
 
     def __init__(
         self,
-        tell: Tell,
+        tell: NotifyConfig,
         secrets: Secrets,
         session: aiohttp.ClientSession,
         zone: tzinfo | None = None,
@@ -123,16 +129,16 @@ class Slack:
         self._session = session
         self._zone = zone
 
-    async def send(self, letter: Letter) -> dict[str, str]:
+    async def send(self, letter: Notification) -> dict[str, str]:
         """Post or edit the Slack message for ``letter`` and return its ids.
 
         Raises:
-            NotTaken: The delivery failed or its outcome is unknown.
+            DeliveryError: The delivery failed or its outcome is unknown.
             Malformed: The token is missing.
         """
-        if letter.act is Act.REPLY:
+        if letter.act is DeliveryAction.REPLY:
             return await self._reply(letter)
-        body = shown(
+        body = render_slack_message(
             letter.message, self._zone, buttons=bool(self._secrets.find("slack-app-token"))
         )
         place = letter.receipt
@@ -141,8 +147,10 @@ class Slack:
         if place:
             where = {name: place[name] for name in ("channel", "ts")}
             try:
-                await self.call("chat.update", {**where, **body, **_known_as(letter.message.name)})
-            except _Refused as error:
+                await self.call(
+                    "chat.update", {**where, **body, **_message_metadata(letter.message.name)}
+                )
+            except _SlackApiError as error:
                 if error.code in CLOSED:
                     return await self._below(letter, place)
                 if error.code != "message_not_found" and not self._has_left(place, error):
@@ -151,7 +159,7 @@ class Slack:
                 return place
         return await self._post(letter.message.name, body)
 
-    async def _reply(self, letter: Letter) -> dict[str, str]:
+    async def _reply(self, letter: Notification) -> dict[str, str]:
         """Reply in the thread. A page, a new incident or a new cause also goes to the channel."""
         if letter.repeats:
             found = await self._find(letter.id, letter.receipt["ts"])
@@ -159,26 +167,28 @@ class Slack:
                 return found
         return await self._below(letter, letter.receipt)
 
-    async def _below(self, letter: Letter, place: dict[str, str]) -> dict[str, str]:
+    async def _below(self, letter: Notification, place: dict[str, str]) -> dict[str, str]:
         message = letter.message
-        text: dict[str, object] = {"text": escape(f"{MARKS[message.stage]} {message.headline()}")}
+        text: dict[str, object] = {
+            "text": escape(f"{STAGE_EMOJIS[message.stage]} {message.headline()}")
+        }
         # The thread may be in a previously configured channel.
         thread = {
             "channel": place["channel"],
             "thread_ts": place["ts"],
             "reply_broadcast": not message.is_over
-            if letter.act is Act.REPLY
+            if letter.act is DeliveryAction.REPLY
             else message.is_open_page,
         }
         try:
             said = await self._post(letter.id, {**text, **thread})
-        except _Refused as error:
+        except _SlackApiError as error:
             if not self._has_left(place, error):
                 raise
             said = await self._post(letter.id, text)
-        return said if letter.act is Act.REPLY else place
+        return said if letter.act is DeliveryAction.REPLY else place
 
-    def _has_left(self, place: dict[str, str], error: "_Refused") -> bool:
+    def _has_left(self, place: dict[str, str], error: "_SlackApiError") -> bool:
         """Check whether Slack rejected a request for a previously configured channel.
 
         The app may no longer have access to that channel.
@@ -187,7 +197,7 @@ class Slack:
         return is_former and not error.may_have_arrived
 
     async def _post(self, name: str, body: dict[str, object]) -> dict[str, str]:
-        extra = {**_known_as(name), "unfurl_links": False, "unfurl_media": False}
+        extra = {**_message_metadata(name), "unfurl_links": False, "unfurl_media": False}
         channel = self._id or self._channel
         answer = await self.call("chat.postMessage", {"channel": channel, **body, **extra})
         found = str(answer.get("channel") or channel)
@@ -203,9 +213,9 @@ class Slack:
         method = "conversations.replies" if thread else "conversations.history"
         try:
             channel = await self.channel_id()
-            asked = {"channel": channel, "limit": str(PAGE), "include_all_metadata": "true"}
+            asked = {"channel": channel, "limit": str(PAGE_SIZE), "include_all_metadata": "true"}
             cursor = ""
-            for _ in range(MOST_PAGES):
+            for _ in range(MAX_PAGES):
                 more = {"ts": thread, "cursor": cursor}
                 answer = await self.call(method, {**asked, **more}, ask_only=True)
                 page = msgspec.convert(answer, _Page)
@@ -214,8 +224,8 @@ class Slack:
                 cursor = page.response_metadata.next_cursor
                 if not cursor:
                     break
-        except _Refused as error:
-            if error.code in UNKNOWN or error.code in REMEDIES:
+        except _SlackApiError as error:
+            if error.code in UNCERTAIN_ERRORS or error.code in REMEDIES:
                 raise
         return {}
 
@@ -223,7 +233,7 @@ class Slack:
         """Return the Slack channel's id, which the history API requires instead of the name.
 
         Raises:
-            NotTaken: The channel does not exist, or the app may not list it.
+            DeliveryError: The channel does not exist, or the app may not list it.
             Malformed: The token is missing.
         """
         if self._id or re.fullmatch(r"[CG][A-Z0-9]{6,}", self._channel):
@@ -246,13 +256,13 @@ class Slack:
                 cursor = listed.response_metadata.next_cursor
                 if not cursor:
                     break
-        raise NotTaken("no such channel", REMEDIES["channel_not_found"])
+        raise DeliveryError("no such channel", REMEDIES["channel_not_found"])
 
     async def check(self, name: str) -> None:
         """Verify that the message ``name`` could be found again if its receipt were lost.
 
         Raises:
-            NotTaken: It could not be found, so a retry might post a duplicate.
+            DeliveryError: It could not be found, so a retry might post a duplicate.
         """
         place = await self.channel_id()
         asked = {"channel": place, "limit": "10", "include_all_metadata": "true"}
@@ -260,7 +270,7 @@ class Slack:
         if name not in {
             it.name for it in msgspec.convert(answer.get("messages", []), list[_Posted])
         }:
-            raise NotTaken("the test message is not found again")
+            raise DeliveryError("the test message is not found again")
 
     async def call(
         self,
@@ -273,18 +283,20 @@ class Slack:
         """Call a Slack Web API method with the token in the secret ``by`` and return the response.
 
         Raises:
-            NotTaken: The request was rejected or its outcome is unknown.
+            DeliveryError: The request was rejected or its outcome is unknown.
             Malformed: The token is missing.
         """
         headers = {"Authorization": f"Bearer {self._secrets.need(by)}"}
         url = f"{self._api.rstrip('/')}/{method}"
         if ask_only:
             query = {name: str(value) for name, value in body.items() if value}
-            answer = await ask(self._session, "GET", url, headers=headers, query=query)
+            answer = await send_http_request(
+                self._session, "GET", url, headers=headers, query=query
+            )
         else:
             headers["Content-Type"] = "application/json; charset=utf-8"
             data = msgspec.json.encode(body)
-            answer = await ask(self._session, "POST", url, headers=headers, body=data)
+            answer = await send_http_request(self._session, "POST", url, headers=headers, body=data)
         return _checked(answer)
 
 
@@ -302,7 +314,7 @@ class _Posted(msgspec.Struct, frozen=True):
         return self.metadata.event_payload.get("name")
 
 
-class More(msgspec.Struct, frozen=True):
+class SlackResponseMetadata(msgspec.Struct, frozen=True):
     """The ``response_metadata`` of a paginated Slack response. Slack also puts warnings there."""
 
     next_cursor: str = ""
@@ -311,7 +323,7 @@ class More(msgspec.Struct, frozen=True):
 
 class _Page(msgspec.Struct, frozen=True):
     messages: list[_Posted] = []
-    response_metadata: More = More()
+    response_metadata: SlackResponseMetadata = SlackResponseMetadata()
 
 
 class _Channel(msgspec.Struct, frozen=True):
@@ -321,10 +333,10 @@ class _Channel(msgspec.Struct, frozen=True):
 
 class _Channels(msgspec.Struct, frozen=True):
     channels: list[_Channel] = []
-    response_metadata: More = More()
+    response_metadata: SlackResponseMetadata = SlackResponseMetadata()
 
 
-class _Refused(NotTaken):
+class _SlackApiError(DeliveryError):
     """An error response from the Slack API, with Slack's error code."""
 
     def __init__(self, code: str, needed: str) -> None:
@@ -332,14 +344,17 @@ class _Refused(NotTaken):
         if code == "missing_scope":
             remedy = f"add the scope {needed} under “OAuth & Permissions” of your app, and install it anew"
         super().__init__(
-            f"it refuses: {code}", remedy, may_have_arrived=code in UNKNOWN, only_this=not remedy
+            f"it refuses: {code}",
+            remedy,
+            may_have_arrived=code in UNCERTAIN_ERRORS,
+            only_this=not remedy,
         )
         self.code = code
 
 
-def _checked(answer: Answer) -> dict[str, object]:
+def _checked(answer: ChannelHttpResponse) -> dict[str, object]:
     if answer.status == 429:
-        raise NotTaken("it wants a pause", again_s=answer.again_s)
+        raise DeliveryError("it wants a pause", again_s=answer.again_s)
     try:
         found = bounded_json.read(answer.body, dict[str, object], MAX_VALUES)
     except Malformed:
@@ -348,6 +363,8 @@ def _checked(answer: Answer) -> dict[str, object]:
         return found
     code = str(found.get("error", ""))
     if answer.status != 200 or not re.fullmatch(r"[a-z0-9_]{1,64}", code):
-        raise NotTaken(f"it answered {answer.status}", may_have_arrived=answer.status >= 500)
+        raise DeliveryError(f"it answered {answer.status}", may_have_arrived=answer.status >= 500)
     needed = str(found.get("needed", ""))
-    raise _Refused(code, needed if re.fullmatch(r"[a-z:,._-]{1,100}", needed) else "that it names")
+    raise _SlackApiError(
+        code, needed if re.fullmatch(r"[a-z:,._-]{1,100}", needed) else "that it names"
+    )

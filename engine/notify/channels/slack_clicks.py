@@ -10,17 +10,17 @@ import structlog
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
 from engine.core.types import MAX_TEXT
-from engine.notify.channel import NotTaken
+from engine.notify.channel import DeliveryError
 from engine.notify.channels.chat import ACKNOWLEDGE, NOTE
-from engine.notify.channels.response_listener import LASTS_S, Ear
-from engine.notify.channels.slack import Slack
+from engine.notify.channels.response_listener import MIN_CONNECTION_S, ChatResponseListener
+from engine.notify.channels.slack import SlackChannel
 from engine.notify.http import proxy_of
-from engine.notify.message import plain
-from engine.notify.responses import Answer
+from engine.notify.message import to_plain_line
+from engine.notify.responses import NotificationResponse
 
-RENEWED = frozenset({"warning", "refresh_requested"})
+RECONNECT_REASONS = frozenset({"warning", "refresh_requested"})
 """Disconnect reasons after which the socket should be reopened immediately."""
-REFUSED = {
+DISCONNECT_REMEDIES = {
     "too_many_websockets": "ten connections of this app are open already; give this fleet an app of its own",
     "link_disabled": "switch Socket Mode on in the settings of your app",
 }
@@ -31,19 +31,19 @@ MAX_MESSAGE_BYTES, MAX_VALUES = 1 << 20, 20_000
 
 log = structlog.get_logger()
 
-Take = Callable[[Answer], None]
+ResponseCallback = Callable[[NotificationResponse], None]
 
 
-class SlackClicks(Ear):
+class SlackClicks(ChatResponseListener):
     """Listener for button clicks and notes on the notifier's Slack messages."""
 
     name = "Slack"
 
     def __init__(
         self,
-        slack: Slack,
+        slack: SlackChannel,
         session: aiohttp.ClientSession,
-        take: Take,
+        take: ResponseCallback,
         ask: Callable[[dict[str, Any]], None] = lambda _: None,
     ) -> None:
         """Pass each response to ``take``, and other Slack events, such as mentions, to ``ask``."""
@@ -59,9 +59,9 @@ class SlackClicks(Ear):
         now = asyncio.get_running_loop().time
         began = now()
         ended = await self._attend(str(opened.get("url", "")))
-        if ended not in RENEWED and (ended or now() - began < LASTS_S):
+        if ended not in RECONNECT_REASONS and (ended or now() - began < MIN_CONNECTION_S):
             why = f"Slack ends the connection ({ended or 'without a reason'})"
-            raise NotTaken(why, REFUSED.get(ended, ""))
+            raise DeliveryError(why, DISCONNECT_REMEDIES.get(ended, ""))
 
     async def _attend(self, url: str) -> str:
         """Handle events until the socket closes.
@@ -82,7 +82,7 @@ class SlackClicks(Ear):
                     return ""
                 said = bounded_json.read(envelope.data, dict[str, Any], MAX_VALUES)
                 if said.get("type") == "disconnect":
-                    return plain(str(said.get("reason", "")), 40)
+                    return to_plain_line(str(said.get("reason", "")), 40)
                 self.why = ""
                 if id_ := said.get("envelope_id"):
                     # Acknowledge within three seconds, or Slack resends the event and shows the
@@ -102,23 +102,27 @@ class SlackClicks(Ear):
                 view = payload["view"]
                 text = str(view["state"]["values"][NOTE][NOTE]["value"] or "")
                 if text:
-                    self._take(Answer(id_, str(view["private_metadata"]), person, "slack", text))
+                    self._take(
+                        NotificationResponse(
+                            id_, str(view["private_metadata"]), person, "slack", text
+                        )
+                    )
                 return
             action = payload["actions"][0]
             if action["action_id"] == ACKNOWLEDGE:
-                self._take(Answer(id_, str(action["value"]), person, "slack"))
+                self._take(NotificationResponse(id_, str(action["value"]), person, "slack"))
             elif action["action_id"] == NOTE:
-                view = _form(str(action["value"]))
+                view = _note_modal(str(action["value"]))
                 await self._slack.call(
                     "views.open", {"trigger_id": payload["trigger_id"], "view": view}
                 )
         except (LookupError, TypeError, AttributeError):
             log.info("click_not_understood")
-        except (NotTaken, Malformed) as error:
+        except (DeliveryError, Malformed) as error:
             log.warning("no_form_for_a_note", why=str(error))
 
 
-def _form(message: str) -> dict[str, object]:
+def _note_modal(message: str) -> dict[str, object]:
     """Return the modal form for writing a note."""
     field = {
         "type": "plain_text_input",

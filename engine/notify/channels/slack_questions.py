@@ -17,31 +17,31 @@ import structlog
 
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
-from engine.notify.ask_subprocess import Reply
-from engine.notify.channel import NotTaken
-from engine.notify.channels.slack import More, Slack
-from engine.notify.channels.slack_reply import refusal, shown
-from engine.notify.message import plain
+from engine.notify.ask_subprocess import AskOutput
+from engine.notify.channel import DeliveryError
+from engine.notify.channels.slack import SlackChannel, SlackResponseMetadata
+from engine.notify.channels.slack_reply import render_answer_error, render_slack_answer
+from engine.notify.message import to_plain_line
 
-MOST_WAITING = 8
-MOST_ASKED = 10
-"""Maximum number of questions per person within ``SPAN_MS``."""
-SPAN_MS = 600_000
-KNOWN_MS = 600_000
+MAX_QUEUED_QUESTIONS = 8
+MAX_QUESTIONS_PER_PERSON = 10
+"""Maximum number of questions per person within ``RATE_LIMIT_WINDOW_MS``."""
+RATE_LIMIT_WINDOW_MS = 600_000
+MEMBER_CACHE_TTL_MS = 600_000
 """How long the channel's member list is cached.
 
-For a user who is not on it, the list is refreshed after ``LOOK_AGAIN_MS``.
+For a user who is not on it, the list is refreshed after ``MEMBER_RECHECK_MS``.
 """
-LOOK_AGAIN_MS = 30_000
-MOST_PAGES = 20
-MOST_QUESTION = 2_000
-_CALLED = re.compile(r"<[@!][^>]*>")
+MEMBER_RECHECK_MS = 30_000
+MAX_PAGES = 20
+MAX_QUESTION_CHARACTERS = 2_000
+_MENTION = re.compile(r"<[@!][^>]*>")
 _LINK = re.compile(r"<[^|>]*\|([^>]*)>|<([^>]*)>")
 
 log = structlog.get_logger()
 
 
-class Asked(msgspec.Struct, frozen=True):
+class SlackQuestion(msgspec.Struct, frozen=True):
     """A question that a user asked the app in Slack."""
 
     id: str
@@ -54,15 +54,15 @@ class Asked(msgspec.Struct, frozen=True):
     """Whether the user belongs to another organization in a shared channel."""
 
 
-class Answering(Protocol):
+class QuestionAnswerer(Protocol):
     """A callable that answers questions."""
 
-    def __call__(self, text: str, *, by_model: bool = False) -> Awaitable[Reply]:
+    def __call__(self, text: str, *, by_model: bool = False) -> Awaitable[AskOutput]:
         """Return the answer to ``text``, or raise ``Malformed`` with the reason if there is none."""
         ...
 
 
-def asked_in(payload: dict[str, Any]) -> Asked | None:
+def parse_slack_question(payload: dict[str, Any]) -> SlackQuestion | None:
     """Return the question in a Slack event, or None for other events and for messages from bots."""
     try:
         event = payload["event"]
@@ -70,11 +70,11 @@ def asked_in(payload: dict[str, Any]) -> Asked | None:
             return None
         team = payload.get("team_id")
         is_shared = bool(payload.get("is_ext_shared_channel"))
-        return Asked(
+        return SlackQuestion(
             str(payload.get("event_id") or event["ts"]),
             str(event["user"]),
             str(event["channel"]),
-            _as_typed(str(event["text"])),
+            _strip_slack_markup(str(event["text"])),
             str(event.get("thread_ts") or event["ts"]),
             is_shared and event.get("user_team", event.get("team")) != team,
         )
@@ -82,19 +82,19 @@ def asked_in(payload: dict[str, Any]) -> Asked | None:
         return None
 
 
-def _as_typed(text: str) -> str:
+def _strip_slack_markup(text: str) -> str:
     """Return a Slack message as the user typed it, without mentions and link markup."""
-    words = _LINK.sub(lambda it: it[1] or it[2] or "", _CALLED.sub(" ", text))
-    return plain(html.unescape(words), MOST_QUESTION)
+    words = _LINK.sub(lambda it: it[1] or it[2] or "", _MENTION.sub(" ", text))
+    return to_plain_line(html.unescape(words), MAX_QUESTION_CHARACTERS)
 
 
-class Questions:
+class SlackQuestionHandler:
     """Queue and worker that answer Slack questions one at a time."""
 
     def __init__(
         self,
-        slack: Slack,
-        answer: Answering,
+        slack: SlackChannel,
+        answer: QuestionAnswerer,
         incident_at: Callable[[str], str],
         has_model: Callable[[], bool],
         clock: Clock,
@@ -114,7 +114,7 @@ class Questions:
         self._incident_at = incident_at
         self._has_model = has_model
         self._clock = clock
-        self._waiting: asyncio.Queue[Asked] = asyncio.Queue(MOST_WAITING)
+        self._waiting: asyncio.Queue[SlackQuestion] = asyncio.Queue(MAX_QUEUED_QUESTIONS)
         self._heard: deque[str] = deque(maxlen=256)
         self._counted: dict[str, deque[int]] = {}
         self._members: frozenset[str] = frozenset()
@@ -124,7 +124,7 @@ class Questions:
 
     def take(self, payload: dict[str, Any]) -> None:
         """Queue the question in a Slack event, ignoring duplicates and those over the limits."""
-        asked = asked_in(payload)
+        asked = parse_slack_question(payload)
         if asked is None or asked.id in self._heard:
             return
         self._heard.append(asked.id)
@@ -136,10 +136,12 @@ class Questions:
     def _is_too_much(self, person: str) -> bool:
         now_ms = self._now_ms()
         self._counted = {
-            name: times for name, times in self._counted.items() if now_ms - times[-1] < SPAN_MS
+            name: times
+            for name, times in self._counted.items()
+            if now_ms - times[-1] < RATE_LIMIT_WINDOW_MS
         }
-        times = self._counted.setdefault(person, deque(maxlen=MOST_ASKED))
-        if len(times) == MOST_ASKED and now_ms - times[0] < SPAN_MS:
+        times = self._counted.setdefault(person, deque(maxlen=MAX_QUESTIONS_PER_PERSON))
+        if len(times) == MAX_QUESTIONS_PER_PERSON and now_ms - times[0] < RATE_LIMIT_WINDOW_MS:
             return True
         times.append(now_ms)
         return False
@@ -154,11 +156,11 @@ class Questions:
             try:
                 await self._attend(asked)
                 self.why = ""
-            except (NotTaken, Malformed) as error:
-                self.why = plain(str(error))
+            except (DeliveryError, Malformed) as error:
+                self.why = to_plain_line(str(error))
                 log.warning("question_not_answered", why=self.why)
 
-    async def _attend(self, asked: Asked) -> None:
+    async def _attend(self, asked: SlackQuestion) -> None:
         if asked.is_stranger or not await self._is_member(asked):
             log.warning("stranger_asks", person=asked.person, channel=asked.channel)
             return
@@ -168,29 +170,29 @@ class Questions:
         try:
             reply = await self._answer(text)
         except Malformed as error:
-            await self._slack.call("chat.postMessage", {**place, **refusal(str(error))})
+            await self._slack.call("chat.postMessage", {**place, **render_answer_error(str(error))})
             return
-        posted = await self._slack.call("chat.postMessage", {**place, **shown(reply)})
+        posted = await self._slack.call("chat.postMessage", {**place, **render_slack_answer(reply)})
         if not self._has_model():
             return
         try:
             written = await self._answer(text, by_model=True)
         except Malformed as error:
-            log.warning("no_better_words", why=plain(str(error)))
+            log.warning("no_better_words", why=to_plain_line(str(error)))
             return
         if written.written_by:
             stands = {"channel": asked.channel, "ts": str(posted.get("ts", ""))}
-            await self._slack.call("chat.update", {**stands, **shown(written)})
+            await self._slack.call("chat.update", {**stands, **render_slack_answer(written)})
 
     # --- access control ---------------------------------------------------------------------------
 
-    async def _is_member(self, asked: Asked) -> bool:
+    async def _is_member(self, asked: SlackQuestion) -> bool:
         """Check whether the question was asked in the incident channel by one of its members."""
         channel = await self._slack.channel_id()
         if asked.channel != channel:
             return False
         since_ms = self._now_ms() - self._looked_ms
-        patience_ms = KNOWN_MS if asked.person in self._members else LOOK_AGAIN_MS
+        patience_ms = MEMBER_CACHE_TTL_MS if asked.person in self._members else MEMBER_RECHECK_MS
         if not self._members or since_ms > patience_ms:
             self._members = await self._listed(channel)
             self._looked_ms = self._now_ms()
@@ -198,7 +200,7 @@ class Questions:
 
     async def _listed(self, channel: str) -> frozenset[str]:
         found, cursor = set[str](), ""
-        for _ in range(MOST_PAGES):
+        for _ in range(MAX_PAGES):
             asked = {"channel": channel, "limit": "900", "cursor": cursor}
             answer = await self._slack.call("conversations.members", asked, ask_only=True)
             page = msgspec.convert(answer, _Members)
@@ -211,4 +213,4 @@ class Questions:
 
 class _Members(msgspec.Struct, frozen=True):
     members: list[str] = []
-    response_metadata: More = More()
+    response_metadata: SlackResponseMetadata = SlackResponseMetadata()

@@ -2,36 +2,40 @@
 
 from collections.abc import Iterable, Iterator
 
-from engine.notify.ask_subprocess import Reply, Said
+from engine.notify.ask_subprocess import AskOutput, AskStatement
 from engine.notify.channels.slack import MAX_TEXT, escape
-from engine.notify.message import plain
+from engine.notify.message import to_plain_line
 from engine.telemetry.redaction import redact
 
-MOST_WORDS = 600
+MAX_STATEMENT_CHARACTERS = 600
 """Maximum length of one statement."""
-HOW = "A name in brackets opens what it stands for: write it to me."
+EVIDENCE_HINT = "A name in brackets opens what it stands for: write it to me."
 _QUIET = {"parse": "none", "unfurl_links": False, "unfurl_media": False}
 
 Element = dict[str, object]
 
 
-def shown(reply: Reply) -> dict[str, object]:
+def render_slack_answer(reply: AskOutput) -> dict[str, object]:
     """Render ``reply`` with a plain-text fallback. Statements that do not fit are only counted."""
     room = [MAX_TEXT]
     lead = [_text(f"▲ {_safe(mark)}\n") for mark in reply.marks]
     for said in reply.lead:
-        lead += _said(said, room)
+        lead += _render_statement(said, room)
         lead.append(_text(" "))
     elements, left_out = [_section(lead)], 0
     for part in reply.parts:
-        fitting = [it for said in _named_once(part.statements) if (it := _said(said, room))]
+        fitting = [
+            it
+            for said in _without_repeated_evidence(part.statements)
+            if (it := _render_statement(said, room))
+        ]
         left_out += len(part.statements) - len(fitting)
         if fitting and part.heading:
             elements.append(_section([_text(f"\n{_safe(part.heading)}", bold=True)]))
         if fitting:
             items = [_section(it) for it in fitting]
             elements.append({"type": "rich_text_list", "style": "bullet", "elements": items})
-    elements.append(_section([_text(line, italic=True) for line in _ends(reply, left_out)]))
+    elements.append(_section([_text(line, italic=True) for line in _footer_lines(reply, left_out)]))
     text = " ".join(_safe(it.text) for it in reply.lead) or "see below"
     return {
         "text": escape(text[:MAX_TEXT]),
@@ -40,33 +44,33 @@ def shown(reply: Reply) -> dict[str, object]:
     }
 
 
-def refusal(why: str) -> dict[str, object]:
+def render_answer_error(why: str) -> dict[str, object]:
     """Render the reason why a question could not be answered."""
     return {"text": escape(_safe(why)), **_QUIET}
 
 
-def _ends(reply: Reply, left_out: int) -> Iterator[str]:
+def _footer_lines(reply: AskOutput, left_out: int) -> Iterator[str]:
     if left_out:
         yield f"\n{left_out} more: main.py ask, in a terminal."
     if any(it.evidence for it in _all(reply)):
-        yield f"\n{HOW}"
+        yield f"\n{EVIDENCE_HINT}"
     if reply.written_by:
         yield f"\n— {_safe(reply.written_by)}"
 
 
-def _all(reply: Reply) -> Iterable[Said]:
+def _all(reply: AskOutput) -> Iterable[AskStatement]:
     return (*reply.lead, *(it for part in reply.parts for it in part.statements))
 
 
-def _named_once(statements: Iterable[Said]) -> Iterator[Said]:
+def _without_repeated_evidence(statements: Iterable[AskStatement]) -> Iterator[AskStatement]:
     """Yield the statements, omitting evidence ids that repeat those of the previous one."""
     before: tuple[str, ...] = ()
     for it in statements:
-        yield it if it.evidence != before else Said(it.text)
+        yield it if it.evidence != before else AskStatement(it.text)
         before = it.evidence
 
 
-def _said(said: Said, room: list[int]) -> list[Element]:
+def _render_statement(said: AskStatement, room: list[int]) -> list[Element]:
     """Render a statement with its evidence ids, or nothing if it exceeds the remaining ``room``."""
     text, names = _safe(said.text), ", ".join(map(_safe, said.evidence))
     room[0] -= len(text) + len(names)
@@ -84,4 +88,4 @@ def _text(text: str, **style: bool) -> Element:
 
 
 def _safe(text: str) -> str:
-    return plain(redact(text), MOST_WORDS)
+    return to_plain_line(redact(text), MAX_STATEMENT_CHARACTERS)

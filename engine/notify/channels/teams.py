@@ -7,15 +7,15 @@ import aiohttp
 import msgspec
 
 from engine.core.codec import Malformed
-from engine.notify.channel import Letter, NotTaken
-from engine.notify.http import ask
-from engine.notify.message import Message, lines_of, plain, text_lines
+from engine.notify.channel import DeliveryError, Notification
+from engine.notify.http import send_http_request
+from engine.notify.message import NotificationMessage, lines_of, text_lines, to_plain_line
 from engine.notify.secrets import Secrets
 from engine.notify.settings import check_url
 
 MAX_BYTES = 24_000
 """Maximum size of a card. Teams accepts about 28 KB, including data that it adds itself."""
-MOST_WORDS = 600
+MAX_LINE_CHARACTERS = 600
 CARD = "application/vnd.microsoft.card.adaptive"
 UNCONFIRMED = (
     "Teams accepts a card before its workflow runs, and does not report whether it was posted"
@@ -24,15 +24,17 @@ _CONNECTOR_FAILURE = re.compile(rb"endpoint returned HTTP error (\d{3})")
 """Matches the error text of an Office 365 connector, which reports failures with status 200."""
 
 
-def shown(message: Message, zone: tzinfo | None, *, again: bool = False) -> bytes:
+def render_teams_card(
+    message: NotificationMessage, zone: tzinfo | None, *, again: bool = False
+) -> bytes:
     """Render ``message`` as an Adaptive Card, using text runs so that nothing is parsed as markup."""
     lines = [_line((message.headline(), True), size="Medium")]
     if again:
         lines.append(_line(("It may have come before.", False)))
     for it in lines_of(message, zone):
         if it.words != message.url:
-            first, *more = text_lines(it, MOST_WORDS) or [""]
-            lines.append(_line((f"{plain(it.label)}: ", True), (first, False)))
+            first, *more = text_lines(it, MAX_LINE_CHARACTERS) or [""]
+            lines.append(_line((f"{to_plain_line(it.label)}: ", True), (first, False)))
             lines += [_line((text, False)) for text in more]
     body = _card(lines, message.url)
     while len(body) > MAX_BYTES:
@@ -63,7 +65,7 @@ def _card(lines: list[dict[str, object]], url: str) -> bytes:
     return msgspec.json.encode({"type": "message", "attachments": [attachment]})
 
 
-class Teams:
+class TeamsChannel:
     """Channel that posts each notification to one Teams workflow."""
 
     def __init__(
@@ -74,11 +76,11 @@ class Teams:
         self._session = session
         self._zone = zone
 
-    async def send(self, letter: Letter) -> dict[str, str]:
+    async def send(self, letter: Notification) -> dict[str, str]:
         """Send ``letter`` to the workflow. A later step of the workflow may still fail.
 
         Raises:
-            NotTaken: The delivery failed or its outcome is unknown.
+            DeliveryError: The delivery failed or its outcome is unknown.
             Malformed: The webhook URL is missing or invalid.
         """
         url = self._secrets.need("teams-webhook-url")
@@ -86,16 +88,16 @@ class Teams:
             check_url("teams-webhook-url", url)
         except ValueError as error:
             raise Malformed(str(error)) from None
-        body = shown(letter.message, self._zone, again=letter.repeats)
+        body = render_teams_card(letter.message, self._zone, again=letter.repeats)
         headers = {"Content-Type": "application/json"}
-        answer = await ask(self._session, "POST", url, headers=headers, body=body)
+        answer = await send_http_request(self._session, "POST", url, headers=headers, body=body)
         if 200 <= answer.status < 300:
             failure = _CONNECTOR_FAILURE.search(answer.body[:1_024])
             if failure is not None:
-                raise NotTaken(f"its connector reports HTTP error {failure[1].decode()}")
+                raise DeliveryError(f"its connector reports HTTP error {failure[1].decode()}")
             return {}
         why = f"it answered {answer.status}"
         if answer.status >= 500 or answer.status == 429:
-            raise NotTaken(why, may_have_arrived=answer.status >= 500, again_s=answer.again_s)
+            raise DeliveryError(why, may_have_arrived=answer.status >= 500, again_s=answer.again_s)
         remedy = "look at the workflow in Teams, and write its address into teams-webhook-url"
-        raise NotTaken(why, remedy, only_this=answer.status == 413)
+        raise DeliveryError(why, remedy, only_this=answer.status == 413)

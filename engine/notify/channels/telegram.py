@@ -10,26 +10,26 @@ import msgspec
 
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
-from engine.notify.channel import Letter, NotTaken
-from engine.notify.channels.chat import MARKS, buttons_of
-from engine.notify.delivery import Act
-from engine.notify.engine_status import Fact
-from engine.notify.http import WITHIN_S, ask
-from engine.notify.message import Message, lines_of, plain, text_lines
+from engine.notify.channel import DeliveryError, Notification
+from engine.notify.channels.chat import STAGE_EMOJIS, buttons_of
+from engine.notify.delivery import DeliveryAction
+from engine.notify.engine_status import NotificationField
+from engine.notify.http import REQUEST_TIMEOUT_S, send_http_request
+from engine.notify.message import NotificationMessage, lines_of, text_lines, to_plain_line
 from engine.notify.secrets import Secrets
-from engine.notify.settings import Tell
+from engine.notify.settings import NotifyConfig
 
 MAX_TEXT = 4_096
 """Maximum length of a message in UTF-16 code units, which is how Telegram counts."""
 MAX_ENTITIES = 100
-MOST_WORDS = 600
+MAX_LINE_CHARACTERS = 600
 """Maximum length of one line of a message."""
 MAX_VALUES = 50_000
 """Maximum number of JSON values in a response. A list of 100 updates has a few thousand."""
 LINK = "link"
 """Style for a URL that Telegram should turn into a link."""
-AGAIN = "It may stand here twice: the first answer of Telegram was lost."
-_LIVE = re.compile(r"(?<!\w)[@#$/]\w|\w@\w|\w\.[^\W\d_]|\+\d")
+DUPLICATE_NOTICE = "It may stand here twice: the first answer of Telegram was lost."
+_AUTO_LINKED = re.compile(r"(?<!\w)[@#$/]\w|\w@\w|\w\.[^\W\d_]|\+\d")
 """Matches text that Telegram would turn into a link, a command or a mention."""
 _TOKEN = re.compile(r"[0-9]+:[A-Za-z0-9_-]+")
 _REMEDIES = (
@@ -50,26 +50,28 @@ SUPERGROUP_OFFSET = 10**12
 _GONE = ("message to edit not found", "message can't be edited", "message_id_invalid")
 
 
-def shown(message: Message, zone: tzinfo | None, *, again: bool = False) -> dict[str, object]:
+def render_telegram_message(
+    message: NotificationMessage, zone: tzinfo | None, *, again: bool = False
+) -> dict[str, object]:
     """Render ``message`` for Telegram. Text that would become a link or mention is set as code."""
-    lines = [[(f"{MARKS[message.stage]} ", ""), (message.headline(), "bold")]]
+    lines = [[(f"{STAGE_EMOJIS[message.stage]} ", ""), (message.headline(), "bold")]]
     lines += [
         [
-            (f"{plain(it.label)}: ", "bold"),
-            ("\n".join(text_lines(it, MOST_WORDS)), _style(it, message)),
+            (f"{to_plain_line(it.label)}: ", "bold"),
+            ("\n".join(text_lines(it, MAX_LINE_CHARACTERS)), _style(it, message)),
         ]
         for it in lines_of(message, zone)
     ]
     if again:
-        lines.insert(1, [(AGAIN, "")])
-    text, entities = _written(lines)
-    while _units(text) > MAX_TEXT or len(entities) > MAX_ENTITIES:
+        lines.insert(1, [(DUPLICATE_NOTICE, "")])
+    text, entities = _text_and_entities(lines)
+    while _utf16_length(text) > MAX_TEXT or len(entities) > MAX_ENTITIES:
         lines = [*lines[:-2], [("…", "")]]
-        text, entities = _written(lines)
+        text, entities = _text_and_entities(lines)
     return {"text": text, "entities": entities, "reply_markup": _keyboard(message)}
 
 
-def _style(it: Fact, message: Message) -> str:
+def _style(it: NotificationField, message: NotificationMessage) -> str:
     """Return the style of a field's value.
 
     Only the link to the incident's web page stays clickable.
@@ -79,24 +81,26 @@ def _style(it: Fact, message: Message) -> str:
     return LINK if message.url and it.words == message.url else ""
 
 
-def _written(lines: Iterable[Iterable[tuple[str, str]]]) -> tuple[str, list[dict[str, object]]]:
+def _text_and_entities(
+    lines: Iterable[Iterable[tuple[str, str]]],
+) -> tuple[str, list[dict[str, object]]]:
     text, entities = "", list[dict[str, object]]()
     for line in lines:
         text += "\n" if text else ""
         for words, style in line:
-            kind = "code" if style != LINK and _LIVE.search(words) else style
+            kind = "code" if style != LINK and _AUTO_LINKED.search(words) else style
             if kind not in ("", LINK):
-                place = {"offset": _units(text), "length": _units(words)}
+                place = {"offset": _utf16_length(text), "length": _utf16_length(words)}
                 entities.append({"type": kind, **place})
             text += words
     return text, entities
 
 
-def _units(text: str) -> int:
+def _utf16_length(text: str) -> int:
     return len(text.encode("utf-16-le")) // 2
 
 
-def _keyboard(message: Message) -> dict[str, object]:
+def _keyboard(message: NotificationMessage) -> dict[str, object]:
     row = [
         {"text": words, "callback_data": f"{it}:{message.name}"}
         for it, words in buttons_of(message)
@@ -104,7 +108,7 @@ def _keyboard(message: Message) -> dict[str, object]:
     return {"inline_keyboard": [row] if row else []}
 
 
-class Refused(NotTaken):
+class TelegramApiError(DeliveryError):
     """An error response from the Telegram Bot API, with Telegram's description."""
 
     def __init__(self, status: int, said: str) -> None:
@@ -113,7 +117,7 @@ class Refused(NotTaken):
         remedy = next((it for sign, it in _REMEDIES if sign in words), "")
         unknown = status >= 500
         super().__init__(
-            f"it refuses: {plain(said, 120)}" if said else f"it answered {status}",
+            f"it refuses: {to_plain_line(said, 120)}" if said else f"it answered {status}",
             remedy,
             may_have_arrived=unknown,
             only_this=not remedy and not unknown,
@@ -121,12 +125,12 @@ class Refused(NotTaken):
         self.words = words
 
 
-class Telegram:
+class TelegramChannel:
     """Channel that posts and edits messages in one Telegram chat."""
 
     def __init__(
         self,
-        tell: Tell,
+        tell: NotifyConfig,
         secrets: Secrets,
         session: aiohttp.ClientSession,
         zone: tzinfo | None = None,
@@ -138,17 +142,17 @@ class Telegram:
         self._session = session
         self._zone = zone
 
-    async def send(self, letter: Letter) -> dict[str, str]:
+    async def send(self, letter: Notification) -> dict[str, str]:
         """Post or edit the Telegram message for ``letter`` and return its ids.
 
         Raises:
-            NotTaken: The delivery failed or its outcome is unknown.
+            DeliveryError: The delivery failed or its outcome is unknown.
             Malformed: The token is missing.
         """
         message = letter.message
-        if letter.act is Act.REPLY:
-            line = [(f"{MARKS[message.stage]} ", ""), (message.headline(), "")]
-            text, entities = _written([line])
+        if letter.act is DeliveryAction.REPLY:
+            line = [(f"{STAGE_EMOJIS[message.stage]} ", ""), (message.headline(), "")]
+            text, entities = _text_and_entities([line])
             below: dict[str, object] = {"text": text, "entities": entities}
             # If the configured chat has changed, the same id belongs to a different message there.
             if letter.receipt["channel"] in (self.chat, _as_supergroup(self.chat)):
@@ -160,7 +164,7 @@ class Telegram:
             return await self._post(below, silent=not message.is_open_page)
         # Telegram bots cannot search for a message whose receipt was lost.
         again = letter.repeats and not letter.receipt
-        body = shown(message, self._zone, again=again)
+        body = render_telegram_message(message, self._zone, again=again)
         if letter.receipt:
             place = {
                 "chat_id": letter.receipt["channel"],
@@ -168,7 +172,7 @@ class Telegram:
             }
             try:
                 await self.call("editMessageText", {**place, **body, **_NO_PREVIEW})
-            except Refused as error:
+            except TelegramApiError as error:
                 if "message is not modified" in error.words:
                     return letter.receipt
                 # The bot may have lost access to a previously configured chat.
@@ -192,7 +196,7 @@ class Telegram:
         """Return why members may be unable to acknowledge in the chat, or "" if they can.
 
         Raises:
-            NotTaken: Telegram did not respond.
+            DeliveryError: Telegram did not respond.
             Malformed: The token is missing.
         """
         chat = await self.call("getChat", {"chat_id": self.chat})
@@ -210,12 +214,12 @@ class Telegram:
         return {"channel": self.chat, "ts": str(posted["message_id"])}
 
     async def call(
-        self, method: str, body: dict[str, object], within_s: float = WITHIN_S
+        self, method: str, body: dict[str, object], within_s: float = REQUEST_TIMEOUT_S
     ) -> dict[str, Any]:
         """Call a Bot API method and return its result. A non-object is returned under ``result``.
 
         Raises:
-            NotTaken: The request was rejected or its outcome is unknown.
+            DeliveryError: The request was rejected or its outcome is unknown.
             Malformed: The token is missing or invalid.
         """
         token = self._secrets.need("telegram-bot-token")
@@ -223,7 +227,7 @@ class Telegram:
             raise Malformed(
                 "telegram-bot-token: no token; @BotFather gives you one, as 123456:ABC…"
             )
-        answer = await ask(
+        answer = await send_http_request(
             self._session,
             "POST",
             f"{self._api}/bot{token}/{method}",
@@ -232,14 +236,14 @@ class Telegram:
             within_s=within_s,
         )
         try:
-            said = bounded_json.read(answer.body, _Said, MAX_VALUES)
+            said = bounded_json.read(answer.body, _ApiResponse, MAX_VALUES)
         except Malformed:
-            said = _Said()
+            said = _ApiResponse()
         if said.ok:
             return said.result if isinstance(said.result, dict) else {"result": said.result}
         if answer.status == 429:
             again_s = min(float(said.parameters.retry_after), 600.0) or answer.again_s
-            raise NotTaken("it wants a pause", again_s=again_s)
+            raise DeliveryError("it wants a pause", again_s=again_s)
         moved = str(said.parameters.migrate_to_chat_id or "")
         if "chat not found" in said.description.lower() and body.get("chat_id") == self.chat:
             # Telegram Web K shows the id of a supergroup or channel without the prefix -100.
@@ -252,7 +256,7 @@ class Telegram:
             # A group that was upgraded to a supergroup has a new id.
             self.chat = moved if body["chat_id"] == self.chat else self.chat
             return await self.call(method, {**body, "chat_id": moved}, within_s)
-        raise Refused(answer.status, said.description)
+        raise TelegramApiError(answer.status, said.description)
 
 
 def _as_supergroup(chat: str) -> str:
@@ -269,7 +273,7 @@ class _Parameters(msgspec.Struct, frozen=True):
     migrate_to_chat_id: int = 0
 
 
-class _Said(msgspec.Struct, frozen=True):
+class _ApiResponse(msgspec.Struct, frozen=True):
     ok: bool = False
     result: Any = None
     description: str = ""

@@ -7,34 +7,37 @@ from typing import Any
 
 import structlog
 
-from engine.notify.channel import NotTaken
+from engine.notify.channel import DeliveryError
 from engine.notify.channels.chat import ACKNOWLEDGE, NOTE
-from engine.notify.channels.response_listener import Ear
-from engine.notify.channels.telegram import MAKE_ADMIN, Refused, Telegram
-from engine.notify.responses import Answer
+from engine.notify.channels.response_listener import ChatResponseListener
+from engine.notify.channels.telegram import MAKE_ADMIN, TelegramApiError, TelegramChannel
+from engine.notify.responses import NotificationResponse
 
-WAITS_S = 25
+LONG_POLL_TIMEOUT_S = 25
 """How long Telegram holds a poll request open while there are no updates."""
 RETRIES, RETRY_PAUSE_S, LOOKUP_TIMEOUT_S = 2, 0.5, 3.0
 """Retry limits for a membership lookup.
 
 They are short because the user is waiting for the button to respond.
 """
-HEARD = ["callback_query", "message", "channel_post"]
+UPDATE_TYPES = ["callback_query", "message", "channel_post"]
 MEMBERS = ("creator", "administrator", "member")
-LEADERS = ("creator", "administrator")
+ADMIN_STATUSES = ("creator", "administrator")
 """The member statuses that may respond in a channel, where any subscriber could otherwise click."""
 
 log = structlog.get_logger()
 
 
-class TelegramAnswers(Ear):
+class TelegramResponseListener(ChatResponseListener):
     """Listener for button clicks and replies on the notifier's Telegram messages."""
 
     name = "Telegram"
 
     def __init__(
-        self, telegram: Telegram, take: Callable[[Answer], None], message_at: Callable[[str], str]
+        self,
+        telegram: TelegramChannel,
+        take: Callable[[NotificationResponse], None],
+        message_at: Callable[[str], str],
     ) -> None:
         """Pass each response to ``take``.
 
@@ -50,8 +53,12 @@ class TelegramAnswers(Ear):
 
     async def listen(self) -> None:
         """Fetch and handle the updates since the last poll."""
-        asked = {"offset": self._next, "timeout": WAITS_S, "allowed_updates": HEARD}
-        found = await self._telegram.call("getUpdates", asked, WAITS_S + 10.0)
+        asked = {
+            "offset": self._next,
+            "timeout": LONG_POLL_TIMEOUT_S,
+            "allowed_updates": UPDATE_TYPES,
+        }
+        found = await self._telegram.call("getUpdates", asked, LONG_POLL_TIMEOUT_S + 10.0)
         self.why = ""
         for update in found["result"]:
             # Advance the offset first, so that an invalid update is not fetched forever.
@@ -72,7 +79,9 @@ class TelegramAnswers(Ear):
         elif not may:
             said = "Only members of the incidents' chat may answer."
         elif action == ACKNOWLEDGE:
-            self._take(Answer(f"tg {click['id']}", message, _name(click["from"]), "telegram"))
+            self._take(
+                NotificationResponse(f"tg {click['id']}", message, _name(click["from"]), "telegram")
+            )
             said = "Heard. The message says who looks after it."
         elif action == NOTE:
             said = "Reply to the message: what you write there is your note."
@@ -82,7 +91,7 @@ class TelegramAnswers(Ear):
             is_alert = action == NOTE or may is None
             answer = {"callback_query_id": click["id"], "text": said, "show_alert": is_alert}
             await self._telegram.call("answerCallbackQuery", answer)
-        except Refused:
+        except TelegramApiError:
             log.info(
                 "click_too_old"
             )  # The click was made while the notifier was offline, and still counts.
@@ -99,7 +108,9 @@ class TelegramAnswers(Ear):
             person = _name(said["from"])
         else:
             return
-        self._take(Answer(f"tg note {said['message_id']}", message, person, "telegram", text))
+        self._take(
+            NotificationResponse(f"tg note {said['message_id']}", message, person, "telegram", text)
+        )
 
     async def _may(self, who: dict[str, Any], chat: dict[str, Any]) -> bool | None:
         """Check whether the user may respond in the configured chat.
@@ -112,11 +123,11 @@ class TelegramAnswers(Ear):
             return True
         try:
             found = await self._ask("getChatMember", {"chat_id": chat["id"], "user_id": who["id"]})
-        except NotTaken as error:
+        except DeliveryError as error:
             return await self._may_without_lookup(who, chat, str(error))
         self.warning = ""
         if chat["type"] == "channel":
-            return found["status"] in LEADERS
+            return found["status"] in ADMIN_STATUSES
         return found["status"] in MEMBERS or bool(found.get("is_member"))
 
     async def _may_without_lookup(
@@ -125,7 +136,7 @@ class TelegramAnswers(Ear):
         """Check membership without ``getChatMember``, which Telegram guarantees only to admin bots."""
         if chat["type"] != "channel" and not chat.get("username"):
             return True  # Only members see the messages of a private group.
-        with suppress(NotTaken):
+        with suppress(DeliveryError):
             found = await self._ask("getChatAdministrators", {"chat_id": chat["id"]})
             is_admin = any(it["user"]["id"] == who["id"] for it in found["result"])
             if is_admin or chat["type"] == "channel":
@@ -142,8 +153,8 @@ class TelegramAnswers(Ear):
         for _ in range(RETRIES):
             try:
                 return await self._telegram.call(method, body, LOOKUP_TIMEOUT_S)
-            except NotTaken as error:
-                if isinstance(error, Refused) and not error.may_have_arrived:
+            except DeliveryError as error:
+                if isinstance(error, TelegramApiError) and not error.may_have_arrived:
                     raise
             await asyncio.sleep(RETRY_PAUSE_S)
         return await self._telegram.call(method, body, LOOKUP_TIMEOUT_S)

@@ -12,8 +12,8 @@ import aiohttp
 
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
-from engine.notify.channel import NEVER_S, Letter, NotTaken
-from engine.notify.http import ask
+from engine.notify.channel import PERMANENT_ERROR_RETRY_S, DeliveryError, Notification
+from engine.notify.http import send_http_request
 from engine.notify.json_payload import body_of
 from engine.notify.secrets import Secrets
 from engine.notify.settings import check_url
@@ -40,7 +40,7 @@ def signature_of(secret: str, id_: str, timestamp: int, body: bytes) -> str:
     return "v1," + base64.b64encode(hmac.digest(key, signed, hashlib.sha256)).decode()
 
 
-class Webhook:
+class WebhookChannel:
     """Channel that posts each notification to one URL."""
 
     def __init__(
@@ -52,11 +52,11 @@ class Webhook:
         self._session = session
         self._clock = clock
 
-    async def send(self, letter: Letter) -> dict[str, str]:
+    async def send(self, letter: Notification) -> dict[str, str]:
         """Post ``letter`` as JSON, signed if a webhook secret is set.
 
         Raises:
-            NotTaken: The delivery failed or its outcome is unknown.
+            DeliveryError: The delivery failed or its outcome is unknown.
             Malformed: A secret is missing or invalid.
         """
         url = self._url or self._secrets.need("webhook-url")
@@ -73,12 +73,16 @@ class Webhook:
         }
         if secret := self._secrets.find("webhook-secret"):
             headers["webhook-signature"] = signature_of(secret, letter.id, now_ms // 1_000, body)
-        answer = await ask(self._session, "POST", url, headers=headers, body=body, status_only=True)
+        answer = await send_http_request(
+            self._session, "POST", url, headers=headers, body=body, status_only=True
+        )
         if 200 <= answer.status < 300:
             return {}
         why = f"it answered {answer.status}"
         if answer.status == 410:
-            raise NotTaken(why, "the receiver wants no more: remove webhook", again_s=NEVER_S)
+            raise DeliveryError(
+                why, "the receiver wants no more: remove webhook", again_s=PERMANENT_ERROR_RETRY_S
+            )
         if answer.status >= 500 or answer.status == 429:
-            raise NotTaken(why, may_have_arrived=answer.status >= 500, again_s=answer.again_s)
-        raise NotTaken(why, "look at its address and its log", only_this=answer.status == 400)
+            raise DeliveryError(why, may_have_arrived=answer.status >= 500, again_s=answer.again_s)
+        raise DeliveryError(why, "look at its address and its log", only_this=answer.status == 400)

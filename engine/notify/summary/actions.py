@@ -2,26 +2,34 @@
 
 from collections.abc import Collection, Container, Iterable, Iterator
 
-from engine.consensus.state_machine import Council, IncidentStatus
-from engine.consensus.state_machine.state import Attempt, Incident
-from engine.core.types import Alteration, Altered, AuthorId, Doer, OutcomeKind, Repair, Step
-from engine.notify.summary.model import Change, Commits, Deed
-from engine.notify.summary.phrases import ALTERED, deed
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState
+from engine.core.types import (
+    AuthorId,
+    ChangeInitiator,
+    IncidentStep,
+    OutcomeKind,
+    Repair,
+    ServiceChangeKind,
+    ServiceChangeObserved,
+)
+from engine.notify.summary.model import CommitRange, IncidentAction, PrecedingChange
+from engine.notify.summary.phrases import CHANGE_PHRASES, describe_action
 
-CHANGED_MS = 3_600_000
+CHANGE_LOOKBACK_MS = 3_600_000
 """A change made up to this long before an incident is listed as a possible cause."""
-MOST_CHANGES = 5
+MAX_CHANGES = 5
 
 # --- changes before the incident ------------------------------------------------------------------
 
 
-def _altered(
-    incident: Incident,
-    council: Council | None,
+def _related_changes(
+    incident: IncidentLifecycleState,
+    council: IncidentStateMachine | None,
     from_ms: int,
     to_ms: int,
-    what: Container[Alteration] = ALTERED,
-) -> list[Altered]:
+    what: Container[ServiceChangeKind] = CHANGE_PHRASES,
+) -> list[ServiceChangeObserved]:
     """Return the changes in a time range to services that may have caused ``incident``."""
     if council is None or not council.lives:
         return []
@@ -42,42 +50,45 @@ def _altered(
 
 
 def changes_before(
-    incident: Incident, council: Council | None, since_ms: int, commits: Iterable[Commits] = ()
-) -> Iterator[Change]:
+    incident: IncidentLifecycleState,
+    council: IncidentStateMachine | None,
+    since_ms: int,
+    commits: Iterable[CommitRange] = (),
+) -> Iterator[PrecedingChange]:
     """Yield the changes shortly before ``since_ms`` to services that may be the cause."""
     if not since_ms:
         return
-    told = {*ALTERED, Alteration.ENDED}
-    before = _altered(incident, council, since_ms - CHANGED_MS, since_ms, told)
+    told = {*CHANGE_PHRASES, ServiceChangeKind.ENDED}
+    before = _related_changes(incident, council, since_ms - CHANGE_LOOKBACK_MS, since_ms, told)
     known = {(it.service, it.old, it.new): it for it in commits}
-    for it in before[-MOST_CHANGES:]:
+    for it in before[-MAX_CHANGES:]:
         values = f" ({it.old or '?'} → {it.new})" if it.new else ""
         text = f"{it.service} ended by itself"
-        if it.what in ALTERED:
-            text = f"{_DOERS[it.by]} {ALTERED[it.what].format(it.service)}{values}"
-        is_release = it.what is Alteration.RELEASED
+        if it.what in CHANGE_PHRASES:
+            text = f"{_ACTOR_NAMES[it.by]} {CHANGE_PHRASES[it.what].format(it.service)}{values}"
+        is_release = it.what is ServiceChangeKind.RELEASED
         between = known.get((it.service, it.old, it.new)) if is_release else None
-        yield Change(it.service, text, it.at_ms, is_release, it.old, it.new, between)
+        yield PrecedingChange(it.service, text, it.at_ms, is_release, it.old, it.new, between)
 
 
-_DOERS = {
-    Doer.SWARM: "the swarm",
-    Doer.PERSON: "somebody",
-    Doer.DEPLOYMENT: "a deployment",
-    Doer.ORCHESTRATOR: "its orchestrator",
-    Doer.UNKNOWN: "somebody or something",
+_ACTOR_NAMES = {
+    ChangeInitiator.SWARM: "the swarm",
+    ChangeInitiator.PERSON: "somebody",
+    ChangeInitiator.DEPLOYMENT: "a deployment",
+    ChangeInitiator.ORCHESTRATOR: "its orchestrator",
+    ChangeInitiator.UNKNOWN: "somebody or something",
 }
 
 
-def doer(by: Doer) -> str:
+def actor_name(by: ChangeInitiator) -> str:
     """Return the display name of the actor that made a change, such as "a deployment"."""
-    return _DOERS[by]
+    return _ACTOR_NAMES[by]
 
 
 # --- actions taken and their effect ---------------------------------------------------------------
 
 
-def done_by(attempt: Attempt) -> tuple[Repair, ...]:
+def completed_actions(attempt: Attempt) -> tuple[Repair, ...]:
     """Return the actions of a remediation attempt that were carried out."""
     if attempt.certificate is None:
         return ()
@@ -89,61 +100,71 @@ def done_by(attempt: Attempt) -> tuple[Repair, ...]:
     )
 
 
-def failed_in(attempt: Attempt) -> tuple[Repair, ...]:
+def failed_actions(attempt: Attempt) -> tuple[Repair, ...]:
     """Return the first action of an attempt if none of its actions is known to have completed."""
-    if attempt.certificate is None or not attempt.outcomes or done_by(attempt):
+    if attempt.certificate is None or not attempt.outcomes or completed_actions(attempt):
         return ()
     return attempt.certificate.plan.actions[:1]
 
 
-def _are_enough(voices: Collection[AuthorId], council: Council | None) -> bool:
+def _has_enough_votes(voices: Collection[AuthorId], council: IncidentStateMachine | None) -> bool:
     return len(voices) > 1 if council is None else council.says_enough(voices)
 
 
-def deeds_in(
-    incident: Incident,
-    council: Council | None,
+def actions_taken(
+    incident: IncidentLifecycleState,
+    council: IncidentStateMachine | None,
     since_ms: int,
     ended_ms: int,
     taken_over_by: str = "",
-) -> Iterator[Deed]:
+) -> Iterator[IncidentAction]:
     """Yield the actions taken from ``since_ms`` to ``ended_ms``, the swarm's first."""
     others = []
     if since_ms:
-        for it in _altered(incident, council, since_ms, ended_ms):
-            if it.by is not Doer.SWARM:
-                text = ALTERED[it.what].format(it.service)
-                others.append(Deed(it.by, it.service, text, it.at_ms))
+        for it in _related_changes(incident, council, since_ms, ended_ms):
+            if it.by is not ChangeInitiator.SWARM:
+                text = CHANGE_PHRASES[it.what].format(it.service)
+                others.append(IncidentAction(it.by, it.service, text, it.at_ms))
     for attempt in incident.attempts:
-        helped, why = helped_by(incident, attempt, council)
+        helped, why = judge_attempt(incident, attempt, council)
         if helped and (others or taken_over_by):
             helped, why = None, "others did something, too"
             if taken_over_by:
                 why = f"{taken_over_by} had taken it over"
-        for action in done_by(attempt):
-            yield Deed(Doer.SWARM, action.service, deed(action), 0, helped, why, attempt.number)
-        for action in failed_in(attempt):
-            text = f"tried to {deed(action, over=False)}"
+        for action in completed_actions(attempt):
+            yield IncidentAction(
+                ChangeInitiator.SWARM,
+                action.service,
+                describe_action(action),
+                0,
+                helped,
+                why,
+                attempt.number,
+            )
+        for action in failed_actions(attempt):
+            text = f"tried to {describe_action(action, over=False)}"
             why = attempt.why_not if helped is False and attempt.why_not else why
-            yield Deed(Doer.SWARM, action.service, text, 0, helped, why, attempt.number)
+            yield IncidentAction(
+                ChangeInitiator.SWARM, action.service, text, 0, helped, why, attempt.number
+            )
     yield from others
 
 
-def helped_by(
-    incident: Incident, attempt: Attempt, council: Council | None
+def judge_attempt(
+    incident: IncidentLifecycleState, attempt: Attempt, council: IncidentStateMachine | None
 ) -> tuple[bool | None, str]:
     """Return whether ``attempt`` resolved the incident (None if unknown), and the reason."""
     case = council.cases.get(incident.key) if council is not None else None
     if attempt.undo_outcomes:
         return False, "it got worse, and that was undone"
-    if attempt is not incident.attempt or _are_enough(
-        attempt.elapsed.get(Step.RECOVER, ()), council
+    if attempt is not incident.attempt or _has_enough_votes(
+        attempt.elapsed.get(IncidentStep.RECOVER, ()), council
     ):
         return False, "it was no better in time"
-    if case is not None and _are_enough(case.eased.get(attempt.number, ()), council):
+    if case is not None and _has_enough_votes(case.eased.get(attempt.number, ()), council):
         return None, "it was going away before"
     if incident.status is IncidentStatus.RECOVERED:
-        if len(done_by(attempt)) < len(attempt.outcomes):
+        if len(completed_actions(attempt)) < len(attempt.outcomes):
             return None, "not all of it was done"
         return True, "the agents saw everything back to normal after it"
     return None, ""

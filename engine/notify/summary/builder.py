@@ -8,49 +8,58 @@ import msgspec
 from msgspec.structs import replace
 
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.consensus.state_machine import Council
+from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.incident_history import incident_in
-from engine.consensus.state_machine.state import Incident, IncidentStatus
+from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
 from engine.core.types import (
-    Acknowledged,
     Anomaly,
-    Doer,
-    Evidence,
+    ChangeInitiator,
     FaultKind,
     Hypothesis,
+    HypothesisEvidence,
+    IncidentAcknowledged,
     Policy,
     SignalKind,
 )
-from engine.notify.summary.actions import changes_before, deeds_in
-from engine.notify.summary.model import Account, Alert, Beside, Called, Cause, Commits, Felt, Said
-from engine.notify.summary.phrases import sign
+from engine.notify.summary.actions import actions_taken, changes_before
+from engine.notify.summary.model import (
+    CommitRange,
+    ExternalAlert,
+    IncidentSummary,
+    OffLedgerDetails,
+    PagingEvent,
+    ResponderNote,
+    SuspectedCause,
+    UserImpact,
+)
+from engine.notify.summary.phrases import describe_anomaly
 from engine.stream.state import TimelineEntry
 from engine.telemetry.known_causes import cause_in
 from engine.telemetry.probe_failures import TLS_CAUSES, reason_in
 
 SURE_PERMILLE = 800
 """Probability, in per mille, from which a suspected cause is reported as a fact."""
-HELD_PERMILLE = 500
+KNOWN_CAUSE_PERMILLE = 500
 """Lower probability threshold for reporting a cause as a fact if it occurred before and a fix for it worked."""
-MOST_SUSPECTS = 3
+MAX_SUSPECTS = 3
 
-Reads = Callable[[Evidence], str | None]
+EvidenceClassifier = Callable[[HypothesisEvidence], str | None]
 """Function that maps a quoted log line to a cause id in ``engine.telemetry.known_causes``, or to None if the line is not trusted."""
 
 
-class Seen(msgspec.Struct, frozen=True):
+class SummaryContext(msgspec.Struct, frozen=True):
     """Inputs to an incident summary that are not part of the incident's own state."""
 
     since_ms: int = 0
     """Earliest known start of the impact."""
     ended_ms: int = 0
-    felt: Felt = Felt()
+    felt: UserImpact = UserImpact()
     signs: Sequence[Anomaly] | None = None
     """The anomalies to report, or None to report all anomalies of the incident."""
-    alerts: tuple[Alert, ...] = ()
-    said: tuple[Said, ...] = ()
-    called: tuple[Called, ...] = ()
-    commits: tuple[Commits, ...] = ()
+    alerts: tuple[ExternalAlert, ...] = ()
+    said: tuple[ResponderNote, ...] = ()
+    called: tuple[PagingEvent, ...] = ()
+    commits: tuple[CommitRange, ...] = ()
     """The commits between releases, including releases of other incidents."""
     approved_by: str = ""
     taken_over_by: str = ""
@@ -64,10 +73,10 @@ class Seen(msgspec.Struct, frozen=True):
     thawed_by: str = ""
 
 
-NOTHING_MORE = Seen()
+EMPTY_CONTEXT = SummaryContext()
 
 
-def as_quoted(evidence: Evidence) -> str:
+def classify_template(evidence: HypothesisEvidence) -> str:
     """Return the cause id for a log template that an agent quoted, trusting every quote.
 
     A template has less information than the original log line.
@@ -75,18 +84,18 @@ def as_quoted(evidence: Evidence) -> str:
     return "" if evidence.signal.kind is SignalKind.EVENTS else _cause_in(evidence.template)
 
 
-def as_heard(beside: Beside) -> Reads:
+def recorded_classifier(beside: OffLedgerDetails) -> EvidenceClassifier:
     """Return a classifier that prefers the causes the engine found in the original log lines."""
     heard = dict(beside.lines)
-    return lambda it: heard.get(it.template) or as_quoted(it)
+    return lambda it: heard.get(it.template) or classify_template(it)
 
 
-def account_of(
-    incident: Incident,
-    council: Council | None,
-    seen: Seen = NOTHING_MORE,
-    reads: Reads = as_quoted,
-) -> Account:
+def build_summary(
+    incident: IncidentLifecycleState,
+    council: IncidentStateMachine | None,
+    seen: SummaryContext = EMPTY_CONTEXT,
+    reads: EvidenceClassifier = classify_template,
+) -> IncidentSummary:
     """Build the summary of ``incident``, using only the evidence that ``reads`` accepts.
 
     Without ``council``, the summary omits the actions of people, deployments and orchestrators.
@@ -96,9 +105,9 @@ def account_of(
     signs = sorted(signs, key=lambda it: -it.likelihood_permille)
     ended = incident.ended
     noticed_ms = seen.noticed_ms or seen.since_ms
-    deeds = tuple(deeds_in(incident, council, noticed_ms, seen.ended_ms, seen.taken_over_by))
-    in_vain = {it.service for it in deeds if it.by is Doer.SWARM and it.helped is False}
-    return Account(
+    deeds = tuple(actions_taken(incident, council, noticed_ms, seen.ended_ms, seen.taken_over_by))
+    in_vain = {it.service for it in deeds if it.by is ChangeInitiator.SWARM and it.helped is False}
+    return IncidentSummary(
         incident=incident.key,
         status=incident.status,
         subject=incident.subject,
@@ -106,7 +115,7 @@ def account_of(
         since_ms=seen.since_ms,
         ended_ms=seen.ended_ms,
         felt=seen.felt,
-        signs=tuple(sign(it, over=is_over) for it in signs),
+        signs=tuple(describe_anomaly(it, over=is_over) for it in signs),
         alerts=seen.alerts,
         suspects=tuple(
             replace(it, is_sure=False) if _is_in_doubt(it, in_vain) else it
@@ -117,7 +126,7 @@ def account_of(
         deeds=deeds,
         said=seen.said,
         approved_by=_approver(incident, seen),
-        looked_after_by=_people(incident, seen),
+        looked_after_by=_responders(incident, seen),
         ended_as=str(ended.how) if ended is not None else "",
         was_handed_over=seen.was_handed_over,
         has_calls=council is None or bool(amendments_of(council.genesis).speakers),
@@ -127,24 +136,24 @@ def account_of(
     )
 
 
-def is_held_by_freeze(incident: Incident, council: Council) -> bool:
+def is_held_by_freeze(incident: IncidentLifecycleState, council: IncidentStateMachine) -> bool:
     """Check whether a freeze blocks a fix that the swarm would otherwise apply."""
     live = incident.attempt.live
     only_observes = live is not None and council.mode(live.plan) is Policy.OBSERVE
     return is_stopped_by_freeze(incident, council) and not only_observes
 
 
-def is_stopped_by_freeze(incident: Incident, council: Council) -> bool:
+def is_stopped_by_freeze(incident: IncidentLifecycleState, council: IncidentStateMachine) -> bool:
     """Check whether a freeze stops the incident at the planning stage, even if a plan is approved."""
     status = incident.status
     is_ours = status.is_automatic and status not in (IncidentStatus.CLAIMED, IncidentStatus.ACTED)
     return council.frozen and is_ours
 
 
-def said_in(timeline: Iterable[TimelineEntry]) -> tuple[Said, ...]:
+def notes_in(timeline: Iterable[TimelineEntry]) -> tuple[ResponderNote, ...]:
     """Return the notes that people wrote in the timeline, each with its author's name."""
     return tuple(
-        Said(it.text if it.kind == "remarked" else f"{it.who}: {it.text}", it.at_ms)
+        ResponderNote(it.text if it.kind == "remarked" else f"{it.who}: {it.text}", it.at_ms)
         for it in timeline
         if it.kind in ("noted", "remarked")
     )
@@ -160,7 +169,7 @@ def approved_in(timeline: Iterable[TimelineEntry]) -> str:
     return next((it.who for it in reversed(tuple(timeline)) if it.kind == "approved"), "")
 
 
-def thawed_in(timeline: Iterable[TimelineEntry]) -> str:
+def unfrozen_by_in(timeline: Iterable[TimelineEntry]) -> str:
     """Return the person who lifted a freeze before the swarm's last action, or an empty string.
 
     An unfreeze command is also accepted when nothing is frozen. A freeze that began before the
@@ -181,22 +190,22 @@ def thawed_in(timeline: Iterable[TimelineEntry]) -> str:
     return found
 
 
-def was_handed_over_in(timeline: Iterable[TimelineEntry]) -> bool:
+def was_escalated_in(timeline: Iterable[TimelineEntry]) -> bool:
     """Check whether the swarm escalated the incident to people."""
     return any(it.kind == "handed over" for it in timeline)
 
 
-def _approver(incident: Incident, seen: Seen) -> str:
+def _approver(incident: IncidentLifecycleState, seen: SummaryContext) -> str:
     """Return the person who approved the swarm's action, or "" if no approval was needed."""
     decided = [it.live for it in incident.attempts if it.body is not None]
     is_approved = any(it is not None and it.approval is not None for it in decided)
     return (seen.approved_by or "an operator") if is_approved else ""
 
 
-def _people(incident: Incident, seen: Seen) -> tuple[str, ...]:
+def _responders(incident: IncidentLifecycleState, seen: SummaryContext) -> tuple[str, ...]:
     timed = incident.acknowledged
     found = [seen.taken_over_by]
-    if timed is not None and isinstance(timed.order, Acknowledged):
+    if timed is not None and isinstance(timed.order, IncidentAcknowledged):
         found.append(timed.order.person or timed.operator)
     found += [it.person for it in seen.called if it.answered]
     return tuple(dict.fromkeys(filter(None, found)))
@@ -206,16 +215,22 @@ def _people(incident: Incident, seen: Seen) -> tuple[str, ...]:
 
 
 def suspects_of(
-    incident: Incident, council: Council | None, reads: Reads = as_quoted
-) -> Iterator[Cause]:
+    incident: IncidentLifecycleState,
+    council: IncidentStateMachine | None,
+    reads: EvidenceClassifier = classify_template,
+) -> Iterator[SuspectedCause]:
     """Yield the top suspects of the latest diagnosis that are services of the fleet."""
     diagnosis = incident.told_diagnosis
-    for it in diagnosis.hypotheses[:MOST_SUSPECTS] if diagnosis is not None else ():
+    for it in diagnosis.hypotheses[:MAX_SUSPECTS] if diagnosis is not None else ():
         if council is None or council.manifest.spec(it.service) is not None:
-            yield cause_of(it, council, reads)
+            yield describe_hypothesis(it, council, reads)
 
 
-def cause_of(it: Hypothesis, council: Council | None, reads: Reads = as_quoted) -> Cause:
+def describe_hypothesis(
+    it: Hypothesis,
+    council: IncidentStateMachine | None,
+    reads: EvidenceClassifier = classify_template,
+) -> SuspectedCause:
     """Convert a hypothesis to a suspected cause with its supporting log line, check and finding."""
     quoted = [one for one in it.evidence if one.template and not incident_in(one)]
     check = next((one.template for one in quoted if reason_in(one.template)), "")
@@ -225,7 +240,7 @@ def cause_of(it: Hypothesis, council: Council | None, reads: Reads = as_quoted) 
     # Prefer the first line with a known cause; otherwise use the first line.
     line, told = next((it for it in lines if it[1]), lines[0] if lines else ("", ""))
     complaints = (one.template for one, _ in believed if one.signal.kind is SignalKind.EVENTS)
-    return Cause(
+    return SuspectedCause(
         service=it.service,
         kind=it.kind,
         permille=it.probability_permille,
@@ -237,10 +252,10 @@ def cause_of(it: Hypothesis, council: Council | None, reads: Reads = as_quoted) 
     )
 
 
-def _is_sure(it: Hypothesis, council: Council | None) -> bool:
+def _is_sure(it: Hypothesis, council: IncidentStateMachine | None) -> bool:
     if it.probability_permille >= SURE_PERMILLE:
         return True
-    if it.probability_permille < HELD_PERMILLE or council is None:
+    if it.probability_permille < KNOWN_CAUSE_PERMILLE or council is None:
         return False
     return any(
         (old.service, old.fault) == (it.service, it.kind)
@@ -249,7 +264,7 @@ def _is_sure(it: Hypothesis, council: Council | None) -> bool:
     )
 
 
-def _is_in_doubt(it: Cause, in_vain: Collection[str]) -> bool:
+def _is_in_doubt(it: SuspectedCause, in_vain: Collection[str]) -> bool:
     """Check whether fixing the suspect failed and the only evidence is its callers' failures."""
     is_told = bool(it.told or it.complaint) or it.kind is FaultKind.CRASH
     return it.service in in_vain and not is_told
@@ -262,7 +277,7 @@ _DATABASE = re.compile(
 )
 
 
-def is_about_database(cause: Cause) -> bool:
+def is_about_database(cause: SuspectedCause) -> bool:
     """Check whether the cause is a refused database login, judging by its log line."""
     is_login = cause.told == "credential-refused" or (
         not cause.told and cause.kind is FaultKind.REFUSED

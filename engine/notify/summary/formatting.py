@@ -4,23 +4,37 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
 
-from engine.consensus.cluster.fleet_manifest import OUTSIDE
+from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine.state import IncidentStatus
-from engine.core.types import Doer, FaultKind
-from engine.notify.summary.actions import doer
+from engine.core.types import ChangeInitiator, FaultKind
+from engine.notify.summary.actions import actor_name
 from engine.notify.summary.builder import is_about_database
-from engine.notify.summary.impact import LEAST_PERMILLE
-from engine.notify.summary.model import Account, Alert, Called, Cause, Change, Deed, Felt
-from engine.notify.summary.phrases import BROKE, NO_LOGIN, TOLD, in_tense, listed
+from engine.notify.summary.impact import MIN_IMPACT_PERMILLE
+from engine.notify.summary.model import (
+    ExternalAlert,
+    IncidentAction,
+    IncidentSummary,
+    PagingEvent,
+    PrecedingChange,
+    SuspectedCause,
+    UserImpact,
+)
+from engine.notify.summary.phrases import (
+    CAUSE_PHRASES,
+    DATABASE_LOGIN_PHRASE,
+    FAULT_PHRASES,
+    in_tense,
+    join_with_and,
+)
 from engine.telemetry.known_causes import CAUSES
 
-MOST_SAID = 2
-_MEASURED = re.compile(r"^\d+ % of (?=requests )")
-_BY_KIND = frozenset(
+MAX_QUOTED_NOTES = 2
+_PERCENT_PREFIX = re.compile(r"^\d+ % of (?=requests )")
+_SPECIFIC_FAULT_KINDS = frozenset(
     {FaultKind.BAD_DEPLOY, FaultKind.BAD_SETTINGS, FaultKind.UNREACHABLE, FaultKind.OVERLOADED}
 )
 """Fault kinds that are more informative than the cause found in a log line."""
-_OPEN = {
+_OPEN_STATUS_TEXTS = {
     IncidentStatus.CLAIMED: "Only one agent has seen it so far.",
     IncidentStatus.HANDED_OVER: "The swarm has no repair left to try and handed it to people; it is still open.",
     IncidentStatus.TAKEN_OVER: "People have it in hand; it is still open.",
@@ -28,10 +42,10 @@ _OPEN = {
     IncidentStatus.AWAITING_APPROVAL: "A repair waits for an operator's yes; it is still open.",
 }
 _FROZEN = "The swarm repairs nothing while automation is frozen; it is still open."
-_UNTOUCHED = "The swarm has repaired nothing and handed it to people; it is still open."
+_ESCALATED_WITHOUT_FIX = "The swarm has repaired nothing and handed it to people; it is still open."
 
 
-def sentence(text: str) -> str:
+def capitalize_first(text: str) -> str:
     """Return ``text`` with its first letter in upper case."""
     return text[:1].upper() + text[1:]
 
@@ -39,33 +53,33 @@ def sentence(text: str) -> str:
 # --- the problem ----------------------------------------------------------------------------------
 
 
-def told_by(cause: Cause) -> str:
+def logged_cause_id(cause: SuspectedCause) -> str:
     """Return the cause id from the log line, or "" if the fault kind is more informative."""
-    return "" if cause.kind in _BY_KIND else cause.told
+    return "" if cause.kind in _SPECIFIC_FAULT_KINDS else cause.told
 
 
-def broke(cause: Cause, *, over: bool) -> str:
+def broke(cause: SuspectedCause, *, over: bool) -> str:
     """Describe a cause, such as ``payments cannot log in to its database``."""
-    phrase = TOLD.get(told_by(cause), BROKE[cause.kind])
+    phrase = CAUSE_PHRASES.get(logged_cause_id(cause), FAULT_PHRASES[cause.kind])
     if is_about_database(cause):
-        phrase = NO_LOGIN
+        phrase = DATABASE_LOGIN_PHRASE
     text = in_tense(phrase, over=over).format(cause.service)
     return f"{text}: {cause.complaint}" if cause.complaint else text
 
 
-def what(account: Account) -> str:
+def describe_problem(account: IncidentSummary) -> str:
     """Describe the problem: the root cause if it is known, otherwise the symptom."""
     over = account.is_over
     if account.cause is not None:
         return broke(account.cause, over=over)
     if account.alerts:
-        return alerted(account.alerts, over=over)
+        return describe_alerts(account.alerts, over=over)
     if account.signs:
         return account.signs[0].partition(" (usually ")[0]
     return in_tense(f"something [is|was] wrong with {account.subject}", over=over)
 
 
-def alerted(alerts: Sequence[Alert], *, over: bool) -> str:
+def describe_alerts(alerts: Sequence[ExternalAlert], *, over: bool) -> str:
     """Describe external alerts, such as ``the alert “HighErrorRate” about payments fires``."""
     first, *more = alerts
     others = f" and {len(more)} more" if more else ""
@@ -74,7 +88,7 @@ def alerted(alerts: Sequence[Alert], *, over: bool) -> str:
     return f"the alert “{first.name}” about {first.service}{others} {fires}"
 
 
-def share(permille: int) -> str:
+def format_user_share(permille: int) -> str:
     """Format the share of affected users, such as ``4 in 10``."""
     if permille >= 950:
         return "nearly everybody"
@@ -83,75 +97,79 @@ def share(permille: int) -> str:
     return f"{round(permille / 100)} in 10" if permille >= 95 else f"{round(permille / 10)} in 100"
 
 
-def promised(subject: str) -> str:
+def slo_subject_name(subject: str) -> str:
     """Return the display name of the SLO's subject, or "requests" if it has no name."""
-    return "requests" if subject == OUTSIDE else subject
+    return "requests" if subject == EXTERNAL_CALLER else subject
 
 
-def fails(subject: str, *, over: bool) -> str:
+def describe_failure(subject: str, *, over: bool) -> str:
     """Return a phrase such as ``checkout fails`` or ``requests fail``."""
-    verb = "fail" if subject == OUTSIDE else "fails"
-    return f"{promised(subject)} {'failed' if over else verb}"
+    verb = "fail" if subject == EXTERNAL_CALLER else "fails"
+    return f"{slo_subject_name(subject)} {'failed' if over else verb}"
 
 
-def effect(account: Account) -> str:
+def describe_impact(account: IncidentSummary) -> str:
     """Describe the user impact, such as ``checkout fails for 4 in 10``; "" if none is known."""
     felt = account.felt
     if not felt.subject or felt.is_kept:
         return ""
     if felt.well_since_ms and not account.is_over:
-        verb = "work" if felt.subject == OUTSIDE else "works"
-        return f"{promised(felt.subject)} {verb} again, still open"
-    how_many = f" for {share(felt.permille)}" if felt.permille >= LEAST_PERMILLE else ""
-    lasted = f"for {span(felt.lasted_ms)} " if felt.lasted_ms and account.is_over else ""
-    return f"{lasted}{fails(felt.subject, over=account.is_over)}{how_many}"
+        verb = "work" if felt.subject == EXTERNAL_CALLER else "works"
+        return f"{slo_subject_name(felt.subject)} {verb} again, still open"
+    how_many = (
+        f" for {format_user_share(felt.permille)}" if felt.permille >= MIN_IMPACT_PERMILLE else ""
+    )
+    lasted = (
+        f"for {format_time_span(felt.lasted_ms)} " if felt.lasted_ms and account.is_over else ""
+    )
+    return f"{lasted}{describe_failure(felt.subject, over=account.is_over)}{how_many}"
 
 
-def unmeasured(seen: str) -> str:
+def strip_measurements(seen: str) -> str:
     """Remove the percentages from the description of an anomaly.
 
     The result reads like ``requests from customers to gateway fail``.
     """
-    return _MEASURED.sub("", seen.partition(" (usually ")[0])
+    return _PERCENT_PREFIX.sub("", seen.partition(" (usually ")[0])
 
 
-def headline(account: Account) -> str:
+def headline(account: IncidentSummary) -> str:
     """Return the incident's headline: the user impact, then the problem.
 
     Example: ``Checkout fails for 4 in 10: payments cannot log in to its database``.
     """
-    return sentence(": ".join(filter(None, (effect(account), what(account)))))
+    return capitalize_first(
+        ": ".join(filter(None, (describe_impact(account), describe_problem(account))))
+    )
 
 
-def summary(account: Account, noticed: str = "") -> str:
+def summary_text(account: IncidentSummary, noticed: str = "") -> str:
     """Summarize the whole incident in a few sentences: headline, response and outcome."""
     felt = account.felt
-    kept = f"; {no_impact(felt)}" if felt.is_kept else ""
-    return f"{headline(account)}{kept}. {story(account, noticed)}"
+    kept = f"; {describe_no_impact(felt)}" if felt.is_kept else ""
+    return f"{headline(account)}{kept}. {describe_response(account, noticed)}"
 
 
-def no_impact(felt: Felt) -> str:
+def describe_no_impact(felt: UserImpact) -> str:
     """Return a phrase such as ``no user impact was measured: 3 probes succeeded``."""
     return ": ".join(filter(None, ("no user impact was measured", felt.evidence)))
 
 
-def lost(account: Account) -> str:
+def describe_losses(account: IncidentSummary) -> str:
     """Describe the failed user requests or the downtime, or return "" if neither was measured."""
     felt = account.felt
     if felt.is_kept:
-        return no_impact(felt)
+        return describe_no_impact(felt)
     if felt.failed:
-        of_all = f" of {about(felt.asked)}" if felt.asked else ""
-        return f"about {about(felt.failed)}{of_all} requests of users failed"
+        of_all = f" of {format_approximate(felt.asked)}" if felt.asked else ""
+        return f"about {format_approximate(felt.failed)}{of_all} requests of users failed"
     if felt.subject and felt.lasted_ms:
-        lasted = span(felt.lasted_ms)
-        return (
-            f"{promised(felt.subject)} failed for users for {lasted}; nobody counted their requests"
-        )
+        lasted = format_time_span(felt.lasted_ms)
+        return f"{slo_subject_name(felt.subject)} failed for users for {lasted}; nobody counted their requests"
     return ""
 
 
-def suspicion(cause: Cause, *, over: bool) -> str:
+def describe_suspect(cause: SuspectedCause, *, over: bool) -> str:
     """Describe a suspected cause with its probability, such as ``payments crashed (41 %)``."""
     return f"{broke(cause, over=over)} ({cause.permille / 10:.0f} %)"
 
@@ -159,63 +177,71 @@ def suspicion(cause: Cause, *, over: bool) -> str:
 # --- actions and outcome --------------------------------------------------------------------------
 
 
-def done(account: Account) -> str:
+def describe_actions(account: IncidentSummary) -> str:
     """List all actions taken, in order, naming the actor unless it was the swarm."""
-    return listed(list(dict.fromkeys(_by(it) for it in account.deeds)))
+    return join_with_and(list(dict.fromkeys(_action_with_actor(it) for it in account.deeds)))
 
 
-def _by(it: Deed) -> str:
-    return it.text if it.by is Doer.SWARM else f"{doer(it.by)} {it.text}"
+def _action_with_actor(it: IncidentAction) -> str:
+    return it.text if it.by is ChangeInitiator.SWARM else f"{actor_name(it.by)} {it.text}"
 
 
-def story(account: Account, noticed: str = "") -> str:
+def describe_response(account: IncidentSummary, noticed: str = "") -> str:
     """Describe the response to the incident and its outcome in a few sentences.
 
     ``noticed`` is the formatted time that the swarm took to detect the incident.
     """
     if account.status == IncidentStatus.UNFOUNDED:
         return "Only one agent saw it, so it was dropped."
-    own = [it for it in account.deeds if it.by is Doer.SWARM]
-    others = [it for it in account.deeds if it.by is not Doer.SWARM]
-    helped = _texts([it for it in own if it.helped])
+    own = [it for it in account.deeds if it.by is ChangeInitiator.SWARM]
+    others = [it for it in account.deeds if it.by is not ChangeInitiator.SWARM]
+    helped = _join_action_texts([it for it in own if it.helped])
     in_vain = [it for it in own if it.helped is False]
     unclear = [it for it in own if it.helped is None]
-    said = [f"“{it.text}”" for it in account.said[-MOST_SAID:]]
+    said = [f"“{it.text}”" for it in account.said[-MAX_QUOTED_NOTES:]]
     found = []
     if account.frozen_ms and not account.is_frozen:
-        found.append(f"A freeze held the swarm back for {span(account.frozen_ms)}.")
+        found.append(f"A freeze held the swarm back for {format_time_span(account.frozen_ms)}.")
     if in_vain:
-        found.append(f"The swarm {_texts(in_vain)}, which did not help: {in_vain[-1].why}.")
+        found.append(
+            f"The swarm {_join_action_texts(in_vain)}, which did not help: {in_vain[-1].why}."
+        )
     if helped:
         noticed = f"noticed it after {noticed} and " if noticed else ""
         is_alone = not (in_vain or said or account.looked_after_by)
-        found.append(f"The swarm {noticed}{helped} {_how(account, is_alone=is_alone)}.")
+        found.append(
+            f"The swarm {noticed}{helped} {_describe_authorization(account, is_alone=is_alone)}."
+        )
     elif unclear:
         why = unclear[-1].why
         doubt = f"; whether that helped is not known, as {why}" if why else ""
-        found.append(f"The swarm {_texts(unclear)}{doubt}.")
+        found.append(f"The swarm {_join_action_texts(unclear)}{doubt}.")
     people = list(account.looked_after_by) if account.is_over and not helped else []
     if people:
-        found.append(f"{sentence(listed(people))} looked after it.")
+        found.append(f"{capitalize_first(join_with_and(people))} looked after it.")
     if others:
-        found.append(f"{sentence(listed(counted(map(_by, others))))}.")
+        found.append(
+            f"{capitalize_first(join_with_and(with_repeat_counts(map(_action_with_actor, others))))}."
+        )
     if said:
-        found.append(f"People wrote: {listed(said)}.")
+        found.append(f"People wrote: {join_with_and(said)}.")
     if not account.is_over:
-        found.append(_standing(account, was_tried=bool(own)))
+        found.append(_describe_open_status(account, was_tried=bool(own)))
     else:
         if not helped:
             found.append(
-                _end(account, is_somebodys=bool(others or said or people), was_tried=bool(own))
+                _describe_ending(
+                    account, is_somebodys=bool(others or said or people), was_tried=bool(own)
+                )
             )
         # Report the count only after the incident, because a rising count would keep changing the
         # notifications.
         if account.felt.failed and not account.felt.is_kept:
-            found.append(f"{sentence(lost(account))}.")
+            found.append(f"{capitalize_first(describe_losses(account))}.")
     return " ".join(found)
 
 
-def _how(account: Account, *, is_alone: bool) -> str:
+def _describe_authorization(account: IncidentSummary, *, is_alone: bool) -> str:
     """Return a phrase that names who approved or unblocked the fix, or "by itself"."""
     if account.approved_by:
         return f"once {account.approved_by} had approved"
@@ -224,25 +250,25 @@ def _how(account: Account, *, is_alone: bool) -> str:
     return f"by itself{', so nobody had to act' if is_alone else ''}"
 
 
-def _standing(account: Account, *, was_tried: bool) -> str:
+def _describe_open_status(account: IncidentSummary, *, was_tried: bool) -> str:
     """Return a sentence about the status of an open incident and who must act next."""
     status = IncidentStatus(account.status)
     if account.is_frozen:
         return _FROZEN
     if status is IncidentStatus.HANDED_OVER and not was_tried:
-        return _UNTOUCHED
-    return _OPEN.get(status, "The swarm is working on it.")
+        return _ESCALATED_WITHOUT_FIX
+    return _OPEN_STATUS_TEXTS.get(status, "The swarm is working on it.")
 
 
-def about(count: int) -> str:
+def format_approximate(count: int) -> str:
     """Format an estimated count, rounded to two significant digits."""
     unit = 10 ** max(0, len(str(count)) - 2)
     return f"{round(count / unit) * unit:,}"
 
 
-def _end(account: Account, *, is_somebodys: bool, was_tried: bool) -> str:
+def _describe_ending(account: IncidentSummary, *, is_somebodys: bool, was_tried: bool) -> str:
     lasted_ms = account.ended_ms - account.since_ms if account.since_ms else 0
-    took = f" after {span(lasted_ms)}" if lasted_ms > 0 else ""
+    took = f" after {format_time_span(lasted_ms)}" if lasted_ms > 0 else ""
     if account.ended_as:
         return f"People ended it as {account.ended_as}{took}."
     if is_somebodys:
@@ -254,7 +280,7 @@ def _end(account: Account, *, is_somebodys: bool, was_tried: bool) -> str:
     return f"It went away{took}; the swarm did nothing about it."
 
 
-def left_to_do(account: Account) -> str:
+def follow_up_task(account: IncidentSummary) -> str:
     """Return the manual fix that may still be needed after the incident has ended.
 
     The result is empty if an action helped, a person closed the incident, or no fix is known.
@@ -267,20 +293,20 @@ def left_to_do(account: Account) -> str:
         or any(it.helped for it in account.deeds)
     ):
         return ""
-    known = CAUSES.get(told_by(cause))
-    return sentence(known.remedy) if known is not None else ""
+    known = CAUSES.get(logged_cause_id(cause))
+    return capitalize_first(known.remedy) if known is not None else ""
 
 
-def by_people(account: Account) -> list[str]:
+def describe_external_actions(account: IncidentSummary) -> list[str]:
     """Return one sentence for each action not taken by the swarm and for each recent note."""
-    others = [it for it in account.deeds if it.by is not Doer.SWARM]
+    others = [it for it in account.deeds if it.by is not ChangeInitiator.SWARM]
     return [
-        *(sentence(_by(it)) for it in others),
-        *(f"People wrote: “{it.text}”" for it in account.said[-MOST_SAID:]),
+        *(capitalize_first(_action_with_actor(it)) for it in others),
+        *(f"People wrote: “{it.text}”" for it in account.said[-MAX_QUOTED_NOTES:]),
     ]
 
 
-def changed(it: Change, most: int = MOST_SAID) -> str:
+def describe_change(it: PrecedingChange, most: int = MAX_QUOTED_NOTES) -> str:
     """Describe a change, quoting at most ``most`` of its commits.
 
     Example: ``a deployment brought another release of payments (1 → 2) with 3 commits: “4f3efd4 Use
@@ -297,10 +323,10 @@ def changed(it: Change, most: int = MOST_SAID) -> str:
     more = between.count - len(named)
     named += [f"{more:,} more"] if more else []
     commits = f"{between.count:,} commit{'s' if between.count > 1 else ''}"
-    return f"{it.text} {'without' if between.is_back else 'with'} {commits}: {listed(named)}"
+    return f"{it.text} {'without' if between.is_back else 'with'} {commits}: {join_with_and(named)}"
 
 
-def called(it: Called) -> str:
+def describe_page(it: PagingEvent) -> str:
     """Describe a page or its acknowledgement.
 
     Examples: ``called by pagerduty``, ``called ana by command``, ``ana answered by slack``.
@@ -309,17 +335,17 @@ def called(it: Called) -> str:
     return f"{it.person} answered{way}" if it.answered else f"called {it.person}".rstrip() + way
 
 
-def counted(deeds: Iterable[str]) -> list[str]:
+def with_repeat_counts(deeds: Iterable[str]) -> list[str]:
     """Deduplicate action descriptions and append "twice" or "N times" to repeated ones."""
     times = {1: "", 2: " twice"}
     return [f"{it}{times.get(n, f' {n} times')}" for it, n in Counter(deeds).items()]
 
 
-def _texts(deeds: list[Deed]) -> str:
-    return listed(list(dict.fromkeys(it.text for it in deeds)))
+def _join_action_texts(deeds: list[IncidentAction]) -> str:
+    return join_with_and(list(dict.fromkeys(it.text for it in deeds)))
 
 
-def span(ms: int) -> str:
+def format_time_span(ms: int) -> str:
     """Format a duration: ``0.4 s``, ``41 s``, ``2 min 5 s``, ``3 h 10 min``, ``2 d 4 h``."""
     seconds = max(0, ms) / 1_000
     if seconds < 9.95:

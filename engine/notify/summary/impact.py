@@ -11,41 +11,43 @@ from math import exp
 
 from msgspec.structs import replace
 
-from engine.notify.summary.model import Account, Beside, Commits, Felt
+from engine.notify.summary.model import CommitRange, IncidentSummary, OffLedgerDetails, UserImpact
 from engine.stream.state import Health, LinkRow, ScreenState
 
-MOST_GAP_MS = 5_000
+MAX_GAP_MS = 5_000
 """Maximum gap between two state snapshots. Requests during a longer gap are not counted."""
 MAX_PAUSE_MS = 60_000
 """After a pause longer than this, earlier wall-clock times are not comparable with later ones."""
-CALM_MS = 10_000
+RECOVERY_MS = 10_000
 """Users count as recovered after this long without failures.
 
 A shorter break is part of the outage.
 """
-NEWEST_MS = 30_000
+ERROR_RATE_WINDOW_MS = 30_000
 """Approximate time window over which the current failure rate is averaged."""
-MOST_RECENT = 64
+MAX_RECENT_STATES = 64
 """Number of recent state snapshots kept to measure the impact before an incident was detected."""
-LEAST_PERMILLE = 20
+MIN_IMPACT_PERMILLE = 20
 """Minimum share of failed requests, in per mille, that counts as user impact."""
-MOST_KEPT = 64
+MAX_TRACKED_INCIDENTS = 64
 """Maximum number of incidents whose user impact is tracked."""
-OURS = "users"
+PROBE_CALLER = "users"
 """Caller name of the swarm's own probe, which requests the user-facing URL every few seconds."""
 
 
 def is_discontinuous(passed_ms: int) -> bool:
     """Check whether the clock jumped or the process was suspended between two readings."""
-    return not -MOST_GAP_MS <= passed_ms <= MAX_PAUSE_MS
+    return not -MAX_GAP_MS <= passed_ms <= MAX_PAUSE_MS
 
 
 def _probe_errors(links: Iterable[LinkRow]) -> list[float]:
     """Return the error rate of each user-facing probe that has data."""
-    return [it.errors for it in links if it.caller == OURS and it.health is not Health.UNKNOWN]
+    return [
+        it.errors for it in links if it.caller == PROBE_CALLER and it.health is not Health.UNKNOWN
+    ]
 
 
-class _Broken:
+class _FailureCounter:
     """Counter of total and failed requests during the periods in which requests fail."""
 
     def __init__(self) -> None:
@@ -63,13 +65,13 @@ class _Broken:
     def add(self, at_ms: int, passed_ms: int, asked: float, failed: float) -> None:
         self.is_measured = True
         paused = (self._paused[0] + asked, self._paused[1] + failed)
-        if not failed or 1_000 * failed < LEAST_PERMILLE * asked:
+        if not failed or 1_000 * failed < MIN_IMPACT_PERMILLE * asked:
             self._paused = paused
             self.good_ms += passed_ms if asked else 0
             return
-        goes_on = 0 <= at_ms - self.last_ms < CALM_MS
+        goes_on = 0 <= at_ms - self.last_ms < RECOVERY_MS
         more = paused if goes_on else (asked, failed)
-        fades = exp(-passed_ms / NEWEST_MS) if goes_on else 0.0
+        fades = exp(-passed_ms / ERROR_RATE_WINDOW_MS) if goes_on else 0.0
         self.asked, self.failed = self.asked + more[0], self.failed + more[1]
         self._newest = (self._newest[0] * fades + more[0], self._newest[1] * fades + more[1])
         self.now = self._newest[1] / self._newest[0]
@@ -81,7 +83,7 @@ class _Broken:
         return self.failed / self.asked if self.asked else 0.0
 
 
-class _Unserved:
+class _DowntimeCounter:
     """Total downtime seen by the probe. Each outage lasts from a failure to the next success."""
 
     def __init__(self) -> None:
@@ -103,27 +105,27 @@ class _Unserved:
         return self._before_ms + (max(0, at_ms - self._bad_ms) if self._bad_ms else 0)
 
 
-class Feeling:
+class ImpactMeter:
     """Running measurement of the user impact of one open incident."""
 
     def __init__(self, *, is_whole: bool = True) -> None:
         """Start at zero. ``is_whole`` is false if the start of the incident was missed."""
         self._is_whole = is_whole
         self._at_ms = 0
-        self._promise = _Broken()
+        self._promise = _FailureCounter()
         """Probe results, weighted by time because the probe runs continuously."""
-        self._requests = _Broken()
-        self._unserved = _Unserved()
+        self._requests = _FailureCounter()
+        self._unserved = _DowntimeCounter()
 
     def see(self, state: ScreenState) -> None:
         """Add the requests and failures since the previous state snapshot."""
         passed_ms = state.at_ms - self._at_ms if self._at_ms else 0
         self._at_ms = state.at_ms  # Also when the clock was set back.
         if is_discontinuous(passed_ms):
-            self._unserved = _Unserved()
+            self._unserved = _DowntimeCounter()
             self._is_whole &= passed_ms < 0  # A step back loses no requests; a pause does.
-        self._unserved.add(it for it in state.links.values() if it.caller == OURS)
-        if not 0 < passed_ms <= MOST_GAP_MS:
+        self._unserved.add(it for it in state.links.values() if it.caller == PROBE_CALLER)
+        if not 0 < passed_ms <= MAX_GAP_MS:
             return
         outside = [it for it in state.links.values() if it.caller not in state.services]
         bad = _probe_errors(outside)
@@ -131,17 +133,17 @@ class Feeling:
             bad = [1 - state.slo.history[-1] / 1_000]
         if bad:
             self._promise.add(state.at_ms, passed_ms, passed_ms, passed_ms * max(bad))
-        if users := [it for it in outside if it.caller != OURS]:
+        if users := [it for it in outside if it.caller != PROBE_CALLER]:
             asked = sum(it.rate for it in users) * passed_ms / 1_000
             failed = sum(it.rate * it.errors for it in users) * passed_ms / 1_000
             self._requests.add(state.at_ms, passed_ms, asked, failed)
 
-    def felt(self, subject: str, lasted_ms: int = 0, *, is_over: bool = True) -> Felt:
+    def felt(self, subject: str, lasted_ms: int = 0, *, is_over: bool = True) -> UserImpact:
         """Return the impact on users of ``subject``: the total if ``is_over``, else the current rate."""
         is_promised = self._promise.is_measured
         best = self._promise if is_promised else self._requests
-        is_well = best.last_ms and best.good_ms >= CALM_MS
-        return Felt(
+        is_well = best.last_ms and best.good_ms >= RECOVERY_MS
+        return UserImpact(
             subject,
             round(1_000 * (best.share if is_over else best.now)),
             round(self._requests.failed) if self._is_whole else 0,
@@ -159,23 +161,23 @@ def failing_now(state: ScreenState) -> int | None:
     links = state.links.values()
     if ours := _probe_errors(links):
         return round(1_000 * max(ours))
-    outside = [it for it in links if it.caller not in state.services and it.caller != OURS]
+    outside = [it for it in links if it.caller not in state.services and it.caller != PROBE_CALLER]
     rate = sum(it.rate for it in outside)
     return round(1_000 * sum(it.rate * it.errors for it in outside) / rate) if rate else None
 
 
-class Feelings:
+class ImpactTracker:
     """Tracker of the user impact of each open incident and of recently closed ones."""
 
-    def __init__(self, over: Mapping[str, Felt] | None = None) -> None:
+    def __init__(self, over: Mapping[str, UserImpact] | None = None) -> None:
         """Start with ``over``, the impact of closed incidents that a previous engine process measured."""
-        self._by_incident: dict[str, Feeling] = {}
-        self._recent: deque[ScreenState] = deque(maxlen=MOST_RECENT)
-        self.over: dict[str, Felt] = dict(over or {})
+        self._by_incident: dict[str, ImpactMeter] = {}
+        self._recent: deque[ScreenState] = deque(maxlen=MAX_RECENT_STATES)
+        self.over: dict[str, UserImpact] = dict(over or {})
         """The final user impact of each closed incident. It is computed only once."""
-        self.told: dict[str, Account] = {}
+        self.told: dict[str, IncidentSummary] = {}
         """The last summary of each incident while it was open, with alert names and log lines that are not in the ledger."""
-        self.commits: tuple[Commits, ...] = ()
+        self.commits: tuple[CommitRange, ...] = ()
         """The commits between the releases that the summaries in ``told`` mention."""
         self.failing: int | None = None
         """The current share of failed user requests in per mille, or None if not measured."""
@@ -191,28 +193,28 @@ class Feelings:
             feeling.see(state)
             self._by_incident[key] = feeling
         self._recent.append(state)
-        for key in list(self._by_incident)[:-MOST_KEPT]:
+        for key in list(self._by_incident)[:-MAX_TRACKED_INCIDENTS]:
             del self._by_incident[key]
             self.told.pop(key, None)
-        for key in list(self.over)[:-MOST_KEPT]:
+        for key in list(self.over)[:-MAX_TRACKED_INCIDENTS]:
             del self.over[key]
 
-    def _begun(self, now_ms: int) -> Feeling:
+    def _begun(self, now_ms: int) -> ImpactMeter:
         """Create an impact meter that includes the snapshots from just before detection."""
         # An engine that started during the incident cannot know the total number of failed
         # requests.
-        feeling = Feeling(is_whole=bool(self._recent))
+        feeling = ImpactMeter(is_whole=bool(self._recent))
         for state in self._recent:
-            if 0 < now_ms - state.at_ms < CALM_MS:
+            if 0 < now_ms - state.at_ms < RECOVERY_MS:
                 feeling.see(state)
         return feeling
 
-    def of(self, incident: str, subject: str) -> Felt:
+    def of(self, incident: str, subject: str) -> UserImpact:
         """Return the impact of an open incident on users of ``subject``, as measured so far."""
         feeling = self._by_incident.get(incident)
-        return feeling.felt(subject, is_over=False) if feeling is not None else Felt(subject)
+        return feeling.felt(subject, is_over=False) if feeling is not None else UserImpact(subject)
 
-    def end(self, incident: str, subject: str, *, is_shared: bool) -> Felt:
+    def end(self, incident: str, subject: str, *, is_shared: bool) -> UserImpact:
         """Return the total user impact of a closed incident. The first call fixes the result.
 
         The result is empty if nothing was measured, or if ``is_shared`` is set because another
@@ -221,15 +223,15 @@ class Feelings:
         feeling = self._by_incident.get(incident)
         if incident not in self.over and feeling is not None:
             felt = feeling.felt(subject)
-            is_its_own = felt.permille >= LEAST_PERMILLE and not is_shared
-            self.over[incident] = felt if is_its_own else Felt()
-        return self.over.get(incident, Felt())
+            is_its_own = felt.permille >= MIN_IMPACT_PERMILLE and not is_shared
+            self.over[incident] = felt if is_its_own else UserImpact()
+        return self.over.get(incident, UserImpact())
 
     @property
-    def beside(self) -> dict[str, Beside]:
+    def beside(self) -> dict[str, OffLedgerDetails]:
         """The details that are not in the ledger, by incident key."""
         return {
-            key: Beside(
+            key: OffLedgerDetails(
                 it.alerts,
                 tuple((one.line, one.told) for one in it.suspects if one.told),
                 tuple(one.commits for one in it.changes if one.commits is not None),

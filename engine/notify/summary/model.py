@@ -2,14 +2,14 @@
 
 import msgspec
 
-from engine.core.types import Doer, FaultKind
+from engine.core.types import ChangeInitiator, FaultKind
 
 
-class Part(msgspec.Struct, frozen=True):
+class SummaryStruct(msgspec.Struct, frozen=True):
     """Base class of the immutable structs that make up an incident summary."""
 
 
-class Felt(Part, frozen=True):
+class UserImpact(SummaryStruct, frozen=True):
     """The impact of an incident on users."""
 
     subject: str = ""
@@ -31,7 +31,7 @@ class Felt(Part, frozen=True):
     """If ``is_kept`` is set, the measurements that show no impact, such as ``3 probes succeeded``."""
 
 
-class Cause(Part, frozen=True):
+class SuspectedCause(SummaryStruct, frozen=True):
     """A suspected root cause and its evidence."""
 
     service: str
@@ -49,7 +49,7 @@ class Cause(Part, frozen=True):
     """The failing check and its reason, such as ``health check: HTTP status 503``."""
 
 
-class Alert(Part, frozen=True):
+class ExternalAlert(SummaryStruct, frozen=True):
     """An alert from another monitoring system that relates to the incident."""
 
     name: str
@@ -57,7 +57,7 @@ class Alert(Part, frozen=True):
     service: str
 
 
-class Commits(Part, frozen=True):
+class CommitRange(SummaryStruct, frozen=True):
     """The commits by which two releases of a service differ."""
 
     service: str
@@ -72,21 +72,21 @@ class Commits(Part, frozen=True):
     """The reason why the commits could not be determined."""
 
 
-class Beside(Part, frozen=True):
+class OffLedgerDetails(SummaryStruct, frozen=True):
     """Details of an incident that the engine received but that are not in the ledger."""
 
-    alerts: tuple[Alert, ...] = ()
+    alerts: tuple[ExternalAlert, ...] = ()
     lines: tuple[tuple[str, str], ...] = ()
     """Pairs of a log template and the cause it indicates, as an id in ``known_causes``."""
-    commits: tuple[Commits, ...] = ()
-    felt: Felt | None = None
+    commits: tuple[CommitRange, ...] = ()
+    felt: UserImpact | None = None
     """The total user impact. None while the incident is open, or if no engine measured it."""
 
 
-class Deed(Part, frozen=True):
+class IncidentAction(SummaryStruct, frozen=True):
     """An action taken during an incident."""
 
-    by: Doer
+    by: ChangeInitiator
     service: str
     text: str
     """Description that follows the actor's name, such as ``restarted payments``."""
@@ -99,7 +99,7 @@ class Deed(Part, frozen=True):
     """Number of the remediation attempt in which the swarm took the action."""
 
 
-class Change(Part, frozen=True):
+class PrecedingChange(SummaryStruct, frozen=True):
     """A change made to a service shortly before the incident began."""
 
     service: str
@@ -109,11 +109,11 @@ class Change(Part, frozen=True):
     old: str = ""
     """The value before the change, if there is one."""
     new: str = ""
-    commits: Commits | None = None
+    commits: CommitRange | None = None
     """The commits in the release, if the settings name a git repository."""
 
 
-class Said(Part, frozen=True):
+class ResponderNote(SummaryStruct, frozen=True):
     """A note that a person wrote about the incident."""
 
     text: str
@@ -124,7 +124,7 @@ CALLED = "called"
 """The ``kind`` of a ``Told`` ledger operation that records that a person was paged."""
 
 
-class Called(Part, frozen=True):
+class PagingEvent(SummaryStruct, frozen=True):
     """A record that a person was paged or acknowledged a page."""
 
     at_ms: int
@@ -133,7 +133,7 @@ class Called(Part, frozen=True):
     answered: bool = False
 
 
-class Account(Part, frozen=True):
+class IncidentSummary(SummaryStruct, frozen=True):
     """Everything known about one incident: impact, suspected causes, actions and status."""
 
     incident: str
@@ -143,16 +143,16 @@ class Account(Part, frozen=True):
     is_over: bool = False
     since_ms: int = 0
     ended_ms: int = 0
-    felt: Felt = Felt()
+    felt: UserImpact = UserImpact()
     signs: tuple[str, ...] = ()
     """Descriptions of the anomalies that the agents detected, most certain first."""
-    alerts: tuple[Alert, ...] = ()
-    suspects: tuple[Cause, ...] = ()
+    alerts: tuple[ExternalAlert, ...] = ()
+    suspects: tuple[SuspectedCause, ...] = ()
     """The suspected causes, most likely first."""
-    changes: tuple[Change, ...] = ()
-    called: tuple[Called, ...] = ()
-    deeds: tuple[Deed, ...] = ()
-    said: tuple[Said, ...] = ()
+    changes: tuple[PrecedingChange, ...] = ()
+    called: tuple[PagingEvent, ...] = ()
+    deeds: tuple[IncidentAction, ...] = ()
+    said: tuple[ResponderNote, ...] = ()
     approved_by: str = ""
     looked_after_by: tuple[str, ...] = ()
     """The people who acknowledged or took over the incident, whether or not they acted."""
@@ -170,7 +170,7 @@ class Account(Part, frozen=True):
     """The person who lifted the freeze."""
 
     @property
-    def cause(self) -> Cause | None:
+    def cause(self) -> SuspectedCause | None:
         """The root cause, or None if no suspect is certain enough."""
         best = self.suspects[0] if self.suspects else None
         return best if best is not None and best.is_sure else None

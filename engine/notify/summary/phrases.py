@@ -9,23 +9,23 @@ from collections.abc import Sequence
 from typing import assert_never
 
 from engine.core.types import (
-    Adjust,
-    Alteration,
     Anomaly,
-    Deploy,
     EndSession,
     FaultKind,
     FlushCache,
-    Knob,
+    RedeployRelease,
     Repair,
     RestartService,
     RollBack,
+    RuntimeParameterKind,
+    ServiceChangeKind,
+    SetParameter,
     SignalKind,
 )
 
-_EITHER = re.compile(r"\[([^|\]]*)\|([^\]]*)\]")
+_TENSE_CHOICE = re.compile(r"\[([^|\]]*)\|([^\]]*)\]")
 
-BROKE = {
+FAULT_PHRASES = {
     FaultKind.CRASH: "{} crashed",
     FaultKind.HANG: "{} [does not answer|stopped answering]",
     FaultKind.BAD_DEPLOY: "a new release of {} [fails|failed] its requests",
@@ -41,7 +41,7 @@ BROKE = {
     FaultKind.BACKLOG: "work [waits|waited] for {}, and only [gets|got] more",
     FaultKind.FAILED: "{} ended without having done its work",
 }
-TOLD = {
+CAUSE_PHRASES = {
     "disk-full": "the disk of {} [is|was] full",
     "shared-memory-full": "the shared memory of {} [is|was] used up",
     "database-full": "a database of {} [has|had] no room left",
@@ -72,17 +72,17 @@ TOLD = {
     "dependency-fails": "a service that {} calls [answers|answered] with errors",
 }
 """Phrases by the cause id of a log line. They are more specific than those for the fault kind."""
-NO_LOGIN = "{} [cannot|could not] log in to its database"
+DATABASE_LOGIN_PHRASE = "{} [cannot|could not] log in to its database"
 
 UNNAMED_ALERT = "an alert about "
 """Prefix of the description of an alert whose name was not stored."""
 
-ALTERED = {
-    Alteration.STOPPED: "stopped {}",
-    Alteration.RESTARTED: "restarted {}",
-    Alteration.RELEASED: "brought another release of {}",
-    Alteration.SCALED: "changed the number of runs of {}",
-    Alteration.CONFIGURED: "changed the settings of {}",
+CHANGE_PHRASES = {
+    ServiceChangeKind.STOPPED: "stopped {}",
+    ServiceChangeKind.RESTARTED: "restarted {}",
+    ServiceChangeKind.RELEASED: "brought another release of {}",
+    ServiceChangeKind.SCALED: "changed the number of runs of {}",
+    ServiceChangeKind.CONFIGURED: "changed the settings of {}",
 }
 """Phrases for deliberate changes to a service.
 
@@ -92,38 +92,38 @@ Other lifecycle events are not attributed to an actor.
 
 def in_tense(phrase: str, *, over: bool) -> str:
     """Return ``phrase`` in the past tense if ``over`` is set, otherwise in the present tense."""
-    return _EITHER.sub(lambda found: found[2 if over else 1], phrase)
+    return _TENSE_CHOICE.sub(lambda found: found[2 if over else 1], phrase)
 
 
-def listed(words: Sequence[str]) -> str:
+def join_with_and(words: Sequence[str]) -> str:
     """Join words as an English list: ``a``, ``a and b``, ``a, b and c``."""
     return " and ".join(filter(None, (", ".join(words[:-1]), *words[-1:])))
 
 
-def deed(action: Repair, *, over: bool = True) -> str:
+def describe_action(action: Repair, *, over: bool = True) -> str:
     """Describe a remediation: ``restart payments``, or ``restarted payments`` if ``over``."""
-    phrase, *names = _deed(action)
+    phrase, *names = _action_phrase(action)
     # Insert the names last: release names and setting values may contain brackets.
     return in_tense(phrase, over=over).format(*names)
 
 
-def _deed(action: Repair) -> tuple[str, ...]:
+def _action_phrase(action: Repair) -> tuple[str, ...]:
     """Return the phrase template for ``action``, followed by the values for its placeholders."""
     match action:
         case RestartService(service):
             return "[restart|restarted] {}", service
         case RollBack(service, generation, to_release):
             return "[roll|rolled] {} back from {} to {}", service, generation.release, to_release
-        case Deploy(service, to_release):
+        case RedeployRelease(service, to_release):
             return "[deploy|deployed] {} of {}", to_release, service
-        case Adjust(service, Knob.ROUTE, _, new, about):
+        case SetParameter(service, RuntimeParameterKind.ROUTE, _, new, about):
             return "[have|had] {} reach {} by its {} way", about, service, new
-        case Adjust(service, Knob.REPLICAS, old, new):
+        case SetParameter(service, RuntimeParameterKind.REPLICAS, old, new):
             return "[have|had] {} runs of {} and not {}", new, service, old
-        case Adjust(service, Knob.INSTANCE, _, new, about):
+        case SetParameter(service, RuntimeParameterKind.INSTANCE, _, new, about):
             way = "[leave|left] out" if new == "out" else "[take|took] in again"
             return f"{way} run {{}} of {{}}", about, service
-        case Adjust(service, knob, old, new):
+        case SetParameter(service, knob, old, new):
             return "set {} of {} from {} to {}", knob, service, old, new
         case EndSession(service, session) if not session.isdecimal():
             return "[end|ended] all sessions of {} at {}", session, service
@@ -135,12 +135,12 @@ def _deed(action: Repair) -> tuple[str, ...]:
             assert_never(action)
 
 
-def sign(anomaly: Anomaly, *, over: bool = True) -> str:
+def describe_anomaly(anomaly: Anomaly, *, over: bool = True) -> str:
     """Describe an anomaly in plain words, for a reader who does not know the signal names."""
-    return in_tense(_sign(anomaly), over=over)
+    return in_tense(_anomaly_phrase(anomaly), over=over)
 
 
-def _sign(anomaly: Anomaly) -> str:
+def _anomaly_phrase(anomaly: Anomaly) -> str:
     signal, seen, usual = anomaly.signal, anomaly.observed_permille, anomaly.expected_permille
     asked = f"from {signal.caller} to {signal.service}" if signal.caller else f"to {signal.service}"
     where = f"{signal.caller}→{signal.service}" if signal.caller else signal.service

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from datetime import tzinfo
 from html import escape
 
-from engine.notify.message import clock
-from engine.notify.web.curve import Curve
+from engine.notify.message import format_time_of_day
+from engine.notify.web.curve import FailureRateCurve
 
 WIDTH, HEIGHT = 340, 132
 TOP, BOTTOM = 16, 108
@@ -16,8 +16,8 @@ The minimum keeps a low failure rate from looking dramatic.
 """
 
 
-def picture_of(
-    curve: Curve, began_ms: int, ended_ms: int, described: str, zone: tzinfo | None
+def render_curve_svg(
+    curve: FailureRateCurve, began_ms: int, ended_ms: int, described: str, zone: tzinfo | None
 ) -> str:
     """Render ``curve`` as SVG, marking the incident's start and end.
 
@@ -49,8 +49,8 @@ def picture_of(
             if curve.begins_ms < at_ms < curve.ends_ms:
                 x = across(at_ms)
                 yield f'<line class="mark" x1="{x}" x2="{x}" y1="{TOP}" y2="{BOTTOM}"/>'
-        yield f'<text x="0" y="{HEIGHT - 8}">{escape(clock(curve.begins_ms, zone))}</text>'
-        last = escape(clock(curve.ends_ms, zone))
+        yield f'<text x="0" y="{HEIGHT - 8}">{escape(format_time_of_day(curve.begins_ms, zone))}</text>'
+        last = escape(format_time_of_day(curve.ends_ms, zone))
         yield f'<text x="{WIDTH}" y="{HEIGHT - 8}" text-anchor="end">{last}</text></svg>'
 
     return "".join(parts())

@@ -5,12 +5,12 @@ from collections.abc import Iterator
 import msgspec
 
 STEP_MS = 10_000
-MOST_POINTS = 240
+MAX_POINTS = 240
 """Maximum number of points. Beyond that, the step length is doubled."""
 UNKNOWN = -1
 
 
-class Curve(msgspec.Struct, frozen=True, omit_defaults=True):
+class FailureRateCurve(msgspec.Struct, frozen=True, omit_defaults=True):
     """The failure rate of user requests in per mille, at equal time steps."""
 
     begins_ms: int = 0
@@ -28,7 +28,7 @@ class Curve(msgspec.Struct, frozen=True, omit_defaults=True):
         """The highest failure rate, or ``UNKNOWN`` if nothing was measured."""
         return max(self.failing, default=UNKNOWN)
 
-    def after(self, at_ms: int, permille: int) -> "Curve":
+    def after(self, at_ms: int, permille: int) -> "FailureRateCurve":
         """Return the curve with a measurement at ``at_ms`` added.
 
         Within a step, the newest value wins.
@@ -36,26 +36,28 @@ class Curve(msgspec.Struct, frozen=True, omit_defaults=True):
         # Restart if the clock is now before the curve's start, or the curve would freeze until the
         # clock catches up.
         if not self.failing or at_ms < self.begins_ms:
-            return Curve(at_ms - at_ms % STEP_MS, STEP_MS, (permille,))
+            return FailureRateCurve(at_ms - at_ms % STEP_MS, STEP_MS, (permille,))
         place = (at_ms - self.begins_ms) // self.step_ms
         if place < len(self.failing) - 1:
             return self  # The clock was set back slightly.
-        if place >= 2 * MOST_POINTS:
+        if place >= 2 * MAX_POINTS:
             return self._coarser().after(at_ms, permille)
         gap = (UNKNOWN,) * (place - len(self.failing))
-        grown = Curve(self.begins_ms, self.step_ms, (*self.failing[:place], *gap, permille))
-        return grown if len(grown.failing) <= MOST_POINTS else grown._coarser()
+        grown = FailureRateCurve(
+            self.begins_ms, self.step_ms, (*self.failing[:place], *gap, permille)
+        )
+        return grown if len(grown.failing) <= MAX_POINTS else grown._coarser()
 
-    def last(self, points: int) -> "Curve":
+    def last(self, points: int) -> "FailureRateCurve":
         """Return a curve with only the newest ``points`` points."""
         left_out = max(0, len(self.failing) - points)
-        return Curve(
+        return FailureRateCurve(
             self.begins_ms + left_out * self.step_ms, self.step_ms, self.failing[left_out:]
         )
 
-    def _coarser(self) -> "Curve":
+    def _coarser(self) -> "FailureRateCurve":
         pairs = (self.failing[it : it + 2] for it in range(0, len(self.failing), 2))
-        return Curve(self.begins_ms, 2 * self.step_ms, tuple(map(_middle, pairs)))
+        return FailureRateCurve(self.begins_ms, 2 * self.step_ms, tuple(map(_mean_of_known, pairs)))
 
     def stretches(self) -> Iterator[tuple[int, tuple[int, ...]]]:
         """Yield the start index and values of each contiguous measured segment."""
@@ -69,6 +71,6 @@ class Curve(msgspec.Struct, frozen=True, omit_defaults=True):
             begins, found = place + 1, []
 
 
-def _middle(pair: tuple[int, ...]) -> int:
+def _mean_of_known(pair: tuple[int, ...]) -> int:
     known = [it for it in pair if it != UNKNOWN]
     return round(sum(known) / len(known)) if known else UNKNOWN

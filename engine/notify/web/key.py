@@ -12,7 +12,7 @@ KEY_BYTES = 32
 log = structlog.get_logger()
 
 
-def key_at(path: Path) -> bytes:
+def load_or_create_link_key(path: Path) -> bytes:
     """Return the key in the file ``path``, creating it if it is missing.
 
     If the file can be neither read nor created, return empty bytes, which disables links.

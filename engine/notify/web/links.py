@@ -9,7 +9,7 @@ import hmac
 from collections.abc import Callable
 from typing import NamedTuple
 
-from engine.notify.message import Message
+from engine.notify.message import NotificationMessage
 
 ALL = "all"
 """Placeholder for a notification name that means all open notifications.
@@ -17,15 +17,15 @@ ALL = "all"
 Only personal links use it.
 """
 _DAY_MS = 86_400_000
-PERSONAL_MS = 7 * _DAY_MS
+PERSONAL_LINK_TTL_MS = 7 * _DAY_MS
 """How long the personal link in a notification allows responding."""
-MOST_PERSON = 80
-MOST_LINK = 1_024
+MAX_PERSON_LENGTH = 80
+MAX_LINK_LENGTH = 1_024
 """Maximum length of a link's token, the last segment of the URL."""
 _MAC_BYTES = 16
 
 
-class Opened(NamedTuple):
+class VerifiedLink(NamedTuple):
     """The page and permissions that a verified link grants."""
 
     message: str
@@ -38,7 +38,7 @@ class Opened(NamedTuple):
     """Whether the permission to respond has expired."""
 
 
-class Links:
+class PageLinkSigner:
     """Creator and verifier of signed links to incident web pages."""
 
     def __init__(self, public_url: str, key: Callable[[], bytes]) -> None:
@@ -49,7 +49,7 @@ class Links:
         self._url = public_url.rstrip("/")
         self._key = key
 
-    def of(self, message: Message, person: str = "", now_ms: int = 0) -> str:
+    def of(self, message: NotificationMessage, person: str = "", now_ms: int = 0) -> str:
         """Return the URL of a notification's page, or an empty string if links are unavailable.
 
         With ``person``, the link allows responding for about a week from ``now_ms``. Such a link
@@ -58,31 +58,33 @@ class Links:
         if not person:
             return self._whole(message.name)
         days = max(0, now_ms - message.since_ms) // _DAY_MS
-        until_ms = message.since_ms + days * _DAY_MS + PERSONAL_MS
+        until_ms = message.since_ms + days * _DAY_MS + PERSONAL_LINK_TTL_MS
         return self.personal(message.name, person, until_ms)
 
     def personal(self, name: str, person: str, until_ms: int) -> str:
         """Return a link that lets ``person`` respond to the notification ``name`` until ``until_ms``."""
-        return self._whole(f"{name}.{until_ms // 1_000}.{person[:MOST_PERSON].encode().hex()}")
+        return self._whole(
+            f"{name}.{until_ms // 1_000}.{person[:MAX_PERSON_LENGTH].encode().hex()}"
+        )
 
-    def read(self, link: str, now_ms: int) -> Opened | None:
+    def read(self, link: str, now_ms: int) -> VerifiedLink | None:
         """Verify a link's token and return what it grants, or None if it is invalid."""
         named, _, mac = link.rpartition(".")
         key = self._key()
-        if len(link) > MOST_LINK or not key:
+        if len(link) > MAX_LINK_LENGTH or not key:
             return None
         if not hmac.compare_digest(mac.encode(errors="replace"), _mac(key, named).encode()):
             return None
         name, *rest = named.split(".")
         if not rest:
-            return Opened(name)
+            return VerifiedLink(name)
         try:
             until_ms, person = 1_000 * int(rest[0]), bytes.fromhex(rest[1]).decode()
         except (ValueError, IndexError):
             return None
         if until_ms <= now_ms:
-            return Opened(name, is_late=True)
-        return Opened(name, person, until_ms)
+            return VerifiedLink(name, is_late=True)
+        return VerifiedLink(name, person, until_ms)
 
     def _whole(self, named: str) -> str:
         key = self._key()

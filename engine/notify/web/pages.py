@@ -9,36 +9,41 @@ from msgspec.structs import replace
 
 from engine.core.clock import Clock
 from engine.notify.channel_setup import zone_of
-from engine.notify.engine_status import Situation
-from engine.notify.journal import Journal
-from engine.notify.message import Message
-from engine.notify.responses import Answer
-from engine.notify.settings import Tell
-from engine.notify.web.key import key_at
-from engine.notify.web.links import Links
-from engine.notify.web.page_data import Sheets
+from engine.notify.engine_status import EngineStatusReport
+from engine.notify.journal import DeliveryJournal
+from engine.notify.message import NotificationMessage
+from engine.notify.responses import NotificationResponse
+from engine.notify.settings import NotifyConfig
+from engine.notify.web.key import load_or_create_link_key
+from engine.notify.web.links import PageLinkSigner
+from engine.notify.web.page_data import IncidentPageStore
 from engine.notify.web.server import PageServer
 from engine.notify.web.site import Site
 
 log = structlog.get_logger()
 
 
-class Pages:
+class IncidentWebPages:
     """The incident web pages of a notifier. They are enabled by the ``public_url`` setting."""
 
     def __init__(
-        self, tell: Tell, key: Path, journal: Journal, take: Callable[[Answer], None], clock: Clock
+        self,
+        tell: NotifyConfig,
+        key: Path,
+        journal: DeliveryJournal,
+        take: Callable[[NotificationResponse], None],
+        clock: Clock,
     ) -> None:
         """Sign links with the key in the file ``key``, and pass people's responses to ``take``."""
         self._journal = journal
         self._clock = clock
-        self._sheets = Sheets(journal.sheet)
-        self._links = Links(tell.public_url, lambda: key_at(key))
+        self._sheets = IncidentPageStore(journal.sheet)
+        self._links = PageLinkSigner(tell.public_url, lambda: load_or_create_link_key(key))
         site = Site(tell.public_url, self._links, self._sheets, take, token_hex, zone_of(tell))
         host, _, port = tell.listen.rpartition(":")
         self.server = PageServer(site, clock, host.strip("[]"), int(port))
 
-    def step(self, messages: Iterable[Message], situation: Situation) -> None:
+    def step(self, messages: Iterable[NotificationMessage], situation: EngineStatusReport) -> None:
         """Update the pages from the current notifications and save those that are due."""
         now_ms = self._clock.unix_ms()
         try:
@@ -49,14 +54,14 @@ class Pages:
             # A bug in the pages must not stop notifications.
             log.exception("pages_not_kept")
 
-    def linked(self, message: Message, person: str) -> Message:
+    def linked(self, message: NotificationMessage, person: str) -> NotificationMessage:
         """Return ``message`` with its page's URL, as a personal link if ``person`` is given."""
         return replace(message, url=self._links.of(message, person, self._clock.unix_ms()))
 
-    def call(self, way: str, message: Message, person: str = "") -> None:
+    def call(self, way: str, message: NotificationMessage, person: str = "") -> None:
         """Record on the web page that a page was sent on the channel ``way``, to ``person`` if known."""
         self._sheets.call(way, message.name, self._clock.unix_ms(), person)
 
-    def answer(self, answer: Answer) -> None:
+    def answer(self, answer: NotificationResponse) -> None:
         """Record a person's response on the web page, whichever channel it came from."""
         self._sheets.answer(answer, self._clock.unix_ms())

@@ -11,21 +11,33 @@ from html import escape
 from typing import NamedTuple
 
 from engine.core.types import MAX_TEXT
-from engine.notify.engine_status import Fact, Stage
-from engine.notify.message import Message, clock, lines_of, plain, span, well_again
-from engine.notify.summary.formatting import called, promised, sentence, share
-from engine.notify.web.chart import picture_of
+from engine.notify.engine_status import NotificationField, NotificationStage
+from engine.notify.message import (
+    NotificationMessage,
+    format_seconds,
+    format_time_of_day,
+    lines_of,
+    recovery_facts,
+    to_plain_line,
+)
+from engine.notify.summary.formatting import (
+    capitalize_first,
+    describe_page,
+    format_user_share,
+    slo_subject_name,
+)
+from engine.notify.web.chart import render_curve_svg
 from engine.notify.web.curve import UNKNOWN
-from engine.notify.web.page_data import Sheet
+from engine.notify.web.page_data import IncidentPageData
 from engine.notify.web.stylesheet import STYLE
 
-AGAIN_S = 20
+REFRESH_INTERVAL_S = 20
 """Interval at which the page of an open incident reloads itself."""
-SILENT_MS = 30_000
+STALE_AFTER_MS = 30_000
 """The page shows a warning if the engine has not reported for this long."""
-MOST_WORDS = 1_200
+MAX_TEXT_CHARACTERS = 1_200
 """Maximum length of one piece of text."""
-POLICY = "; ".join(
+CONTENT_SECURITY_POLICY = "; ".join(
     (
         "default-src 'none'",
         f"style-src 'sha256-{base64.b64encode(hashlib.sha256(STYLE.encode()).digest()).decode()}'",
@@ -38,7 +50,7 @@ POLICY = "; ".join(
 """The Content-Security-Policy, which allows only the inline style sheet and same-origin forms."""
 
 
-class Reader(NamedTuple):
+class PageViewer(NamedTuple):
     """The person viewing a page and their permission to respond."""
 
     person: str = ""
@@ -51,38 +63,40 @@ class Reader(NamedTuple):
     """Whether the viewer is writing a note, which disables automatic reloading."""
 
 
-ANYBODY = Reader()
+ANONYMOUS_VIEWER = PageViewer()
 
 
-def text_of(words: str) -> str:
+def escape_text(words: str) -> str:
     """Escape ``words`` for HTML and isolate their text direction."""
-    shown = plain(words, MOST_WORDS).replace(" %", "\N{NO-BREAK SPACE}%")
+    shown = to_plain_line(words, MAX_TEXT_CHARACTERS).replace(" %", "\N{NO-BREAK SPACE}%")
     return f'<bdi dir="auto">{escape(shown)}</bdi>'
 
 
-def page_of(sheet: Sheet, reader: Reader, now_ms: int, zone: tzinfo | None) -> str:
+def render_incident_page(
+    sheet: IncidentPageData, reader: PageViewer, now_ms: int, zone: tzinfo | None
+) -> str:
     """Render the web page of one notification as of ``now_ms``."""
     message = sheet.message
     body = "".join(
         (
             _top(message, now_ms, zone),
-            f"<h1>{text_of(sentence(message.title))}</h1>",
-            _now(message),
-            "" if message.is_over else _silence(sheet.known_ms, now_ms, zone),
-            _answers(message, reader, zone),
-            _felt(sheet, zone),
+            f"<h1>{escape_text(capitalize_first(message.title))}</h1>",
+            _status_box(message),
+            "" if message.is_over else _stale_warning(sheet.known_ms, now_ms, zone),
+            _response_forms(message, reader, zone),
+            _impact_figure(sheet, zone),
             _facts(message, zone),
-            _listed("Called", ((it.at_ms, called(it)) for it in sheet.called), zone),
-            _listed("Notes", ((it.at_ms, it.text) for it in sheet.said), zone),
-            f"<footer>As of {clock(now_ms, zone)}.</footer>",
+            _timed_list("Called", ((it.at_ms, describe_page(it)) for it in sheet.called), zone),
+            _timed_list("Notes", ((it.at_ms, it.text) for it in sheet.said), zone),
+            f"<footer>As of {format_time_of_day(now_ms, zone)}.</footer>",
         )
     )
-    again_s = 0 if message.is_over or reader.writes else AGAIN_S
-    return document(message.headline(), body, str(message.stage), again_s)
+    again_s = 0 if message.is_over or reader.writes else REFRESH_INTERVAL_S
+    return render_document(message.headline(), body, str(message.stage), again_s)
 
 
-def list_of(
-    sheets: Sequence[tuple[str, Sheet]],
+def render_incident_list(
+    sheets: Sequence[tuple[str, IncidentPageData]],
     known_ms: int,
     person: str,
     now_ms: int,
@@ -90,57 +104,57 @@ def list_of(
 ) -> str:
     """Render the list of incidents that were open at ``known_ms``, with links for ``person``."""
     rows = (
-        f'<a class="{it.message.stage}" href="{escape(link)}">{text_of(sentence(it.message.title))}'
-        f"<small>{text_of(it.message.status)}</small></a>"
+        f'<a class="{it.message.stage}" href="{escape(link)}">{escape_text(capitalize_first(it.message.title))}'
+        f"<small>{escape_text(it.message.status)}</small></a>"
         for link, it in sheets
     )
-    silence = _silence(known_ms, now_ms, zone)
+    silence = _stale_warning(known_ms, now_ms, zone)
     title = "Open incidents" if sheets or silence else "Nothing is open"
-    foot = f"<footer>{text_of(person)}, {clock(now_ms, zone)}</footer>"
+    foot = f"<footer>{escape_text(person)}, {format_time_of_day(now_ms, zone)}</footer>"
     body = f'<h1>{title}</h1>{silence}<div class="list">{"".join(rows)}</div>{foot}'
-    return document(title, body, "", AGAIN_S)
+    return render_document(title, body, "", REFRESH_INTERVAL_S)
 
 
-def notice(title: str, words: str = "") -> str:
+def render_notice_page(title: str, words: str = "") -> str:
     """Render an error page with a title and an explanation."""
-    return document(title, f"<h1>{escape(title)}</h1><p>{escape(words)}</p>")
+    return render_document(title, f"<h1>{escape(title)}</h1><p>{escape(words)}</p>")
 
 
-def document(title: str, body: str, kind: str = "", again_s: int = 0) -> str:
+def render_document(title: str, body: str, kind: str = "", again_s: int = 0) -> str:
     """Wrap the HTML ``body`` in a complete document."""
     again = f'<meta http-equiv="refresh" content="{again_s}">' if again_s else ""
     return (
         '<!doctype html><html lang="en"><head><meta charset="utf-8">'
         '<meta name="viewport" content="width=device-width,initial-scale=1">'
         f'<meta name="robots" content="noindex">{again}<link rel="icon" href="data:,">'
-        f"<title>{escape(plain(title))}</title><style>{STYLE}</style></head>"
+        f"<title>{escape(to_plain_line(title))}</title><style>{STYLE}</style></head>"
         f'<body class="{kind}">{body}</body></html>'
     )
 
 
-def _top(message: Message, now_ms: int, zone: tzinfo | None) -> str:
-    lasted = span((now_ms - message.since_ms) // 1_000)
+def _top(message: NotificationMessage, now_ms: int, zone: tzinfo | None) -> str:
+    lasted = format_seconds((now_ms - message.since_ms) // 1_000)
     is_timed = message.since_ms and not message.is_over
-    since = f"since {clock(message.since_ms, zone)}, {lasted}" if is_timed else ""
-    return f'<p class="top"><span>{text_of(message.fleet)}</span><span>{since}</span></p>'
+    since = f"since {format_time_of_day(message.since_ms, zone)}, {lasted}" if is_timed else ""
+    return f'<p class="top"><span>{escape_text(message.fleet)}</span><span>{since}</span></p>'
 
 
-def _now(message: Message) -> str:
+def _status_box(message: NotificationMessage) -> str:
     # The person who acknowledged the incident still needs to see the next step.
     todo = message.do if message.do and message.acknowledged and message.stage.is_urgent else ""
-    more = f"<small>{text_of(todo)}</small>" if todo else ""
-    return f'<p class="now">{text_of(message.status)}{more}</p>'
+    more = f"<small>{escape_text(todo)}</small>" if todo else ""
+    return f'<p class="now">{escape_text(message.status)}{more}</p>'
 
 
-def _silence(known_ms: int, now_ms: int, zone: tzinfo | None) -> str:
+def _stale_warning(known_ms: int, now_ms: int, zone: tzinfo | None) -> str:
     """Return a warning that the page may be stale if the engine has stopped reporting."""
-    if now_ms - known_ms < SILENT_MS:
+    if now_ms - known_ms < STALE_AFTER_MS:
         return ""
-    since = f" since {clock(known_ms, zone)}" if known_ms else ""
+    since = f" since {format_time_of_day(known_ms, zone)}" if known_ms else ""
     return f'<p class="warn">The engine has said nothing{since}: this may be out of date.</p>'
 
 
-def _answers(message: Message, reader: Reader, zone: tzinfo | None) -> str:
+def _response_forms(message: NotificationMessage, reader: PageViewer, zone: tzinfo | None) -> str:
     """Render the forms for acknowledging and adding a note. Plans cannot be approved here."""
     if message.is_over or not reader.person:
         late = "This link can no longer answer. A new one: main.py tell --link NAME"
@@ -151,60 +165,68 @@ def _answers(message: Message, reader: Reader, zone: tzinfo | None) -> str:
             f'<form method="post">{hidden}<label for="text">Note for everybody</label>'
             f'<textarea id="text" name="text" maxlength="{MAX_TEXT}" required autofocus></textarea>'
             '<button class="first" name="do" value="note">Add the note</button>'
-            f'<p class="who">as {text_of(reader.person)}</p></form>'
+            f'<p class="who">as {escape_text(reader.person)}</p></form>'
         )
     look = ""
     if message.is_open_page:
         button = '<button class="first" name="do" value="acknowledge">I look after it</button>'
         look = f'<form method="post">{hidden}{button}</form>'
-    who = f'<p class="who">as {text_of(reader.person)}</p>'
-    return f'{look}{_approving(message, zone)}<a class="button" href="?note">Add a note</a>{who}'
+    who = f'<p class="who">as {escape_text(reader.person)}</p>'
+    return (
+        f'{look}{_approval_hint(message, zone)}<a class="button" href="?note">Add a note</a>{who}'
+    )
 
 
-def _approving(message: Message, zone: tzinfo | None) -> str:
+def _approval_hint(message: NotificationMessage, zone: tzinfo | None) -> str:
     """Render a hint that plans are approved in the console, not on this page."""
-    if message.stage is not Stage.ASKS:
+    if message.stage is not NotificationStage.ASKS:
         return ""
     button = (
         "This button only ends the calling; it approves nothing. " if message.is_open_page else ""
     )
-    until = f", until {clock(message.waits_until_ms, zone)}" if message.waits_until_ms else ""
+    until = (
+        f", until {format_time_of_day(message.waits_until_ms, zone)}"
+        if message.waits_until_ms
+        else ""
+    )
     return f'<p class="who">{button}Approve or refuse the plan in: main.py console{until}.</p>'
 
 
-def _felt(sheet: Sheet, zone: tzinfo | None) -> str:
+def _impact_figure(sheet: IncidentPageData, zone: tzinfo | None) -> str:
     curve, message = sheet.curve, sheet.message
     if len(curve.failing) < 2 or curve.worst == UNKNOWN:
         return ""
     worst = (
-        f"failed for {share(curve.worst)} in the worst {span(curve.step_ms // 1_000)}"
+        f"failed for {format_user_share(curve.worst)} in the worst {format_seconds(curve.step_ms // 1_000)}"
         if curve.worst
         else "worked for everybody"
     )
-    told = f"{plain(sentence(promised(sheet.subject)))} {worst}"
-    picture = picture_of(curve, message.since_ms, message.ended_ms, told, zone)
-    return f"<figure><figcaption>{text_of(told)}</figcaption>{picture}</figure>"
+    told = f"{to_plain_line(capitalize_first(slo_subject_name(sheet.subject)))} {worst}"
+    picture = render_curve_svg(curve, message.since_ms, message.ended_ms, told, zone)
+    return f"<figure><figcaption>{escape_text(told)}</figcaption>{picture}</figure>"
 
 
-def _facts(message: Message, zone: tzinfo | None) -> str:
+def _facts(message: NotificationMessage, zone: tzinfo | None) -> str:
     # For an open incident, the start time is already in the page header.
     facts = (
-        lines_of(message, zone) if message.is_over else [*well_again(message, zone), *message.facts]
+        lines_of(message, zone)
+        if message.is_over
+        else [*recovery_facts(message, zone), *message.facts]
     )
-    rows = (f"<dt>{text_of(it.label)}</dt><dd>{_value(it)}</dd>" for it in facts)
+    rows = (f"<dt>{escape_text(it.label)}</dt><dd>{_value(it)}</dd>" for it in facts)
     return f"<dl>{''.join(rows)}</dl>"
 
 
-def _value(fact: Fact) -> str:
+def _value(fact: NotificationField) -> str:
     if not fact.is_log_text:
-        return text_of(fact.words)
-    return f"<samp>{'<br>'.join(map(text_of, fact.words.splitlines()))}</samp>"
+        return escape_text(fact.words)
+    return f"<samp>{'<br>'.join(map(escape_text, fact.words.splitlines()))}</samp>"
 
 
-def _listed(title: str, rows: Iterable[tuple[int, str]], zone: tzinfo | None) -> str:
+def _timed_list(title: str, rows: Iterable[tuple[int, str]], zone: tzinfo | None) -> str:
     def items() -> Iterator[str]:
         for at_ms, words in rows:
-            yield f"<li><time>{clock(at_ms, zone)}</time>{text_of(words)}</li>"
+            yield f"<li><time>{format_time_of_day(at_ms, zone)}</time>{escape_text(words)}</li>"
 
     found = "".join(items())
     return f"<h2>{title}</h2><ul>{found}</ul>" if found else ""

@@ -8,12 +8,18 @@ import structlog
 from aiohttp import web
 
 from engine.core.clock import Clock
-from engine.notify.web.site import HEADERS, MOST_FORM_BYTES, Asked, Shown, Site
+from engine.notify.web.site import (
+    HEADERS,
+    MAX_FORM_BYTES,
+    IncidentPageRequest,
+    IncidentPageResponse,
+    Site,
+)
 
-MOST_CONNECTIONS = 64
-LIVES_S = 15.0
+MAX_CONNECTIONS = 64
+CONNECTION_TIMEOUT_S = 15.0
 """Maximum lifetime of a connection. Each connection serves one request."""
-AGAIN_S = 5.0
+BIND_RETRY_S = 5.0
 """Delay before retrying if the port is in use."""
 
 log = structlog.get_logger()
@@ -47,7 +53,7 @@ class PageServer:
                 why = error.strerror if isinstance(error, OSError) else "there is no such address"
                 self.why = f"{self._host}:{self._port}: {why}"
                 log.warning("pages_not_open", why=self.why)
-                await asyncio.sleep(AGAIN_S)
+                await asyncio.sleep(BIND_RETRY_S)
 
     @asynccontextmanager
     async def _listening(self) -> AsyncGenerator[None]:
@@ -62,23 +68,23 @@ class PageServer:
             await self._server.shutdown(1.0)
 
     def _protocol(self) -> asyncio.Protocol:
-        if len(self._server.connections) >= MOST_CONNECTIONS:
-            return _Closed()
+        if len(self._server.connections) >= MAX_CONNECTIONS:
+            return _RejectedConnection()
         handler = self._server()
 
         def cut_off() -> None:
             if handler.transport is not None:
                 handler.transport.abort()
 
-        asyncio.get_running_loop().call_later(LIVES_S, cut_off)
+        asyncio.get_running_loop().call_later(CONNECTION_TIMEOUT_S, cut_off)
         return handler
 
     async def _serve(self, request: web.BaseRequest) -> web.StreamResponse:
         form = await _form_of(request) if request.method == "POST" else b""
         if form is None:
-            shown = Shown(413)
+            shown = IncidentPageResponse(413)
         else:
-            asked = Asked(
+            asked = IncidentPageRequest(
                 request.method,
                 request.path.rpartition("/")[2],
                 request.query_string,
@@ -102,12 +108,12 @@ async def _form_of(request: web.BaseRequest) -> bytes | None:
     found = bytearray()
     async for chunk in request.content.iter_any():
         found += chunk
-        if len(found) > MOST_FORM_BYTES:
+        if len(found) > MAX_FORM_BYTES:
             return None
     return bytes(found)
 
 
-class _Closed(asyncio.Protocol):
+class _RejectedConnection(asyncio.Protocol):
     """Protocol that closes a connection at once because the connection limit is reached."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:

@@ -14,48 +14,53 @@ from typing import Protocol
 import msgspec
 import structlog
 
-from engine.consensus.cluster.effective_policy import Law, founding_law
-from engine.consensus.cluster.epoch_config import amendments_of, law_of
+from engine.consensus.cluster.effective_policy import EffectivePolicy, initial_effective_policy
+from engine.consensus.cluster.epoch_config import amendments_of, effective_policy_of
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
 from engine.core.clock import Clock
 from engine.core.codec import NO_DIGEST, Malformed, decode, digest_of, encode
-from engine.core.interfaces import ActionKey, Executor, Report
+from engine.core.interfaces import ActionKey, Executor, ExecutorReport
 from engine.core.signing import Domain, Verifier
-from engine.core.truncate import in_the_middle
+from engine.core.truncate import truncate_middle
 from engine.core.types import (
     MAX_TEXT,
-    Acted,
+    AutomationFrozen,
+    AutomationUnfrozen,
     Digest,
-    Duty,
-    Explained,
-    Frozen,
+    EnrolledRole,
     Operation,
+    OperatorRole,
     OutcomeKind,
     Policy,
-    Post,
     Repair,
     Signed,
+    StepExecuted,
+    StepFailureExplained,
     Submission,
-    Thawed,
-    Undone,
+    UndoStepExecuted,
 )
 from engine.remediation.actuator.authorization import (
-    LAPSED,
-    Conditions,
-    Order,
-    circumstance_objection,
-    operator_orders,
-    proof_objection,
+    PLAN_EXPIRED,
+    ActionRequest,
+    ExecutionConditions,
+    authorization_objection,
+    execution_objection,
+    is_operator_undo,
     steps_of,
 )
-from engine.remediation.actuator.journal import FreezeState, Journal, JournalEntry, Progress
+from engine.remediation.actuator.journal import (
+    ActionJournal,
+    FreezeState,
+    JournalEntry,
+    StepProgress,
+)
 
 RETRY_S = 0.5
 """Delay between two requests to an unreachable executor."""
 OBSERVATION_TRIES = 20
-HOLD_WITHIN_S = 2.0
+HOLD_REPORT_TIMEOUT_S = 2.0
 """Timeout for submitting the reason why a step is blocked. Later requests wait meanwhile."""
 MAX_AHEAD_MS = 600_000
 """How far an operator's clock may be ahead. It numbers freeze and unfreeze commands."""
@@ -63,7 +68,7 @@ MAX_HELD = 64
 """Maximum number of blocked steps for which the reported reason is remembered."""
 MAX_REFUSALS = 64
 """Refused freezes and unfreezes that are remembered as logged."""
-SCATTERED = "its services stand at several places, and no hands reach them all"
+SPANS_SEVERAL_NODES = "its services stand at several places, and no hands reach them all"
 
 log = structlog.get_logger()
 
@@ -85,7 +90,7 @@ class Actuator:
         rules: Rules,
         manifest: Manifest,
         verifier: Verifier,
-        journal: Journal,
+        journal: ActionJournal,
         executor: Executor,
         reporter: Reporter,
         clock: Clock,
@@ -99,7 +104,7 @@ class Actuator:
         """
         self._place = place
         self._constitutions: list[Genesis] = [genesis]
-        self._laws = [founding_law(genesis, rules, manifest)]
+        self._laws = [initial_effective_policy(genesis, rules, manifest)]
         """The effective policy, fleet and catalogue of each verified epoch."""
         self._verifier = verifier
         self._journal = journal
@@ -130,7 +135,7 @@ class Actuator:
         return self._constitutions[-1]
 
     @property
-    def _law(self) -> Law:
+    def _law(self) -> EffectivePolicy:
         """The current effective policy."""
         return self._laws[-1]
 
@@ -154,7 +159,7 @@ class Actuator:
         assert charter.epoch == len(self._constitutions), "charters come one after another"
         log.warning("epoch_begins", epoch=charter.epoch)
         self._constitutions.append(charter)
-        self._laws.append(law_of(charter, self._laws[0]))
+        self._laws.append(effective_policy_of(charter, self._laws[0]))
         if self._laws[-1].fleet.watched != self._laws[-2].fleet.watched:
             self.another_fleet.set()
 
@@ -171,21 +176,21 @@ class Actuator:
         self.retired.set()
 
     async def obey(self, raw: bytes) -> None:
-        """Execute an encoded ``Order`` if its certificate is valid and nothing blocks it."""
+        """Execute an encoded ``ActionRequest`` if its certificate is valid and nothing blocks it."""
         try:
-            order = decode(raw, Order)
+            order = decode(raw, ActionRequest)
         except Malformed as error:
             log.warning("order_malformed", why=str(error))
             return
         async with self._one_at_a_time:
             await self._obey(order)
 
-    def _places_of(self, order: Order) -> set[str]:
+    def _places_of(self, order: ActionRequest) -> set[str]:
         """Return the nodes of the services that ``order`` acts on."""
         specs = (self._law.fleet.spec(it.service) for it in order.certificate.plan.actions)
         return {spec.place if spec is not None else "" for spec in specs}
 
-    async def _obey(self, order: Order) -> None:
+    async def _obey(self, order: ActionRequest) -> None:
         places = self._places_of(order)
         is_scattered = len(places) > 1
         # If the plan spans several nodes, the actuator on the engine's node responds for all.
@@ -193,10 +198,10 @@ class Actuator:
             return
         steps = steps_of(order)
         entries = [self._journal.entry(key) for key, _ in steps]
-        if all(entry is not None and entry.progress is Progress.REPORTED for entry in entries):
+        if all(entry is not None and entry.progress is StepProgress.REPORTED for entry in entries):
             return
         law = self._law_for(order)
-        objection = proof_objection(
+        objection = authorization_objection(
             order, self._constitutions, law.fleet, self._verifier, law.catalogue
         )
         if objection:
@@ -205,8 +210,8 @@ class Actuator:
         if is_scattered:
             # A local binding with the name of a remote service is a different service or is
             # outdated.
-            self._refuse("order_refused", SCATTERED)
-            await self._hold(steps[0][0], SCATTERED)
+            self._refuse("order_refused", SPANS_SEVERAL_NODES)
+            await self._hold(steps[0][0], SPANS_SEVERAL_NODES)
             return
         for key, action in steps:
             entry = self._journal.entry(key)
@@ -214,7 +219,9 @@ class Actuator:
             if report is None or report.outcome is not OutcomeKind.DONE:
                 return
 
-    async def _begin(self, key: ActionKey, action: Repair, order: Order) -> Report | None:
+    async def _begin(
+        self, key: ActionKey, action: Repair, order: ActionRequest
+    ) -> ExecutorReport | None:
         """Execute a step for the first time. Return None if the step is currently blocked."""
         conditions = self._conditions(order)
         objection = self._objection_now(order, conditions) or self._unbound(action)
@@ -225,10 +232,10 @@ class Actuator:
         self._journal.intend(key, order, conditions.now_ms, self._clock.monotonic_ns())
         return await self._finish(key, await self._perform(key, action))
 
-    async def _resume(self, entry: JournalEntry) -> Report:
+    async def _resume(self, entry: JournalEntry) -> ExecutorReport:
         """Resume a step that was started earlier."""
         if entry.report is not None:
-            if entry.progress is Progress.FINISHED:
+            if entry.progress is StepProgress.FINISHED:
                 await self._report(entry.key, entry.report)
             return entry.report
         action = dict(steps_of(entry.order))[entry.key]
@@ -243,18 +250,18 @@ class Actuator:
         conditions = msgspec.structs.replace(self._conditions(entry.order), recent_actions=0)
         return not self._objection_now(entry.order, conditions)
 
-    def _law_for(self, order: Order) -> Law:
+    def _law_for(self, order: ActionRequest) -> EffectivePolicy:
         """Return the effective policy of the epoch of ``order``, or the current one if unknown."""
         epoch = order.certificate.body.epoch
         return self._laws[epoch] if 0 <= epoch < len(self._laws) else self._law
 
-    def _objection_now(self, order: Order, conditions: Conditions) -> str:
+    def _objection_now(self, order: ActionRequest, conditions: ExecutionConditions) -> str:
         mode = self._law.mode(order.certificate.plan)
         if mode is Policy.AUTO and order.certificate.body.approval != NO_DIGEST:
             # The state machine required approval because this fix was new for the service. An
             # approved plan has a longer lifetime.
             mode = Policy.ASK
-        return circumstance_objection(order, self._law.rules, conditions, mode)
+        return execution_objection(order, self._law.rules, conditions, mode)
 
     def _unbound(self, action: Repair) -> str:
         """Return an error if the service's binding differs from the one that operators applied.
@@ -267,8 +274,8 @@ class Actuator:
             return f"the settings bind {action.service} to something else than was ordered"
         return ""
 
-    def _conditions(self, order: Order) -> Conditions:
-        by_operator = bool(order.undo_orders) and operator_orders(
+    def _conditions(self, order: ActionRequest) -> ExecutionConditions:
+        by_operator = bool(order.undo_orders) and is_operator_undo(
             order, self._constitutions, self._verifier
         )
         return self._journal.conditions(order, self._clock.unix_ms(), by_operator=by_operator)
@@ -286,20 +293,20 @@ class Actuator:
         earlier reason, which explains more.
         """
         said = self._held.get(key)
-        if said == why or (said and why == LAPSED) or self._law.fold == 1:
+        if said == why or (said and why == PLAN_EXPIRED) or self._law.fold == 1:
             return
         try:
             # Without a quorum the submission never completes, but actions that are already
             # certified must still be able to run.
-            async with asyncio.timeout(HOLD_WITHIN_S):
-                await self._reporter.submit([_explained(key, why)])
+            async with asyncio.timeout(HOLD_REPORT_TIMEOUT_S):
+                await self._reporter.submit([_build_explanation(key, why)])
         except TimeoutError:
             return
         self._held[key] = why
         while len(self._held) > MAX_HELD:
             del self._held[next(iter(self._held))]
 
-    async def _perform(self, key: ActionKey, action: Repair) -> Report:
+    async def _perform(self, key: ActionKey, action: Repair) -> ExecutorReport:
         log.info("acting", certificate=key.certificate.hex()[:12], step=key.step, undo=key.undo)
         try:
             return await self._executor.perform(key, action)
@@ -307,39 +314,39 @@ class Actuator:
             log.warning("executor_unreachable", why=str(error))
             return await self._observe(key, action)
 
-    async def _observe(self, key: ActionKey, action: Repair) -> Report:
+    async def _observe(self, key: ActionKey, action: Repair) -> ExecutorReport:
         for _ in range(OBSERVATION_TRIES):
             try:
                 return await self._executor.observe(key, action)
             except OSError as error:
                 log.warning("executor_unreachable", why=str(error))
                 await asyncio.sleep(self._retry_s)
-        return Report(OutcomeKind.UNKNOWN, reason="the executor cannot be reached")
+        return ExecutorReport(OutcomeKind.UNKNOWN, reason="the executor cannot be reached")
 
-    async def _finish(self, key: ActionKey, report: Report) -> Report:
+    async def _finish(self, key: ActionKey, report: ExecutorReport) -> ExecutorReport:
         self._journal.finish(key, report, self._clock.monotonic_ns())
         log.info("acted", step=key.step, outcome=str(report.outcome), why=report.reason)
         await self._report(key, report)
         return report
 
-    async def _report(self, key: ActionKey, report: Report) -> None:
+    async def _report(self, key: ActionKey, report: ExecutorReport) -> None:
         certificate = Digest(key.certificate)
         operation: Operation
         if key.undo:
-            operation = Undone(certificate, key.step, report.outcome)
+            operation = UndoStepExecuted(certificate, key.step, report.outcome)
         else:
-            operation = Acted(certificate, key.step, report.outcome, report.generation)
+            operation = StepExecuted(certificate, key.step, report.outcome, report.generation)
         operations: list[Operation] = [operation]
         if report.reason and report.outcome is not OutcomeKind.DONE and self._law.fold > 1:
             # The reason goes first, so that the events that the report causes include it.
-            operations.insert(0, _explained(key, report.reason))
+            operations.insert(0, _build_explanation(key, report.reason))
         await self._reporter.submit(operations)
         self._journal.reported(key)
 
     # --- Freeze: needs one operator's signature and no quorum -------------------------------------
 
     def freeze_or_thaw(self, raw: bytes) -> str:
-        """Apply an operator's signed ``Frozen`` or ``Thawed`` command.
+        """Apply an operator's signed ``AutomationFrozen`` or ``AutomationUnfrozen`` command.
 
         Returns:
             ``frozen`` or ``thawed``, or ``refused: ...`` with the reason.
@@ -382,9 +389,9 @@ class Actuator:
     def _apply_command(self, signed: Signed, submission: Submission) -> None:
         self._require_operator(signed, submission, self._genesis.epoch)
         match submission.operations:
-            case (Frozen(),):
+            case (AutomationFrozen(),):
                 self._freeze(signed, submission)
-            case (Thawed(),):
+            case (AutomationUnfrozen(),):
                 # The ledger keeps every unfreeze, so a replayed one must have no effect.
                 if submission.epoch != self._genesis.epoch:
                     raise Malformed("of another epoch")
@@ -394,11 +401,11 @@ class Actuator:
 
     def _apply_missed(self, signed: Signed, submission: Submission) -> None:
         match submission.operations:
-            case (Frozen(),):
+            case (AutomationFrozen(),):
                 # A freeze is fail-safe, so it holds even if its operator was revoked later.
                 self._require_operator(signed, submission, self._known_epoch(submission))
                 self._freeze(signed, submission)
-            case (Thawed(),):
+            case (AutomationUnfrozen(),):
                 # A revoked key could sign for an old epoch at any time, so it unfreezes nothing.
                 self._require_operator(signed, submission, self._genesis.epoch)
                 state = self._journal.freeze_state
@@ -408,10 +415,10 @@ class Actuator:
                 raise Malformed("neither a freeze nor a thaw")
 
     def _apply_adopted(self, signed: Signed, submission: Submission) -> None:
-        if [type(it) for it in submission.operations] != [Frozen]:
+        if [type(it) for it in submission.operations] != [AutomationFrozen]:
             raise Malformed("a node can pass on a freeze, but not an unfreeze")
         node = amendments_of(self._genesis).posts.get(submission.author)
-        if node is not None and node.post is Post.HANDS:
+        if node is not None and node.post is EnrolledRole.HANDS:
             self._require_signature(signed, submission, node.public_key)
         else:
             self._require_operator(signed, submission, self._genesis.epoch)
@@ -427,7 +434,7 @@ class Actuator:
     def _require_operator(self, signed: Signed, submission: Submission, epoch: int) -> None:
         key = self._constitutions[epoch].operators.get(submission.author)
         self._require_signature(signed, submission, key)
-        if not self._laws[epoch].lets(submission.author, Duty.RESPOND):
+        if not self._laws[epoch].lets(submission.author, OperatorRole.RESPOND):
             raise Malformed("it takes another duty than this operator has")
 
     def _require_signature(self, signed: Signed, submission: Submission, key: bytes | None) -> None:
@@ -452,5 +459,7 @@ class Actuator:
             raise Malformed("older than the last word")
 
 
-def _explained(key: ActionKey, why: str) -> Explained:
-    return Explained(Digest(key.certificate), key.step, in_the_middle(why, MAX_TEXT), key.undo)
+def _build_explanation(key: ActionKey, why: str) -> StepFailureExplained:
+    return StepFailureExplained(
+        Digest(key.certificate), key.step, truncate_middle(why, MAX_TEXT), key.undo
+    )

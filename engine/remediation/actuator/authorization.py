@@ -11,7 +11,7 @@ import msgspec
 
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.catalogues import NEWEST, Catalogue
-from engine.consensus.cluster.certificate import certificate_digest, objection_to
+from engine.consensus.cluster.certificate import certificate_digest, certificate_rejection_reason
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
@@ -21,27 +21,27 @@ from engine.core.signing import Domain, Verifier
 from engine.core.types import (
     AuthorId,
     Certificate,
+    IncidentWorsened,
     Policy,
     Repair,
     Signed,
     Submission,
     UndoRequested,
-    Worse,
 )
 
-LAPSED = "its time is over"
+PLAN_EXPIRED = "its time is over"
 """The reason given when a plan has expired."""
 
 
-class Order(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class ActionRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A certificate to execute, or to undo if ``undo_orders`` authorize an undo."""
 
     certificate: Certificate
     undo_orders: tuple[bytes, ...] = ()
-    """Encoded ``Signed`` submissions: ``Worse`` from f+1 agents, or one operator's request."""
+    """Encoded ``Signed`` submissions: ``IncidentWorsened`` from f+1 agents, or one operator's request."""
 
 
-class Conditions(msgspec.Struct, frozen=True):
+class ExecutionConditions(msgspec.Struct, frozen=True):
     """The facts from the actuator's own clock and journal against which a request is checked."""
 
     now_ms: int
@@ -60,7 +60,7 @@ class Conditions(msgspec.Struct, frozen=True):
     """Whether an operator requested this undo."""
 
 
-def steps_of(order: Order) -> list[tuple[ActionKey, Repair]]:
+def steps_of(order: ActionRequest) -> list[tuple[ActionKey, Repair]]:
     """Return the steps that execute ``order``, in sequence."""
     undo = bool(order.undo_orders)
     plan = order.certificate.plan
@@ -69,8 +69,8 @@ def steps_of(order: Order) -> list[tuple[ActionKey, Repair]]:
     return [(ActionKey(digest, step, undo), action) for step, action in enumerate(actions)]
 
 
-def proof_objection(
-    order: Order,
+def authorization_objection(
+    order: ActionRequest,
     constitutions: Sequence[Genesis],
     manifest: Manifest,
     verifier: Verifier,
@@ -85,10 +85,10 @@ def proof_objection(
     newest, epoch = constitutions[-1], order.certificate.body.epoch
     older = 0 <= epoch < newest.epoch and bool(order.undo_orders)
     genesis = constitutions[epoch] if older else newest
-    reason = objection_to(order.certificate, genesis, verifier)
+    reason = certificate_rejection_reason(order.certificate, genesis, verifier)
     if reason:
         return f"the certificate {reason}"
-    reason = action_catalogue.objection_to(order.certificate.plan, manifest, catalogue)
+    reason = action_catalogue.plan_rejection_reason(order.certificate.plan, manifest, catalogue)
     if reason:
         return f"the plan {reason}"
     if order.undo_orders:
@@ -96,8 +96,8 @@ def proof_objection(
     return ""
 
 
-def circumstance_objection(
-    order: Order, rules: Rules, conditions: Conditions, mode: Policy | None = None
+def execution_objection(
+    order: ActionRequest, rules: Rules, conditions: ExecutionConditions, mode: Policy | None = None
 ) -> str:
     """Return why an authorized request may not run now, or an empty string if it may.
 
@@ -110,14 +110,14 @@ def circumstance_objection(
     if conditions.recent_actions >= most:
         return f"too many actions in ten minutes: the policy allows {most}"
     if order.undo_orders:
-        return _undo_is_untimely(rules, conditions)
+        return _undo_timing_objection(rules, conditions)
     body = order.certificate.body
     if conditions.undo_begun:
         return "it is being undone, or was"
     if body.attempt < conditions.newest_attempt:
         return "a later attempt of this incident was carried out"
     if conditions.now_ms >= body.not_after_ms:
-        return LAPSED
+        return PLAN_EXPIRED
     mode = mode or rules.automation.mode(order.certificate.plan.risk)
     if mode is Policy.OBSERVE:
         return "policy lets the swarm only observe at this risk"
@@ -128,7 +128,7 @@ def circumstance_objection(
     return ""
 
 
-def _undo_is_untimely(rules: Rules, conditions: Conditions) -> str:
+def _undo_timing_objection(rules: Rules, conditions: ExecutionConditions) -> str:
     if conditions.begun_ms is None:
         return "nothing of it was carried out, so there is nothing to undo"
     if conditions.changed_since:
@@ -139,23 +139,27 @@ def _undo_is_untimely(rules: Rules, conditions: Conditions) -> str:
     return ""
 
 
-def operator_orders(order: Order, constitutions: Sequence[Genesis], verifier: Verifier) -> bool:
+def is_operator_undo(
+    order: ActionRequest, constitutions: Sequence[Genesis], verifier: Verifier
+) -> bool:
     """Check whether one of the undo requests has a valid signature of an operator."""
     operators = constitutions[-1].operators
-    return any(author in operators for author in _undo_voices(order, constitutions, verifier))
+    return any(author in operators for author in _undo_signers(order, constitutions, verifier))
 
 
-def _undo_objection(order: Order, constitutions: Sequence[Genesis], verifier: Verifier) -> str:
+def _undo_objection(
+    order: ActionRequest, constitutions: Sequence[Genesis], verifier: Verifier
+) -> str:
     genesis = constitutions[-1]
-    voices = _undo_voices(order, constitutions, verifier)
+    voices = _undo_signers(order, constitutions, verifier)
     agents = voices - genesis.operators.keys()
     if agents != voices or len(agents) > genesis.f:
         return ""
     return f"{len(agents)} agents say that it got worse; {genesis.f + 1} must, or an operator"
 
 
-def _undo_voices(
-    order: Order, constitutions: Sequence[Genesis], verifier: Verifier
+def _undo_signers(
+    order: ActionRequest, constitutions: Sequence[Genesis], verifier: Verifier
 ) -> set[AuthorId]:
     """Return the authors of the valid undo requests for exactly this certificate.
 
@@ -183,7 +187,7 @@ def _undo_voices(
             continue
         for operation in submission.operations:
             match operation:
-                case Worse() if author in agents:
+                case IncidentWorsened() if author in agents:
                     fits = (operation.incident, operation.attempt) == (body.incident, body.attempt)
                 case UndoRequested() if author in genesis.operators:
                     fits = (operation.incident, operation.plan) == (body.incident, body.plan)

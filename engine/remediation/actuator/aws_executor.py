@@ -13,23 +13,30 @@ from typing import Any, TypeVar, assert_never
 from engine.core.aws.bindings import (
     NO_GENERATION,
     AutoScalingGroup,
+    AwsInstance,
     Binding,
     EcsService,
     LambdaAlias,
-    Run,
     SsmDocument,
     fencing_number,
     newest_task,
     outdated_instances,
 )
-from engine.core.aws.clients import AWS_ERRORS, Client, code_of
-from engine.core.aws.instances import Runs
-from engine.core.interfaces import ActionKey, Report
-from engine.core.types import Action, Deploy, Generation, OutcomeKind, RestartService, RollBack
+from engine.core.aws.clients import AWS_ERRORS, Client, error_code
+from engine.core.aws.instances import AwsInstanceReader
+from engine.core.interfaces import ActionKey, ExecutorReport
+from engine.core.types import (
+    Action,
+    InstanceId,
+    OutcomeKind,
+    RedeployRelease,
+    RestartService,
+    RollBack,
+)
 
-REPLACED_WITHIN_S = 120.0
+REPLACEMENT_TIMEOUT_S = 120.0
 """Fargate needs half a minute to a minute for a new task."""
-LOOK_EVERY_S = 1.0
+POLL_INTERVAL_S = 1.0
 """Each poll makes two requests. ECS allows an account twenty per second."""
 T = TypeVar("T")
 
@@ -41,14 +48,14 @@ class AwsExecutor:
         self,
         bindings: Mapping[str, Binding],
         client: Callable[[str], Client],
-        look_every_s: float = LOOK_EVERY_S,
+        look_every_s: float = POLL_INTERVAL_S,
     ) -> None:
         """Use ``client`` to create AWS clients on first use."""
         self._bindings = bindings
-        self._runs = Runs(client)
+        self._runs = AwsInstanceReader(client)
         self._look_every_s = look_every_s
 
-    async def perform(self, key: ActionKey, action: Action) -> Report:
+    async def perform(self, key: ActionKey, action: Action) -> ExecutorReport:
         """Execute ``action`` if its precondition still holds. Idempotent for each ``key``.
 
         Raises:
@@ -56,26 +63,30 @@ class AwsExecutor:
         """
         binding = self._bindings.get(action.service)
         if binding is None:
-            return Report(OutcomeKind.NOT_DONE, None, "the service is bound to nothing on AWS")
+            return ExecutorReport(
+                OutcomeKind.NOT_DONE, None, "the service is bound to nothing on AWS"
+            )
         known = await self.observe(key, action)
         if known.outcome is not OutcomeKind.NOT_DONE:
             return known
         run = await self._call(self._runs.live, binding)
-        if not isinstance(action, Deploy) and not _is_meant(run, action.generation, binding):
+        if not isinstance(action, RedeployRelease) and not _matches_precondition(
+            run, action.generation, binding
+        ):
             live = None if run is None else run.generation
-            return Report(OutcomeKind.NOT_DONE, live, "another run is live")
+            return ExecutorReport(OutcomeKind.NOT_DONE, live, "another run is live")
         match action:
             case RestartService():
                 done = await self._call(self._restart, binding, run, key)
-            case RollBack() | Deploy():
+            case RollBack() | RedeployRelease():
                 done = await self._call(self._release, binding, action.to_release)
             case _:
                 assert_never(action)
         if not done:
-            return Report(OutcomeKind.NOT_DONE, None, "this resource has no such action")
+            return ExecutorReport(OutcomeKind.NOT_DONE, None, "this resource has no such action")
         return await self._settled(key, action, binding)
 
-    async def observe(self, key: ActionKey, action: Action) -> Report:
+    async def observe(self, key: ActionKey, action: Action) -> ExecutorReport:
         """Return the outcome of the action ``key``: done, not done (safe to execute) or unknown.
 
         Raises:
@@ -83,35 +94,37 @@ class AwsExecutor:
         """
         binding = self._bindings.get(action.service)
         if binding is None:
-            return Report(OutcomeKind.NOT_DONE, None, "the service is bound to nothing on AWS")
+            return ExecutorReport(
+                OutcomeKind.NOT_DONE, None, "the service is bound to nothing on AWS"
+            )
         report = await self._call(self._observed, binding, key, action)
         if report.outcome is OutcomeKind.DONE and _is_replaced(binding, action):
             # A stopped instance may live for another 30 s, so wait until its replacement is up.
             return await self._settled(key, action, binding)
         return report
 
-    async def _settled(self, key: ActionKey, action: Action, binding: Binding) -> Report:
+    async def _settled(self, key: ActionKey, action: Action, binding: Binding) -> ExecutorReport:
         """Wait until a new process instance or the target release is live, and report it."""
         try:
-            async with asyncio.timeout(REPLACED_WITHIN_S):
+            async with asyncio.timeout(REPLACEMENT_TIMEOUT_S):
                 while True:
                     report = await self._call(self._came, binding, key, action)
                     if report is not None:
                         return report
                     await asyncio.sleep(self._look_every_s)
         except TimeoutError:
-            return Report(OutcomeKind.UNKNOWN, None, "no new run in time")
+            return ExecutorReport(OutcomeKind.UNKNOWN, None, "no new run in time")
 
     async def _call(self, work: Callable[..., T], *args: object) -> T:
         """Run blocking ``work`` in a thread and convert AWS errors to ``OSError``."""
         try:
             return await asyncio.to_thread(work, *args)
         except AWS_ERRORS as error:
-            raise ConnectionError(f"AWS: {code_of(error)}") from None
+            raise ConnectionError(f"AWS: {error_code(error)}") from None
 
     # --- Observing outcomes (runs in a thread) ----------------------------------------------------
 
-    def _came(self, binding: Binding, key: ActionKey, action: Action) -> Report | None:
+    def _came(self, binding: Binding, key: ActionKey, action: Action) -> ExecutorReport | None:
         """Return the action's report once the resulting process instance is live, else None."""
         if isinstance(binding, SsmDocument):
             report = self._command_report(binding, key)
@@ -126,14 +139,14 @@ class AwsExecutor:
             there = run.generation.pid != action.generation.pid
         else:
             there = _is_live(run, action.to_release)
-        return Report(OutcomeKind.DONE, run.generation) if there else None
+        return ExecutorReport(OutcomeKind.DONE, run.generation) if there else None
 
-    def _observed(self, binding: Binding, key: ActionKey, action: Action) -> Report:
+    def _observed(self, binding: Binding, key: ActionKey, action: Action) -> ExecutorReport:
         run = self._runs.live(binding)
         live = None if run is None else run.generation
-        if isinstance(action, RollBack | Deploy):
+        if isinstance(action, RollBack | RedeployRelease):
             there = run is not None and _is_live(run, action.to_release)
-            return Report(OutcomeKind.DONE if there else OutcomeKind.NOT_DONE, live)
+            return ExecutorReport(OutcomeKind.DONE if there else OutcomeKind.NOT_DONE, live)
         match binding:
             case EcsService(cluster):
                 meant = action.generation.pid
@@ -141,7 +154,7 @@ class AwsExecutor:
                 ended = self._runs.described(
                     cluster, [arn for arn in arns if fencing_number(arn) == meant]
                 )
-                done = any(mark(key) in task.get("stoppedReason", "") for task in ended)
+                done = any(action_marker(key) in task.get("stoppedReason", "") for task in ended)
             case SsmDocument():
                 return self._command_report(binding, key)
             case AutoScalingGroup():
@@ -151,16 +164,16 @@ class AwsExecutor:
                 done = False
             case _:
                 assert_never(binding)
-        return Report(OutcomeKind.DONE if done else OutcomeKind.NOT_DONE, live)
+        return ExecutorReport(OutcomeKind.DONE if done else OutcomeKind.NOT_DONE, live)
 
-    def _command_report(self, binding: SsmDocument, key: ActionKey) -> Report:
+    def _command_report(self, binding: SsmDocument, key: ActionKey) -> ExecutorReport:
         command = self._command(binding, key)
         if command is None:
-            return Report(OutcomeKind.NOT_DONE)
+            return ExecutorReport(OutcomeKind.NOT_DONE)
         if command["Status"] == "Success":
-            return Report(OutcomeKind.DONE, NO_GENERATION)
+            return ExecutorReport(OutcomeKind.DONE, NO_GENERATION)
         ended = command["Status"] not in {"Pending", "InProgress"}
-        return Report(
+        return ExecutorReport(
             OutcomeKind.UNKNOWN, None, "the command failed" if ended else "the command runs"
         )
 
@@ -175,18 +188,18 @@ class AwsExecutor:
         )
         for page in pages:
             for command in page["Commands"]:
-                if command.get("Comment") == mark(key):
+                if command.get("Comment") == action_marker(key):
                     return dict(command)
         return None
 
     # --- Making changes (runs in a thread) --------------------------------------------------------
 
-    def _restart(self, binding: Binding, run: Run | None, key: ActionKey) -> bool:
+    def _restart(self, binding: Binding, run: AwsInstance | None, key: ActionKey) -> bool:
         match binding:
             case EcsService(cluster):
                 if run is not None:
                     self._runs.client("ecs").stop_task(
-                        cluster=cluster, task=run.id, reason=mark(key)
+                        cluster=cluster, task=run.id, reason=action_marker(key)
                     )
                 return run is not None
             case AutoScalingGroup():
@@ -198,7 +211,7 @@ class AwsExecutor:
                     InstanceIds=[binding.instance],
                     DocumentName=binding.document,
                     Parameters=binding.parameters,
-                    Comment=mark(key),
+                    Comment=action_marker(key),
                 )
                 return True
             case LambdaAlias():
@@ -242,7 +255,7 @@ class AwsExecutor:
         )
 
 
-def mark(key: ActionKey) -> str:
+def action_marker(key: ActionKey) -> str:
     """Return the text that identifies an action in AWS.
 
     It contains the certificate and the step, and has at most 100 characters.
@@ -255,12 +268,12 @@ def _is_replaced(binding: Binding, action: Action) -> bool:
     return isinstance(action, RestartService) and isinstance(binding, EcsService | AutoScalingGroup)
 
 
-def _is_live(run: Run, release: str) -> bool:
+def _is_live(run: AwsInstance, release: str) -> bool:
     """Check whether ``release`` serves all traffic."""
     return run.generation.release == release and run.takes_all
 
 
-def _is_meant(run: Run | None, meant: Generation, binding: Binding) -> bool:
+def _matches_precondition(run: AwsInstance | None, meant: InstanceId, binding: Binding) -> bool:
     """Check whether the live process instance is the one in the action's precondition."""
     if isinstance(binding, SsmDocument):
         return True  # An SSM document is not tied to a process instance.

@@ -14,46 +14,48 @@ from pathlib import Path
 import structlog
 from msgspec.structs import replace
 
-from engine.consensus.cluster.fleet_manifest import ServiceStatus, ToldStatus
+from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus, ServiceStatus
 from engine.core.process.halted import is_stopped, tree_of
 from engine.core.types import ServiceName
 from engine.remediation.actuator.kernel_sockets import (
-    Tcp,
-    Unix,
-    ask_tcp,
-    ask_unix,
+    TcpSocketInfo,
+    UnixSocketInfo,
+    build_tcp_request,
+    build_unix_request,
+    count_unanswered,
+    find_waiting_services,
     is_last,
-    tcp_in,
-    unanswered,
-    unix_in,
-    who_waits,
+    parse_tcp_sockets,
+    parse_unix_sockets,
 )
 
-__all__ = ["Unanswered"]
+__all__ = ["ConnectionMonitor"]
 
-LOOK_EVERY_S = 2.0
-REST_TIMES = 50
+POLL_INTERVAL_S = 2.0
+PAUSE_FACTOR = 50
 """The pause after a poll is this multiple of the poll's CPU time. That limits polling to 2 % of a CPU, however many connections the machine has."""
-SELDOM_S = 10.0
+SLOW_POLL_INTERVAL_S = 10.0
 """A longer poll interval is reported in the status, because a hang may be detected late."""
-HELD_S = 10.0
+SOCKET_RESCAN_INTERVAL_S = 10.0
 """How often to rescan which sockets belong to which service."""
 MAX_PROCESSES, MAX_FILES = 32, 1_024
 """Limits per service. Listening sockets are opened early, by a service's first processes."""
 PART_BYTES = 1 << 17
 MAX_PARTS = 1_024
 """Limit on the parts of a kernel response, which is about 80,000 connections."""
-WITHIN_S = 1.0
+KERNEL_TIMEOUT_S = 1.0
 _SOCK_DIAG = 4
 """``NETLINK_SOCK_DIAG``."""
 
 log = structlog.get_logger()
 
 
-class Unanswered:
+class ConnectionMonitor:
     """Polls the connections of all services that ``status`` returns."""
 
-    def __init__(self, status: Callable[[], ToldStatus], proc: Path = Path("/proc")) -> None:
+    def __init__(
+        self, status: Callable[[], ReportedFleetStatus], proc: Path = Path("/proc")
+    ) -> None:
         self._status = status
         self._proc = proc
         self._count: dict[str, int] = {}
@@ -67,13 +69,13 @@ class Unanswered:
         """The service that owns each socket, by inode."""
         self._looked_s = float("-inf")
         self._processes: dict[str, int] = {}
-        self.rest_s = LOOK_EVERY_S
+        self.rest_s = POLL_INTERVAL_S
         """The pause after the latest poll."""
         self._is_cut = False
         """Whether the kernel's response was truncated."""
 
     @property
-    def status(self) -> ToldStatus:
+    def status(self) -> ReportedFleetStatus:
         """The fleet status with the connection data added."""
         told = self._status()
         services = tuple(map(self._with_waiting, told.services))
@@ -81,7 +83,11 @@ class Unanswered:
 
     def _partly(self) -> str:
         """Return a note if the connection data is delayed or incomplete, else an empty string."""
-        late = f"looked at every {self.rest_s:.0f} s only" if self.rest_s > SELDOM_S else ""
+        late = (
+            f"looked at every {self.rest_s:.0f} s only"
+            if self.rest_s > SLOW_POLL_INTERVAL_S
+            else ""
+        )
         left_out = "not all of them read" if self._is_cut else ""
         why = " and ".join(filter(None, (late, left_out)))
         return f"this machine has so many connections that they are {why}" if why else ""
@@ -128,13 +134,17 @@ class Unanswered:
         try:
             self._look()
         finally:
-            self.rest_s = max(LOOK_EVERY_S, REST_TIMES * (time.thread_time() - began_s))
+            self.rest_s = max(POLL_INTERVAL_S, PAUSE_FACTOR * (time.thread_time() - began_s))
 
     def _look(self) -> None:
         processes = {str(it.name): it.process for it in self._status().services if it.process > 1}
         now_s = time.monotonic()
         # Connections are short-lived, so rescan their owners whenever some are waiting.
-        if processes != self._processes or self._count or now_s - self._looked_s >= HELD_S:
+        if (
+            processes != self._processes
+            or self._count
+            or now_s - self._looked_s >= SOCKET_RESCAN_INTERVAL_S
+        ):
             self._processes, self._looked_s = processes, now_s
             trees = {
                 it: list(tree_of(pid, self._proc, MAX_PROCESSES)) for it, pid in processes.items()
@@ -149,15 +159,15 @@ class Unanswered:
                 for pid, _ in tree
                 for inode in _sockets_of(pid, self._proc)
             }
-        tcp, self._is_cut = _tcp(self._held)
-        count = unanswered(tcp, self._held)
-        untaken = {it.inode: it.waiting for it in _unix() if it.waiting}
+        tcp, self._is_cut = _read_tcp_sockets(self._held)
+        count = count_unanswered(tcp, self._held)
+        untaken = {it.inode: it.waiting for it in _read_unix_sockets() if it.waiting}
         untaken |= {it.inode: it.untaken for it in tcp if it.untaken}
         stuck = untaken.keys() & self._untaken & self._held.keys()
         for inode in stuck:
             service = self._held[inode]
             count[service] = count.get(service, 0) + untaken[inode]
-        self._waits_for = who_waits(tcp, self._held, {self._held[it] for it in stuck})
+        self._waits_for = find_waiting_services(tcp, self._held, {self._held[it] for it in stuck})
         self._count, self._untaken = count, frozenset(untaken)
         self._halted = frozenset(filter(self._is_halted, processes))
 
@@ -170,27 +180,27 @@ class Unanswered:
         return bool(workers) and all(is_stopped(it, self._proc) for it in workers)
 
 
-def _tcp(held: Container[int] | None = None) -> tuple[list[Tcp], bool]:
+def _read_tcp_sockets(held: Container[int] | None = None) -> tuple[list[TcpSocketInfo], bool]:
     """Return the TCP sockets relevant to the inodes ``held``, and whether the list is truncated."""
-    found: list[Tcp] = []
+    found: list[TcpSocketInfo] = []
     is_cut = False
     for family in (socket.AF_INET, socket.AF_INET6):
         part = b""
-        for part in _told(ask_tcp(family)):
-            found += tcp_in(part, socket.AF_INET, held)
+        for part in _query_kernel(build_tcp_request(family)):
+            found += parse_tcp_sockets(part, socket.AF_INET, held)
         is_cut |= not is_last(part)
     return found, is_cut
 
 
-def _unix() -> Iterator[Unix]:
-    for part in _told(ask_unix(socket.AF_UNIX)):
-        yield from unix_in(part)
+def _read_unix_sockets() -> Iterator[UnixSocketInfo]:
+    for part in _query_kernel(build_unix_request(socket.AF_UNIX)):
+        yield from parse_unix_sockets(part)
 
 
-def _told(request: bytes) -> Iterator[bytes]:
+def _query_kernel(request: bytes) -> Iterator[bytes]:
     """Send ``request`` to the kernel and yield the parts of the response."""
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _SOCK_DIAG) as kernel:
-        kernel.settimeout(WITHIN_S)
+        kernel.settimeout(KERNEL_TIMEOUT_S)
         kernel.send(request)
         for _ in range(MAX_PARTS):
             part = kernel.recv(PART_BYTES)

@@ -10,17 +10,17 @@ from pathlib import Path
 
 import msgspec
 
-from engine.core.interfaces import ActionKey, Report
+from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.types import Repair
 
 MAX_LINE_BYTES = 64 * 1024
 """Longest request or answer on a socket of the orchestrator."""
-PERFORM_WITHIN_S = 30.0
+PERFORM_TIMEOUT_S = 30.0
 """A restart may take 10 s to stop the old process and 10 s for the new one to respond."""
-OBSERVE_WITHIN_S = 5.0
+OBSERVE_TIMEOUT_S = 5.0
 
 
-class Verb(StrEnum):
+class RepairVerb(StrEnum):
     """The type of a request to the orchestrator."""
 
     PERFORM = "perform"
@@ -31,7 +31,7 @@ class RepairRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A request line from the actuator."""
 
     token: str
-    verb: Verb
+    verb: RepairVerb
     key: ActionKey
     action: Repair
 
@@ -39,7 +39,7 @@ class RepairRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class RepairAnswer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A response line from the orchestrator: a report, or the reason for a refusal."""
 
-    report: Report | None = None
+    report: ExecutorReport | None = None
     refused: str = ""
 
 
@@ -51,27 +51,29 @@ class FleetExecutor:
         self._socket = socket
         self._token_file = token_file
 
-    async def perform(self, key: ActionKey, action: Repair) -> Report:
+    async def perform(self, key: ActionKey, action: Repair) -> ExecutorReport:
         """Execute ``action`` if its precondition still holds. Idempotent for each ``key``.
 
         Raises:
             OSError: The orchestrator is unreachable or refuses the request. The outcome is unknown.
         """
-        return await self._ask(Verb.PERFORM, key, action, PERFORM_WITHIN_S)
+        return await self._ask(RepairVerb.PERFORM, key, action, PERFORM_TIMEOUT_S)
 
-    async def observe(self, key: ActionKey, action: Repair) -> Report:
+    async def observe(self, key: ActionKey, action: Repair) -> ExecutorReport:
         """Return the outcome of the action ``key``: done, not done (safe to execute) or unknown.
 
         Raises:
             OSError: The orchestrator is unreachable or refuses the request. The outcome is unknown.
         """
-        return await self._ask(Verb.OBSERVE, key, action, OBSERVE_WITHIN_S)
+        return await self._ask(RepairVerb.OBSERVE, key, action, OBSERVE_TIMEOUT_S)
 
-    async def _ask(self, verb: Verb, key: ActionKey, action: Repair, within_s: float) -> Report:
+    async def _ask(
+        self, verb: RepairVerb, key: ActionKey, action: Repair, within_s: float
+    ) -> ExecutorReport:
         token = self._token_file.read_text().strip()
         request = RepairRequest(token, verb, key, action)
         async with asyncio.timeout(within_s):
-            line = await exchange(self._socket, msgspec.json.encode(request))
+            line = await exchange_line(self._socket, msgspec.json.encode(request))
         try:
             answer = msgspec.json.decode(line, type=RepairAnswer)
         except msgspec.DecodeError as error:
@@ -81,7 +83,7 @@ class FleetExecutor:
         return answer.report
 
 
-async def exchange(socket: Path, request: bytes) -> bytes:
+async def exchange_line(socket: Path, request: bytes) -> bytes:
     """Send one request line to a Unix socket and return the response line.
 
     Raises:

@@ -11,21 +11,21 @@ from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager
 from pathlib import Path
 
-from engine.core.process.socket_file import Attend, call_socket, serve_socket
+from engine.core.process.socket_file import ConnectionHandler, call_socket, serve_socket
 
 MAX_LINE_BYTES = 16_384
-PATIENCE_S = 5.0
-MAX_CALLERS = 16
+REQUEST_TIMEOUT_S = 5.0
+MAX_CONNECTIONS = 16
 """Maximum concurrent connections per machine. Further clients are asked to retry."""
 
-Attendant = Attend
+FreezeHandler = ConnectionHandler
 
 
-def attendant(
+def make_freeze_handler(
     obey: Callable[[bytes], str],
     say: Callable[[bytes, str], bytes] = lambda _, answer: answer.encode(),
-    most: int = MAX_CALLERS,
-) -> Attendant:
+    most: int = MAX_CONNECTIONS,
+) -> FreezeHandler:
     """Return a connection handler that passes each request to ``obey``.
 
     It serves at most ``most`` concurrent connections per machine, so that one machine cannot lock
@@ -42,7 +42,7 @@ def attendant(
             request = b""
             if callers[machine] > most:
                 answer = "refused: too many at the door; try again"
-            elif (heard := await _request(reader)) is None:
+            elif (heard := await _read_request(reader)) is None:
                 answer = "refused: not a line of hexadecimal"
             else:
                 request, answer = heard, obey(heard)
@@ -62,26 +62,26 @@ def serve_freeze_socket(
     path: Path, obey: Callable[[bytes], str]
 ) -> AbstractAsyncContextManager[None]:
     """Serve the Unix socket ``path``, replying to each request with the result of ``obey``."""
-    return serve_socket(path, attendant(obey), MAX_LINE_BYTES, shared=True)
+    return serve_socket(path, make_freeze_handler(obey), MAX_LINE_BYTES, shared=True)
 
 
-async def _request(reader: asyncio.StreamReader) -> bytes | None:
+async def _read_request(reader: asyncio.StreamReader) -> bytes | None:
     """Read a client's request. Return None on a timeout or if the line is not hexadecimal."""
     try:
-        async with asyncio.timeout(PATIENCE_S):
+        async with asyncio.timeout(REQUEST_TIMEOUT_S):
             line = await reader.readuntil(b"\n")
         return bytes.fromhex(line.decode("ascii").strip())
     except (ValueError, TimeoutError, asyncio.IncompleteReadError, asyncio.LimitOverrunError):
         return None
 
 
-async def knock(path: Path, signed: bytes) -> str:
+async def send_freeze_command(path: Path, signed: bytes) -> str:
     """Send an encoded ``Signed`` freeze or unfreeze to the socket ``path`` and return the reply.
 
     Raises:
         OSError: Nothing listens on the socket.
     """
-    async with asyncio.timeout(PATIENCE_S):
+    async with asyncio.timeout(REQUEST_TIMEOUT_S):
         reader, writer = await call_socket(path)
         try:
             writer.write(signed.hex().encode() + b"\n")

@@ -12,13 +12,17 @@ from contextlib import asynccontextmanager
 
 from engine.core.codec import digest_of
 from engine.core.signing import Domain, Signer, Verifier
-from engine.remediation.actuator.freeze_socket import MAX_LINE_BYTES, PATIENCE_S, attendant
-from engine.remediation.actuator.socket_reply import read_answer
+from engine.remediation.actuator.freeze_socket import (
+    MAX_LINE_BYTES,
+    REQUEST_TIMEOUT_S,
+    make_freeze_handler,
+)
+from engine.remediation.actuator.socket_reply import parse_reply
 
-__all__ = ["MOST_OF_ONE_MACHINE", "knock_far", "serve_freeze_port"]
+__all__ = ["MAX_CONNECTIONS_PER_HOST", "send_remote_freeze_command", "serve_freeze_port"]
 
 Address = tuple[str, int]
-MOST_OF_ONE_MACHINE = 4
+MAX_CONNECTIONS_PER_HOST = 4
 """Concurrent connections per machine, so that an agent cannot lock out an operator."""
 
 
@@ -29,24 +33,26 @@ async def serve_freeze_port(
     """Serve the address ``at``, replying to each request with the signed result of ``obey``."""
 
     def say(request: bytes, answer: str) -> bytes:
-        signature = signer.sign(Domain.ANSWER, _answered(request, answer))
+        signature = signer.sign(Domain.ANSWER, _reply_digest(request, answer))
         return f"{signature.hex()} {answer}".encode()
 
     server = await asyncio.start_server(
-        attendant(obey, say, MOST_OF_ONE_MACHINE), *at, limit=MAX_LINE_BYTES
+        make_freeze_handler(obey, say, MAX_CONNECTIONS_PER_HOST), *at, limit=MAX_LINE_BYTES
     )
     async with server:
         yield
 
 
-async def knock_far(at: Address, signed: bytes, public_key: bytes, verifier: Verifier) -> str:
+async def send_remote_freeze_command(
+    at: Address, signed: bytes, public_key: bytes, verifier: Verifier
+) -> str:
     """Send an encoded ``Signed`` freeze or unfreeze to a remote actuator and return the reply.
 
     Raises:
         OSError: The connection failed, or the reply is not signed with ``public_key``.
         TimeoutError: No reply arrived.
     """
-    async with asyncio.timeout(PATIENCE_S):
+    async with asyncio.timeout(REQUEST_TIMEOUT_S):
         reader, writer = await asyncio.open_connection(*at, limit=MAX_LINE_BYTES)
         try:
             writer.write(signed.hex().encode() + b"\n")
@@ -63,13 +69,13 @@ async def knock_far(at: Address, signed: bytes, public_key: bytes, verifier: Ver
         proof = b""
     # A refusal that was sent before the request was read is signed over an empty request.
     for request in (signed, b""):
-        proven = verifier.verify(public_key, Domain.ANSWER, _answered(request, answer), proof)
-        if proven and (request or read_answer(answer).refused):
+        proven = verifier.verify(public_key, Domain.ANSWER, _reply_digest(request, answer), proof)
+        if proven and (request or parse_reply(answer).refused):
             return answer
     raise ConnectionError("who answers at the actuator's door cannot prove to be the actuator")
 
 
-def _answered(request: bytes, answer: str) -> bytes:
+def _reply_digest(request: bytes, answer: str) -> bytes:
     return digest_of("answer", request, answer.encode())
 
 

@@ -16,10 +16,10 @@ import structlog
 
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.core.codec import Malformed, decode, encode
-from engine.core.interfaces import ActionKey, Report
+from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.io.sqlite_files import disk_error_message, is_disk_error
-from engine.core.types import Generation, OutcomeKind
-from engine.remediation.actuator.authorization import Conditions, Order, steps_of
+from engine.core.types import InstanceId, OutcomeKind
+from engine.remediation.actuator.authorization import ActionRequest, ExecutionConditions, steps_of
 
 TEN_MINUTES_MS = 600_000
 MAX_STEPS = 10_000
@@ -32,7 +32,7 @@ MAX_UNSAVED_FREEZES = 64
 log = structlog.get_logger()
 
 
-class Progress(StrEnum):
+class StepProgress(StrEnum):
     """The recorded progress of a step."""
 
     INTENDED = "intended"
@@ -47,9 +47,9 @@ class JournalEntry(msgspec.Struct, frozen=True):
     """A step that the actuator has started."""
 
     key: ActionKey
-    order: Order
-    progress: Progress
-    report: Report | None
+    order: ActionRequest
+    progress: StepProgress
+    report: ExecutorReport | None
     intended_ms: int
 
 
@@ -82,7 +82,7 @@ CREATE TABLE IF NOT EXISTS signed_freeze (id INTEGER PRIMARY KEY CHECK (id = 1),
 _COLUMNS = 'certificate, step, undo, "order", progress, outcome, generation, reason, intended_ms'
 
 
-class Journal:
+class ActionJournal:
     """Persistent record of the actuator's intended, finished and reported steps and its freeze state."""
 
     def __init__(self, path: Path) -> None:
@@ -109,7 +109,7 @@ class Journal:
 
     # --- steps ----------------------------------------------------------------------------------
 
-    def intend(self, key: ActionKey, order: Order, now_ms: int, now_ns: int) -> None:
+    def intend(self, key: ActionKey, order: ActionRequest, now_ms: int, now_ns: int) -> None:
         """Record, before anything happens, that the step is about to be carried out."""
         body = order.certificate.body
         service = dict(steps_of(order))[key].service
@@ -119,28 +119,28 @@ class Journal:
             (
                 *_row(key),
                 *(body.incident, body.attempt, service),
-                *(encode(order), Progress.INTENDED, now_ms, now_ns),
+                *(encode(order), StepProgress.INTENDED, now_ms, now_ns),
             ),
         )
         self._db.execute(
             "DELETE FROM steps WHERE rowid <= (SELECT MAX(rowid) FROM steps) - ? AND progress = ?",
-            (MAX_STEPS, Progress.REPORTED),
+            (MAX_STEPS, StepProgress.REPORTED),
         )
 
-    def finish(self, key: ActionKey, report: Report, now_ns: int) -> None:
+    def finish(self, key: ActionKey, report: ExecutorReport, now_ns: int) -> None:
         """Record the outcome of the step."""
         generation = None if report.generation is None else encode(report.generation)
         self._db.execute(
             "UPDATE steps SET progress=?, outcome=?, generation=?, reason=?, finished_ns=?"
             " WHERE certificate=? AND step=? AND undo=?",
-            (Progress.FINISHED, report.outcome, generation, report.reason, now_ns, *_row(key)),
+            (StepProgress.FINISHED, report.outcome, generation, report.reason, now_ns, *_row(key)),
         )
 
     def reported(self, key: ActionKey) -> None:
         """Record that the outcome is in the ledger."""
         self._db.execute(
             "UPDATE steps SET progress=? WHERE certificate=? AND step=? AND undo=?",
-            (Progress.REPORTED, *_row(key)),
+            (StepProgress.REPORTED, *_row(key)),
         )
 
     def entry(self, key: ActionKey) -> JournalEntry | None:
@@ -155,7 +155,7 @@ class Journal:
         """Return the steps whose outcome is not in the ledger yet, oldest first."""
         rows = self._db.execute(
             f"SELECT {_COLUMNS} FROM steps WHERE progress != ? ORDER BY rowid",  # noqa: S608
-            (Progress.REPORTED,),
+            (StepProgress.REPORTED,),
         ).fetchall()
         return [_entry(row) for row in rows]
 
@@ -167,7 +167,9 @@ class Journal:
         ).fetchone()
         return int(count)
 
-    def conditions(self, order: Order, now_ms: int, *, by_operator: bool = False) -> Conditions:
+    def conditions(
+        self, order: ActionRequest, now_ms: int, *, by_operator: bool = False
+    ) -> ExecutionConditions:
         """Return the recorded facts that decide whether a step of ``order`` may start now."""
         body = order.certificate.body
         name = certificate_digest(body)
@@ -184,7 +186,7 @@ class Journal:
         (attempt,) = self._one(
             "SELECT MAX(attempt) FROM steps WHERE incident=? AND undo=0", body.incident
         )
-        return Conditions(
+        return ExecutionConditions(
             now_ms=now_ms,
             frozen=self.frozen,
             recent_actions=self.intended_since(now_ms - TEN_MINUTES_MS),
@@ -277,12 +279,12 @@ def _entry(
     certificate, step, undo, order, progress, outcome, generation, reason, intended_ms = row
     report = None
     if outcome is not None:
-        run = None if generation is None else decode(generation, Generation)
-        report = Report(OutcomeKind(outcome), run, reason or "")
+        run = None if generation is None else decode(generation, InstanceId)
+        report = ExecutorReport(OutcomeKind(outcome), run, reason or "")
     return JournalEntry(
         ActionKey(certificate, step, bool(undo)),
-        decode(order, Order),
-        Progress(progress),
+        decode(order, ActionRequest),
+        StepProgress(progress),
         report,
         intended_ms,
     )

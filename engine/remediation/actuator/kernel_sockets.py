@@ -10,18 +10,18 @@ from collections.abc import Container, Iterable, Iterator, Mapping
 from typing import NamedTuple
 
 __all__ = [
-    "Tcp",
-    "Unix",
-    "ask_tcp",
-    "ask_unix",
+    "TcpSocketInfo",
+    "UnixSocketInfo",
+    "build_tcp_request",
+    "build_unix_request",
+    "count_unanswered",
+    "find_waiting_services",
     "is_last",
-    "tcp_in",
-    "unanswered",
-    "unix_in",
-    "who_waits",
+    "parse_tcp_sockets",
+    "parse_unix_sockets",
 ]
 
-WAITS_MS = 3_000
+LONG_WAIT_MS = 3_000
 """A wait of this length means that the server is stuck or slow."""
 _DONE, _ERROR, _BY_FAMILY, _DUMP = 3, 2, 20, 0x301
 _TCP, _INFO, _QUEUE = 6, 2, 4
@@ -29,18 +29,18 @@ _ESTABLISHED, _CLOSE_WAIT, _LISTENS = 1, 8, 10
 _STATES = 1 << _ESTABLISHED | 1 << _CLOSE_WAIT | 1 << _LISTENS
 _SHOW_QUEUE = 0x10
 _HEAD = struct.Struct("=IHHII")
-_TCP_ASKED = struct.Struct("=BBBBI48x")
-_UNIX_ASKED = struct.Struct("=BBHIIIII")
-_TCP_TOLD = struct.Struct("=BBBB2s2s16s16s12xIIIII")
-_UNIX_TOLD = struct.Struct("=BBBBI8x")
+_TCP_REQUEST = struct.Struct("=BBBBI48x")
+_UNIX_REQUEST = struct.Struct("=BBHIIIII")
+_TCP_RESPONSE = struct.Struct("=BBBB2s2s16s16s12xIIIII")
+_UNIX_RESPONSE = struct.Struct("=BBBBI8x")
 _ATTRIBUTE = struct.Struct("=HH")
-_SINCE = struct.Struct("=44xI4xI64xQQ")
+_TCP_INFO_FIELDS = struct.Struct("=44xI4xI64xQQ")
 """Fields of ``struct tcp_info``: time since the last send and the last receive, bytes acknowledged and bytes received."""
-_OF_IPV4 = b"\0" * 10 + b"\xff\xff"
-ANYWHERE = b"\0" * 16
+_IPV4_MAPPED_PREFIX = b"\0" * 10 + b"\xff\xff"
+ANY_ADDRESS = b"\0" * 16
 
 
-class Tcp(NamedTuple):
+class TcpSocketInfo(NamedTuple):
     """A listening or connected TCP socket."""
 
     address: bytes
@@ -52,11 +52,11 @@ class Tcp(NamedTuple):
     """How long the client has been waiting for a response; 0 if it is not waiting."""
     untaken: int = 0
     """Number of connections that have not been accepted."""
-    peer: tuple[bytes, int] = (ANYWHERE, 0)
+    peer: tuple[bytes, int] = (ANY_ADDRESS, 0)
     """The other end's address and port."""
 
 
-class Unix(NamedTuple):
+class UnixSocketInfo(NamedTuple):
     """One listening Unix socket."""
 
     inode: int
@@ -64,16 +64,16 @@ class Unix(NamedTuple):
     """Number of connections that have not been accepted."""
 
 
-def ask_tcp(family: int) -> bytes:
+def build_tcp_request(family: int) -> bytes:
     """Return the sock_diag request for all TCP sockets of an address family."""
-    asked = _TCP_ASKED.pack(family, _TCP, 1 << (_INFO - 1), 0, _STATES)
+    asked = _TCP_REQUEST.pack(family, _TCP, 1 << (_INFO - 1), 0, _STATES)
     return _HEAD.pack(_HEAD.size + len(asked), _BY_FAMILY, _DUMP, 1, 0) + asked
 
 
-def ask_unix(family: int) -> bytes:
+def build_unix_request(family: int) -> bytes:
     """Return the sock_diag request for all listening Unix sockets."""
     anybody = 0xFFFFFFFF
-    asked = _UNIX_ASKED.pack(family, 0, 0, 1 << _LISTENS, 0, _SHOW_QUEUE, anybody, anybody)
+    asked = _UNIX_REQUEST.pack(family, 0, 0, 1 << _LISTENS, 0, _SHOW_QUEUE, anybody, anybody)
     return _HEAD.pack(_HEAD.size + len(asked), _BY_FAMILY, _DUMP, 1, 0) + asked
 
 
@@ -82,27 +82,29 @@ def is_last(part: bytes) -> bool:
     return any(kind in (_DONE, _ERROR) for kind, _, _ in _messages(part))
 
 
-def tcp_in(part: bytes, family_of_4: int, held: Container[int] | None = None) -> Iterator[Tcp]:
+def parse_tcp_sockets(
+    part: bytes, family_of_4: int, held: Container[int] | None = None
+) -> Iterator[TcpSocketInfo]:
     """Yield the TCP sockets in one part of the kernel's response.
 
     If ``held`` gives the inodes of the services' sockets, irrelevant connections are skipped. A
     machine has many connections, and few of them are waiting.
     """
     for kind, at, end in _messages(part):
-        if kind != _BY_FAMILY or end - at < _TCP_TOLD.size:
+        if kind != _BY_FAMILY or end - at < _TCP_RESPONSE.size:
             continue
-        family, state, _, _, port, to, own, other, _, queue, _, _, inode = _TCP_TOLD.unpack_from(
-            part, at
+        family, state, _, _, port, to, own, other, _, queue, _, _, inode = (
+            _TCP_RESPONSE.unpack_from(part, at)
         )
         waited_ms = 0
         if state != _LISTENS:
-            waited_ms = _waited_ms(part, *_attribute(part, at + _TCP_TOLD.size, end, _INFO))
-            if held is not None and waited_ms < WAITS_MS and inode and inode not in held:
+            waited_ms = _waited_ms(part, *_attribute(part, at + _TCP_RESPONSE.size, end, _INFO))
+            if held is not None and waited_ms < LONG_WAIT_MS and inode and inode not in held:
                 continue
         if family == family_of_4:
-            own, other = _OF_IPV4 + own[:4], _OF_IPV4 + other[:4]
-        yield Tcp(
-            ANYWHERE if own == _OF_IPV4 + b"\0" * 4 else own,
+            own, other = _IPV4_MAPPED_PREFIX + own[:4], _IPV4_MAPPED_PREFIX + other[:4]
+        yield TcpSocketInfo(
+            ANY_ADDRESS if own == _IPV4_MAPPED_PREFIX + b"\0" * 4 else own,
             int.from_bytes(port, "big"),
             inode,
             state == _LISTENS,
@@ -112,31 +114,31 @@ def tcp_in(part: bytes, family_of_4: int, held: Container[int] | None = None) ->
         )
 
 
-def unix_in(part: bytes) -> Iterator[Unix]:
+def parse_unix_sockets(part: bytes) -> Iterator[UnixSocketInfo]:
     """Yield the listening Unix sockets in one part of the kernel's response."""
     for kind, at, end in _messages(part):
-        if kind == _BY_FAMILY and end - at >= _UNIX_TOLD.size:
-            *_, inode = _UNIX_TOLD.unpack_from(part, at)
-            begin, _ = _attribute(part, at + _UNIX_TOLD.size, end, _QUEUE)
-            yield Unix(
+        if kind == _BY_FAMILY and end - at >= _UNIX_RESPONSE.size:
+            *_, inode = _UNIX_RESPONSE.unpack_from(part, at)
+            begin, _ = _attribute(part, at + _UNIX_RESPONSE.size, end, _QUEUE)
+            yield UnixSocketInfo(
                 inode, int.from_bytes(part[begin : begin + 4], "little") if begin < end else 0
             )
 
 
-def unanswered(sockets: Iterable[Tcp], held: Mapping[int, str]) -> dict[str, int]:
+def count_unanswered(sockets: Iterable[TcpSocketInfo], held: Mapping[int, str]) -> dict[str, int]:
     """Count each service's connections that have waited long for a response.
 
     ``held`` maps socket inodes to service names.
     """
     found: dict[str, int] = {}
-    for service, it in _at_services(sockets, held):
-        if it.waited_ms >= WAITS_MS:
+    for service, it in _service_connections(sockets, held):
+        if it.waited_ms >= LONG_WAIT_MS:
             found[service] = found.get(service, 0) + 1
     return found
 
 
-def who_waits(
-    sockets: Iterable[Tcp], held: Mapping[int, str], stuck: Container[str]
+def find_waiting_services(
+    sockets: Iterable[TcpSocketInfo], held: Mapping[int, str], stuck: Container[str]
 ) -> dict[str, set[str]]:
     """Return, for each service, the services from which it awaits a response.
 
@@ -145,28 +147,30 @@ def who_waits(
     known = list(sockets)
     at = {(it.address, it.port): held[it.inode] for it in known if it.inode in held}
     found: dict[str, set[str]] = {}
-    for service, it in _at_services(known, held):
+    for service, it in _service_connections(known, held):
         client = at.get(it.peer, service)
         is_untaken = not it.inode and service in stuck
-        if client != service and (is_untaken or it.waited_ms >= WAITS_MS):
+        if client != service and (is_untaken or it.waited_ms >= LONG_WAIT_MS):
             found.setdefault(client, set()).add(service)
     return found
 
 
-def _at_services(sockets: Iterable[Tcp], held: Mapping[int, str]) -> Iterator[tuple[str, Tcp]]:
+def _service_connections(
+    sockets: Iterable[TcpSocketInfo], held: Mapping[int, str]
+) -> Iterator[tuple[str, TcpSocketInfo]]:
     """Yield each connection to a port on which a service listens, with that service's name."""
     known = list(sockets)
     at = {(it.address, it.port): held[it.inode] for it in known if it.listens and it.inode in held}
     for it in known:
-        service = at.get((it.address, it.port)) or at.get((ANYWHERE, it.port))
+        service = at.get((it.address, it.port)) or at.get((ANY_ADDRESS, it.port))
         if service is not None and not it.listens:
             yield service, it
 
 
 def _waited_ms(part: bytes, at: int, end: int) -> int:
-    if end - at < _SINCE.size:
+    if end - at < _TCP_INFO_FIELDS.size:
         return 0
-    sent_ms, heard_ms, acknowledged, heard = _SINCE.unpack_from(part, at)
+    sent_ms, heard_ms, acknowledged, heard = _TCP_INFO_FIELDS.unpack_from(part, at)
     # If a response and the next request fall into the same kernel clock tick, their order is
     # unknown.
     is_asked = heard and (heard_ms < sent_ms or not acknowledged)

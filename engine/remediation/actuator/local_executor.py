@@ -13,31 +13,35 @@ import structlog
 
 from engine.consensus.cluster.fleet_manifest import ServiceStatus
 from engine.core.clock import Clock
-from engine.core.interfaces import ActionKey, Report
-from engine.core.lifecycle import State
-from engine.core.types import Action, Deploy, OutcomeKind, RestartService
-from engine.remediation.orchestrators import user_commands as running
-from engine.remediation.orchestrators.action_context import Effect
-from engine.remediation.orchestrators.observed_state import Unreadable
+from engine.core.interfaces import ActionKey, ExecutorReport
+from engine.core.lifecycle import ProcessLifecycleState
+from engine.core.types import Action, OutcomeKind, RedeployRelease, RestartService
+from engine.remediation.orchestrators import user_commands
+from engine.remediation.orchestrators.action_context import ActionContext
+from engine.remediation.orchestrators.observed_state import StateUnavailableError
 from engine.remediation.orchestrators.status_parsing import is_release
-from engine.remediation.orchestrators.tools import Refused
+from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.resources.bindings import (
-    Command,
+    CommandBinding,
     LocalBinding,
-    action_by,
+    describe_action,
     knows_releases,
 )
-from engine.remediation.resources.executor_store import Mark, Memory, name_of
-from engine.remediation.resources.reader import Reader
-from engine.remediation.resources.settling import Settling, Wanted
+from engine.remediation.resources.executor_store import (
+    ExecutorStore,
+    StartedActionRecord,
+    format_action_id,
+)
+from engine.remediation.resources.reader import ServiceStateReader
+from engine.remediation.resources.settling import ExpectedState, SettlingPolicy
 from engine.remediation.resources.sources import change
 
 __all__ = ["LocalExecutor"]
 
 NOT_BOUND = "the service is bound to nothing on this machine"
 
-PATIENCE = Settling()
-TOOL_WITHIN_S = 180.0
+DEFAULT_SETTLING = SettlingPolicy()
+TOOL_TIMEOUT_S = 180.0
 """How long to wait for an orchestrator command that a crashed actuator left running."""
 
 log = structlog.get_logger()
@@ -49,10 +53,10 @@ class LocalExecutor:
     def __init__(
         self,
         bindings: Mapping[str, LocalBinding],
-        reader: Reader,
-        memory: Memory,
+        reader: ServiceStateReader,
+        memory: ExecutorStore,
         clock: Clock,
-        settling: Settling = PATIENCE,
+        settling: SettlingPolicy = DEFAULT_SETTLING,
     ) -> None:
         """Read service state only from ``reader``, and record started actions in ``memory``."""
         self._bindings = bindings
@@ -62,76 +66,80 @@ class LocalExecutor:
         self._settling = settling
         self._unnamed: set[str] = set()
 
-    async def perform(self, key: ActionKey, action: Action) -> Report:
+    async def perform(self, key: ActionKey, action: Action) -> ExecutorReport:
         """Execute ``action`` if its precondition still holds. Idempotent for each ``key``."""
         binding = self._bindings.get(action.service)
         if binding is None:
-            return Report(OutcomeKind.NOT_DONE, None, NOT_BOUND)
+            return ExecutorReport(OutcomeKind.NOT_DONE, None, NOT_BOUND)
         known = await self.observe(key, action)
         mark = self._memory.mark(key)
         if known.outcome is not OutcomeKind.NOT_DONE or (mark and mark.report):
             return known
         status = await self._reader.look(action.service)
         if status is None:
-            return Report(OutcomeKind.NOT_DONE, None, "its state cannot be told")
+            return ExecutorReport(OutcomeKind.NOT_DONE, None, "its state cannot be told")
         objection = self._objection_to(action, binding, status)
         if objection:
-            return Report(OutcomeKind.NOT_DONE, status.generation, objection)
-        if isinstance(action, Deploy) and _is_live(action.to_release, status):
-            return Report(OutcomeKind.DONE, status.generation, "it is live already")
-        mark = Mark(status.generation, status.alive)
-        log.warning("changing", service=action.service, by=action_by(binding, action))
+            return ExecutorReport(OutcomeKind.NOT_DONE, status.generation, objection)
+        if isinstance(action, RedeployRelease) and _is_live(action.to_release, status):
+            return ExecutorReport(OutcomeKind.DONE, status.generation, "it is live already")
+        mark = StartedActionRecord(status.generation, status.alive)
+        log.warning("changing", service=action.service, by=describe_action(binding, action))
         with self._reader.acting_on(action.service):
             try:
                 failure = await self._change(key, mark, binding, action)
-            except Refused as no:
+            except ActionRefusedError as no:
                 log.warning("refused", service=action.service, why=str(no))
-                return Report(OutcomeKind.NOT_DONE, status.generation, str(no))
+                return ExecutorReport(OutcomeKind.NOT_DONE, status.generation, str(no))
             if self._memory.mark(key) is None:
                 # The request never reached the orchestrator.
-                return Report(OutcomeKind.NOT_DONE, status.generation, failure)
+                return ExecutorReport(OutcomeKind.NOT_DONE, status.generation, failure)
             report = await self._settled(action, mark, failure)
         self._end(key, report)
         return report
 
-    async def observe(self, key: ActionKey, action: Action) -> Report:
+    async def observe(self, key: ActionKey, action: Action) -> ExecutorReport:
         """Return the outcome of the action ``key``: done, not done (safe to execute) or unknown."""
         binding = self._bindings.get(action.service)
         if binding is None:
-            return Report(OutcomeKind.NOT_DONE, None, NOT_BOUND)
+            return ExecutorReport(OutcomeKind.NOT_DONE, None, NOT_BOUND)
         mark = self._memory.mark(key)
         if mark is None:
-            return Report(OutcomeKind.NOT_DONE)
+            return ExecutorReport(OutcomeKind.NOT_DONE)
         if mark.report is not None:
             return mark.report
         return await self._after_crash(key, action, binding, mark)
 
     async def _after_crash(
-        self, key: ActionKey, action: Action, binding: LocalBinding, mark: Mark
-    ) -> Report:
+        self, key: ActionKey, action: Action, binding: LocalBinding, mark: StartedActionRecord
+    ) -> ExecutorReport:
         """Determine from the service's state the outcome of an action that a crash interrupted."""
-        within_s = _within_s(binding, action)
-        await running.await_left_behind(action.service, mark.pid, mark.start, within_s)
+        within_s = _action_timeout_s(binding, action)
+        await user_commands.wait_for_orphaned_command(
+            action.service, mark.pid, mark.start, within_s
+        )
         report = await self._settled(action, mark, "it was interrupted")
         if report.outcome is OutcomeKind.DONE:
             self._end(key, report)
-        elif not isinstance(binding, Command):
+        elif not isinstance(binding, CommandBinding):
             # A retry cannot repeat the action, because it first checks the targeted process
             # instance.
-            return Report(OutcomeKind.NOT_DONE, report.generation, "it was interrupted")
+            return ExecutorReport(OutcomeKind.NOT_DONE, report.generation, "it was interrupted")
         else:
-            report = Report(OutcomeKind.UNKNOWN, report.generation, "it was interrupted")
+            report = ExecutorReport(OutcomeKind.UNKNOWN, report.generation, "it was interrupted")
             self._end(key, report)
         return report
 
     def _objection_to(self, action: Action, binding: LocalBinding, status: ServiceStatus) -> str:
         if hold := self._reader.current_hold(action.service):
             return str(hold)
-        if not isinstance(action, Deploy) and action.generation != status.generation:
+        if not isinstance(action, RedeployRelease) and action.generation != status.generation:
             return "another run is live"
         if isinstance(action, RestartService):
             life = status.life
-            is_retried = life is not None and life.state is State.DEAD and life.again
+            is_retried = (
+                life is not None and life.state is ProcessLifecycleState.DEAD and life.again
+            )
             return "its orchestrator is starting it again by itself" if is_retried else ""
         if not knows_releases(binding):
             return "this service has no such action"
@@ -141,35 +149,37 @@ class LocalExecutor:
         return ""
 
     async def _change(
-        self, key: ActionKey, mark: Mark, binding: LocalBinding, action: Action
+        self, key: ActionKey, mark: StartedActionRecord, binding: LocalBinding, action: Action
     ) -> str:
         """Make the change. Return a short failure reason, or an empty string on success."""
 
         def begun(pid: int) -> None:
-            start = running.start_of(pid)[0]
+            start = user_commands.process_start_time(pid)[0]
             self._memory.keep(key, msgspec.structs.replace(mark, pid=pid, start=start))
 
         begin = partial(self._memory.keep, key, mark)
-        if not isinstance(binding, Command):
+        if not isinstance(binding, CommandBinding):
             runs = self._reader.runs_of(action.service)
-            effect = Effect(name_of(key), self._memory.folder, begin, begun, runs)
+            effect = ActionContext(format_action_id(key), self._memory.folder, begin, begun, runs)
             try:
                 why = await change(binding, action, effect)
-            except Unreadable as error:
+            except StateUnavailableError as error:
                 why = str(error)
             if why:
                 log.warning("change_failed", service=action.service, why=why)
             return why
 
         begin()
-        argv, within_s = binding.argv_for(action), _within_s(binding, action)
-        return await running.carry_out(action.service, argv, within_s, begun)
+        argv, within_s = binding.argv_for(action), _action_timeout_s(binding, action)
+        return await user_commands.run_change_command(action.service, argv, within_s, begun)
 
-    async def _settled(self, action: Action, mark: Mark, failure: str) -> Report:
+    async def _settled(
+        self, action: Action, mark: StartedActionRecord, failure: str
+    ) -> ExecutorReport:
         release = "" if isinstance(action, RestartService) else action.to_release
         # If process instances cannot be told apart, rely on the command's exit code.
         alike = not failure and not self._reader.names_runs(action.service)
-        wanted = Wanted(mark.before, mark.was_alive, release, alike)
+        wanted = ExpectedState(mark.before, mark.was_alive, release, alike)
         report = await self._settling.watch(
             lambda: self._reader.look(action.service), wanted, self._clock, failure
         )
@@ -183,7 +193,7 @@ class LocalExecutor:
             )
         return report
 
-    def _end(self, key: ActionKey, report: Report) -> None:
+    def _end(self, key: ActionKey, report: ExecutorReport) -> None:
         mark = self._memory.mark(key)
         assert mark is not None, "an action ends after it has begun"
         self._memory.keep(key, msgspec.structs.replace(mark, report=report))
@@ -193,8 +203,8 @@ def _is_live(release: str, status: ServiceStatus) -> bool:
     return status.alive and status.generation is not None and status.generation.release == release
 
 
-def _within_s(binding: LocalBinding, action: Action) -> float:
-    if not isinstance(binding, Command):
-        return TOOL_WITHIN_S
+def _action_timeout_s(binding: LocalBinding, action: Action) -> float:
+    if not isinstance(binding, CommandBinding):
+        return TOOL_TIMEOUT_S
     limits = binding.limits
     return limits.restart if isinstance(action, RestartService) else limits.roll_back

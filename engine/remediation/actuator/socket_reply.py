@@ -6,12 +6,12 @@ word, so it must not change. Only this module parses it.
 
 from typing import NamedTuple
 
-__all__ = ["Answer", "read_answer", "refusal"]
+__all__ = ["SocketReply", "format_refusal", "parse_reply"]
 
 _REFUSED = "refused"
 
 
-class Answer(NamedTuple):
+class SocketReply(NamedTuple):
     """A reply that was received on a socket."""
 
     words: str
@@ -19,12 +19,12 @@ class Answer(NamedTuple):
     refused: bool
 
 
-def refusal(why: str) -> str:
+def format_refusal(why: str) -> str:
     """Return a reply line that refuses a request and gives the reason."""
     return f"{_REFUSED}: {why}"
 
 
-def read_answer(line: str) -> Answer:
+def parse_reply(line: str) -> SocketReply:
     """Parse a reply line.
 
     Raises:
@@ -32,4 +32,4 @@ def read_answer(line: str) -> Answer:
     """
     if not line:
         raise ConnectionError("whoever is behind the door ended before he answered")
-    return Answer(line, line.startswith(_REFUSED))
+    return SocketReply(line, line.startswith(_REFUSED))

@@ -17,11 +17,11 @@ from engine.core.process.socket_file import serve_socket
 
 __all__ = ["serve_status_socket"]
 
-PATIENCE_S = 2.0
+CLIENT_TIMEOUT_S = 2.0
 """Time that a client has to read the status line."""
-MAX_CALLERS = 64
+MAX_CONNECTIONS = 64
 """Further concurrent clients are disconnected without a response and retry a second later."""
-LISTENED_BYTES = 4_096
+DISCARD_CHUNK_BYTES = 4_096
 """Read size for discarding input. A client that sends first, as in HTTP, still gets the status."""
 
 
@@ -35,25 +35,25 @@ def serve_status_socket(
         nonlocal callers
         callers += 1
         try:
-            if callers <= MAX_CALLERS:
-                async with asyncio.timeout(PATIENCE_S):
+            if callers <= MAX_CONNECTIONS:
+                async with asyncio.timeout(CLIENT_TIMEOUT_S):
                     writer.write(msgspec.json.encode(status()) + b"\n")
                     await writer.drain()
                     writer.write_eof()
                     # Closing with unread input would reset the connection before the client reads
                     # the status.
-                    await _let_him_finish(reader)
+                    await _discard_input(reader)
         except (OSError, TimeoutError):
             pass  # The client disconnected or is not reading.
         finally:
             callers -= 1
             writer.transport.abort()
 
-    return serve_socket(path, tell, LISTENED_BYTES, shared=True)
+    return serve_socket(path, tell, DISCARD_CHUNK_BYTES, shared=True)
 
 
-async def _let_him_finish(reader: asyncio.StreamReader) -> None:
-    while await reader.read(LISTENED_BYTES):
+async def _discard_input(reader: asyncio.StreamReader) -> None:
+    while await reader.read(DISCARD_CHUNK_BYTES):
         pass
 
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 import msgspec
 
 
-class PastRun(msgspec.Struct, frozen=True):
+class PastInstance(msgspec.Struct, frozen=True):
     """A process instance that was seen running."""
 
     pid: int
@@ -15,7 +15,7 @@ class PastRun(msgspec.Struct, frozen=True):
     """When it was last seen running."""
 
 
-class Effect(NamedTuple):
+class ActionContext(NamedTuple):
     """The context of an action that is about to be executed."""
 
     order: str
@@ -26,5 +26,5 @@ class Effect(NamedTuple):
     """Call this just before the first change, to record that the action has started."""
     begun: Callable[[int], None]
     """Call this with the PID of the process that executes the action, so that a restarted actuator can wait for it."""
-    runs: Sequence[PastRun] = ()
+    runs: Sequence[PastInstance] = ()
     """The service's recent process instances that had a PID, with the live one last."""

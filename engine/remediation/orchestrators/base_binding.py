@@ -5,14 +5,14 @@ from typing import Any, ClassVar
 
 import msgspec
 
-from engine.core.types import Action, Adjust, Generation, RestartService, ServiceName
-from engine.remediation.orchestrators.custom_parameters import Turnable
+from engine.core.types import Action, InstanceId, RestartService, ServiceName, SetParameter
+from engine.remediation.orchestrators.custom_parameters import ParameterizedBinding
 
-__all__ = ["SAME_SERVICE", "Bound", "fields_of"]
+__all__ = ["NON_IDENTITY_FIELDS", "OrchestratorBinding", "fields_of"]
 
-SAME_SERVICE = ("dial", "most_replicas")
+NON_IDENTITY_FIELDS = ("dial", "most_replicas")
 """Fields that can change without making the binding refer to a different service."""
-_USUAL = {"kind": "Deployment"}
+_LEGACY_DEFAULTS = {"kind": "Deployment"}
 """Fields that were added in a later release, with the value that was implied before."""
 
 
@@ -22,10 +22,10 @@ def fields_of(binding: msgspec.Struct) -> dict[str, Any]:
     Stored process instances and permissions are keyed by the result, so it must stay stable.
     """
     fields: dict[str, Any] = msgspec.to_builtins(binding)
-    return {name: it for name, it in fields.items() if _USUAL.get(name) != it}
+    return {name: it for name, it in fields.items() if _LEGACY_DEFAULTS.get(name) != it}
 
 
-class Bound(Turnable, frozen=True):
+class OrchestratorBinding(ParameterizedBinding, frozen=True):
     """The resource that a service is bound to. Each subclass is in its orchestrator's package."""
 
     tool: ClassVar[str] = ""
@@ -56,7 +56,7 @@ class Bound(Turnable, frozen=True):
         """A string that changes when the binding refers to a different service or command."""
         fields = fields_of(self)
         return msgspec.json.encode(
-            {name: it for name, it in fields.items() if name not in SAME_SERVICE}
+            {name: it for name, it in fields.items() if name not in NON_IDENTITY_FIELDS}
         ).decode()
 
     @property
@@ -76,7 +76,7 @@ class Bound(Turnable, frozen=True):
     @property
     def start_line(self) -> str:
         """The shell command that starts the service when it is down, or an empty string."""
-        line = self.line_for(RestartService(ServiceName(""), Generation(0, 0, "")))
+        line = self.line_for(RestartService(ServiceName(""), InstanceId(0, 0, "")))
         return "" if line.startswith("nothing") else line
 
     @property
@@ -84,6 +84,6 @@ class Bound(Turnable, frozen=True):
         """The shell command that starts the service after it was stopped on purpose."""
         return self.start_line
 
-    def scale_line(self, action: Adjust) -> str:
+    def scale_line(self, action: SetParameter) -> str:
         """Return the shell command that changes the number of replicas."""
         raise NotImplementedError

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 _INTERPRETER = re.compile(r"(ba|da|k|z|a|fi)?sh|python[\d.]*|pypy[\d.]*|perl|ruby|node|php")
-_RUNS_ANOTHER = {"env", "sudo", "doas", "nice", "ionice", "timeout", "setsid", "nohup"}
+_WRAPPER_COMMANDS = {"env", "sudo", "doas", "nice", "ionice", "timeout", "setsid", "nohup"}
 _INLINE = re.compile(r"-[a-zA-Z]*[cem]")
 """Options such as ``sh -c``, ``python -m`` and ``perl -e``, whose argument is not a script path."""
 MAX_LINKS = 40
@@ -22,7 +22,7 @@ def objection_to(argv: Sequence[str]) -> str:
     if objection:
         return objection
     name = os.path.basename(program)  # noqa: PTH119 -- a word of a command
-    if name in _RUNS_ANOTHER:
+    if name in _WRAPPER_COMMANDS:
         behind = next((at for at, word in enumerate(rest) if word.startswith("/")), None)
         return "" if behind is None else objection_to(rest[behind:])
     if _INTERPRETER.fullmatch(name):
@@ -49,8 +49,8 @@ def _objection_to_file(path: Path, *, to_run: bool) -> str:
             return f"{path} is no file; name the program itself"
         if to_run and not os.access(path, os.X_OK):
             return f"{path} cannot be run by us; run: chmod +x {path}"
-        for place in _where_it_could_be_changed(path):
-            objection = _objection_to_place(place)
+        for place in _paths_to_check(path):
+            objection = _objection_to_path(place)
             if objection:
                 return objection
     except OSError as error:
@@ -58,7 +58,7 @@ def _objection_to_file(path: Path, *, to_run: bool) -> str:
     return ""
 
 
-def _where_it_could_be_changed(path: Path) -> Iterator[Path]:
+def _paths_to_check(path: Path) -> Iterator[Path]:
     """Yield the file and all directories above it and above each symlink that leads to it."""
     for _ in range(MAX_LINKS):
         yield from path.parents
@@ -70,7 +70,7 @@ def _where_it_could_be_changed(path: Path) -> Iterator[Path]:
     yield from resolved.parents
 
 
-def _objection_to_place(place: Path) -> str:
+def _objection_to_path(place: Path) -> str:
     found = place.stat()
     # Check the owner of a symlink too, who could point it elsewhere.
     for owner in (place.lstat().st_uid, found.st_uid):

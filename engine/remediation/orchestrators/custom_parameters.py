@@ -8,31 +8,33 @@ from typing import Annotated
 
 import msgspec
 
-from engine.consensus.cluster.runtime_parameters import MAX_VALUES, Dial
-from engine.core.types import Knob
+from engine.consensus.cluster.runtime_parameters import MAX_VALUES, RuntimeParameter
+from engine.core.types import RuntimeParameterKind
 from engine.remediation.orchestrators.status_parsing import is_release
 
 __all__ = [
-    "MAX_OWN_DIALS",
-    "TURNED",
+    "CONFIGURABLE_PARAMETERS",
+    "MAX_CUSTOM_PARAMETERS",
     "Argv",
-    "OwnDial",
+    "CustomParameter",
+    "ObservedValue",
+    "ParameterizedBinding",
     "Seconds",
-    "Stood",
-    "Turnable",
-    "after",
     "check_commands",
-    "dial_in",
-    "replicas_dial",
-    "value_in",
+    "parameter_state",
+    "parse_parameter_output",
+    "record_value",
+    "replicas_parameter",
 ]
 
-TURNED = tuple(it for it in Knob if it is not Knob.INSTANCE)
+CONFIGURABLE_PARAMETERS = tuple(
+    it for it in RuntimeParameterKind if it is not RuntimeParameterKind.INSTANCE
+)
 """The parameters that users can define. Replica removal is excluded, because settings cannot name the failing replica in advance."""
-VALUE = "{value}"
+VALUE_PLACEHOLDER = "{value}"
 """The placeholder for the new value in the ``turn`` command."""
 FULL = "full"
-MAX_OWN_DIALS = 8
+MAX_CUSTOM_PARAMETERS = 8
 """Maximum number of user-defined parameters per service."""
 Argv = Annotated[tuple[str, ...], msgspec.Meta(min_length=1, max_length=64)]
 Seconds = Annotated[float, msgspec.Meta(gt=0, le=3_600)]
@@ -51,11 +53,11 @@ def check_commands(commands: Mapping[str, Sequence[str]]) -> None:
             raise ValueError(f"{field} has a zero byte; remove it")
 
 
-class OwnDial(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class CustomParameter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A user-defined runtime parameter. Each command is an argument list and runs without a shell."""
 
-    knob: Knob
-    """The kind of parameter, one of ``TURNED``."""
+    knob: RuntimeParameterKind
+    """The kind of parameter, one of ``CONFIGURABLE_PARAMETERS``."""
     read: Argv
     """Prints the current value, followed by ``full`` if the limit that it sets is used up."""
     turn: Argv
@@ -70,16 +72,18 @@ class OwnDial(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def __post_init__(self) -> None:
         """Validate the parameter as far as possible without reading any file."""
         check_commands(self.commands)
-        if not any(VALUE in word for word in self.turn[1:]):
-            raise ValueError(f'turn has no "{VALUE}"; write it where the value goes')
-        if self.knob not in TURNED:
-            raise ValueError(f"knob is {self.knob}; it is one of {', '.join(TURNED)}")
-        if (self.knob is Knob.ROUTE) != bool(self.caller):
+        if not any(VALUE_PLACEHOLDER in word for word in self.turn[1:]):
+            raise ValueError(f'turn has no "{VALUE_PLACEHOLDER}"; write it where the value goes')
+        if self.knob not in CONFIGURABLE_PARAMETERS:
+            raise ValueError(
+                f"knob is {self.knob}; it is one of {', '.join(CONFIGURABLE_PARAMETERS)}"
+            )
+        if (self.knob is RuntimeParameterKind.ROUTE) != bool(self.caller):
             raise ValueError('caller belongs to knob = "route", and to nothing else')
         self._check_values()
 
     def _check_values(self) -> None:
-        if self.knob is Knob.SETTINGS:
+        if self.knob is RuntimeParameterKind.SETTINGS:
             if self.values:
                 raise ValueError("settings have no values: they go back to what was live before")
             return
@@ -106,25 +110,25 @@ class OwnDial(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def argv_for(self, value: str) -> tuple[str, ...]:
         """Return the command that sets ``value``."""
-        return tuple(word.replace(VALUE, value) for word in self.turn)
+        return tuple(word.replace(VALUE_PLACEHOLDER, value) for word in self.turn)
 
-    def allows(self, value: str, stood: "Sequence[Stood]") -> bool:
+    def allows(self, value: str, stood: "Sequence[ObservedValue]") -> bool:
         """Check whether ``value`` is a configured value or one that the parameter had before."""
         known = value in self.steps or any(it.value == value for it in stood)
         return known and is_release(value)
 
 
-class Turnable(msgspec.Struct, frozen=True, kw_only=True):
+class ParameterizedBinding(msgspec.Struct, frozen=True, kw_only=True):
     """Base class for bindings, which can all have user-defined runtime parameters."""
 
-    dial: tuple[OwnDial, ...] = ()
+    dial: tuple[CustomParameter, ...] = ()
 
-    def own_dial(self, knob: Knob, about: str) -> OwnDial | None:
+    def own_dial(self, knob: RuntimeParameterKind, about: str) -> CustomParameter | None:
         """Return the user-defined parameter of this kind, or None."""
         return next((it for it in self.dial if (it.knob, it.caller) == (knob, about)), None)
 
 
-class Stood(msgspec.Struct, frozen=True):
+class ObservedValue(msgspec.Struct, frozen=True):
     """A value that a runtime parameter was seen to have."""
 
     value: str
@@ -132,14 +136,16 @@ class Stood(msgspec.Struct, frozen=True):
     """When the value was first seen, in Unix milliseconds. It is 0 for the initial value."""
 
 
-def after(stood: Sequence[Stood], value: str, now_ms: int) -> tuple[Stood, ...]:
+def record_value(
+    stood: Sequence[ObservedValue], value: str, now_ms: int
+) -> tuple[ObservedValue, ...]:
     """Return the history of values after reading ``value``, newest last."""
     if stood and stood[-1].value == value:
         return tuple(stood)
-    return (*stood, Stood(value, now_ms if stood else 0))[-MAX_VALUES:]
+    return (*stood, ObservedValue(value, now_ms if stood else 0))[-MAX_VALUES:]
 
 
-def value_in(printed: str) -> tuple[str, bool]:
+def parse_parameter_output(printed: str) -> tuple[str, bool]:
     """Parse the output of ``read``. Return the value and whether its limit is used up.
 
     Raises:
@@ -153,26 +159,30 @@ def value_in(printed: str) -> tuple[str, bool]:
     return words[0], len(words) == 2
 
 
-def dial_in(own: OwnDial, stood: Sequence[Stood], *, is_full: bool) -> Dial:
+def parameter_state(
+    own: CustomParameter, stood: Sequence[ObservedValue], *, is_full: bool
+) -> RuntimeParameter:
     """Return a parameter's current value and the values to which a fix may set it."""
     now = stood[-1]
-    return Dial(
+    return RuntimeParameter(
         own.knob,
         now.value,
-        _earlier(stood) if own.knob is Knob.SETTINGS else _next(own.steps, now.value),
+        _earlier_values(stood)
+        if own.knob is RuntimeParameterKind.SETTINGS
+        else _next_value(own.steps, now.value),
         about=own.caller,
         since_ms=now.since_ms,
         is_full=is_full,
     )
 
 
-def _next(steps: Sequence[str], now: str) -> tuple[str, ...]:
+def _next_value(steps: Sequence[str], now: str) -> tuple[str, ...]:
     """Return the next allowed value, or none if the current value is last or not in the list."""
     at = steps.index(now) + 1 if now in steps else len(steps)
     return tuple(steps[at : at + 1])
 
 
-def _earlier(stood: Sequence[Stood]) -> tuple[str, ...]:
+def _earlier_values(stood: Sequence[ObservedValue]) -> tuple[str, ...]:
     """Return the values from before the current one first appeared, newest first.
 
     After a revert, the second-newest value is the bad one. Going "back" to it would apply it again,
@@ -182,9 +192,9 @@ def _earlier(stood: Sequence[Stood]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(reversed(values[: values.index(values[-1])])))
 
 
-def replicas_dial(replicas: int, most: int) -> tuple[Dial, ...]:
+def replicas_parameter(replicas: int, most: int) -> tuple[RuntimeParameter, ...]:
     """Return the replica count as a parameter that may grow by one, up to ``most``."""
     if not most or not replicas:
         return ()  # Scaling is disabled, or the service was scaled to zero on purpose.
     more = (str(replicas + 1),) if replicas < most else ()
-    return (Dial(Knob.REPLICAS, str(replicas), more),)
+    return (RuntimeParameter(RuntimeParameterKind.REPLICAS, str(replicas), more),)

@@ -6,25 +6,25 @@ from enum import IntEnum, StrEnum
 
 import msgspec
 
-from engine.core.net.host_names import is_address, own_label
+from engine.core.net.host_names import internal_host_label, is_address
 
 __all__ = [
     "ANY_MACHINE",
     "UNREACHABLE",
-    "Address",
-    "Evidence",
-    "Found",
-    "FoundCall",
-    "Looked",
-    "Promised",
-    "Told",
-    "Way",
-    "counted",
+    "CallEvidence",
+    "DiscoveredCall",
+    "DiscoveredEntryPoint",
+    "DiscoveredService",
+    "DiscoveryResult",
+    "ExposedAddress",
+    "ExposureKind",
+    "StartupSettings",
     "kind_of",
     "one_line",
+    "pluralize",
 ]
 
-SERVERS = {
+DATASTORE_PROGRAMS = {
     "postgres": ("postgres", "postgresql", "postgis", "timescaledb", "pgbouncer"),
     "redis": ("redis", "valkey", "keydb", "dragonfly"),
     "": (
@@ -54,7 +54,7 @@ _HOST = re.compile(
 _IPV6 = re.compile(
     r"(?<![\w:.])\[?([0-9a-f]{0,4}(?::[0-9a-f]{0,4}){2,7})(?:\](?::(\d{1,5}))?)?(?![\w:.])"
 )
-_HERE = re.compile(r"localhost|127\.[\d.]+|0\.0\.0\.0|::1?|\d+")
+_LOCAL_HOST = re.compile(r"localhost|127\.[\d.]+|0\.0\.0\.0|::1?|\d+")
 """Matches local hosts, and plain numbers, which are not hosts."""
 _PORT = re.compile(r"\w*PORT=(\d{1,5})", re.IGNORECASE)
 """Matches a variable that holds only a port. Its host is in another variable or is this machine."""
@@ -65,7 +65,7 @@ ANY_MACHINE = ""
 """A wildcard host for any machine of the fleet. All nodes of a cluster serve the same node ports."""
 
 
-class Told:
+class StartupSettings:
     """The environment and arguments with which a service was started.
 
     They may contain passwords, so they cannot be printed, encoded or retrieved. The class only
@@ -92,11 +92,17 @@ class Told:
             told = f"localhost:{alone[1]}" if alone else text.lower()
             for host, port in (*_HOST.findall(told), *_IPV6.findall(told)):
                 labels = host.split(".")
-                if port and (is_address(host) or own_label(host)) and not _HERE.fullmatch(host):
+                if (
+                    port
+                    and (is_address(host) or internal_host_label(host))
+                    and not _LOCAL_HOST.fullmatch(host)
+                ):
                     self._named.setdefault((ANY_MACHINE, int(port)), set()).add(hash(text))
                 # ``orders.shop.svc`` also counts as ``orders``, but ``orders.stripe.com`` is
                 # external.
-                for count in range(1 if own_label(host) else len(labels), len(labels) + 1):
+                for count in range(
+                    1 if internal_host_label(host) else len(labels), len(labels) + 1
+                ):
                     name = ".".join(labels[:count])
                     for place in ((name, 0), (name, int(port or 0))):
                         self._named.setdefault(place, set()).add(hash(text))
@@ -104,7 +110,7 @@ class Told:
     def __repr__(self) -> str:
         return "Told(…)"
 
-    def names(self, host: str, port: int = 0, unlike: "Told | None" = None) -> bool:
+    def names(self, host: str, port: int = 0, unlike: "StartupSettings | None" = None) -> bool:
         """Check whether ``host`` appears in an address, together with ``port`` if one is given.
 
         Texts that also appear verbatim in ``unlike`` do not count.
@@ -112,9 +118,9 @@ class Told:
         alike = unlike.marks(host, port) if unlike is not None else frozenset()
         return not self.marks(host, port) <= alike
 
-    def without(self, variables: frozenset[int]) -> "Told":
+    def without(self, variables: frozenset[int]) -> "StartupSettings":
         """Return a copy without the variables whose hashes are in ``variables``."""
-        rest = Told()
+        rest = StartupSettings()
         rest.variables = self.variables - variables
         rest._named = {place: left for place, it in self._named.items() if (left := it - variables)}
         return rest
@@ -124,7 +130,7 @@ class Told:
         return frozenset(self._named.get((host.lower(), port), ()))
 
 
-class Way(IntEnum):
+class ExposureKind(IntEnum):
     """How a service is exposed, ordered from the strongest indication that it is user-facing."""
 
     INGRESS = 1
@@ -137,16 +143,16 @@ class Way(IntEnum):
     """The service is reachable only inside its cluster."""
 
 
-class Address(msgspec.Struct, frozen=True):
+class ExposedAddress(msgspec.Struct, frozen=True):
     """An address at which users can reach a service in a cluster."""
 
     url: str
-    way: Way
+    way: ExposureKind
     host: str = ""
     """The Host header to send if ``url`` has no host name."""
 
 
-class Found(msgspec.Struct, frozen=True, kw_only=True):
+class DiscoveredService(msgspec.Struct, frozen=True, kw_only=True):
     """A discovered service, as its orchestrator describes it."""
 
     name: str
@@ -178,7 +184,7 @@ class Found(msgspec.Struct, frozen=True, kw_only=True):
     log_format: str = "plain"
     after: tuple[str, ...] = ()
     """The names of the services that are started before this one."""
-    told: Told = Told()
+    told: StartupSettings = StartupSettings()
     sites: tuple[str, ...] = ()
     """The public host names in the service's settings."""
     aliases: tuple[str, ...] = ()
@@ -189,7 +195,7 @@ class Found(msgspec.Struct, frozen=True, kw_only=True):
     """Whether its orchestrator runs a health check, and reports the result in the status."""
     job: bool = False
     """Whether the service is a job that runs to completion."""
-    addresses: tuple[Address, ...] = ()
+    addresses: tuple[ExposedAddress, ...] = ()
     """The addresses at which users reach the service other than through this machine, best first."""
     leading: tuple[tuple[str, int], ...] = ()
     """The hosts and ports that lead to the service from anywhere. Port 0 means all ports."""
@@ -209,7 +215,7 @@ class Found(msgspec.Struct, frozen=True, kw_only=True):
         return bool(self.ports or self.addresses)
 
 
-class Looked(msgspec.Struct, frozen=True):
+class DiscoveryResult(msgspec.Struct, frozen=True):
     """The result of discovery with one tool."""
 
     tool: str
@@ -217,10 +223,10 @@ class Looked(msgspec.Struct, frozen=True):
     said: str
     mend: str = ""
     """A command that fixes what is missing."""
-    services: tuple[Found, ...] = ()
+    services: tuple[DiscoveredService, ...] = ()
 
 
-class Evidence(StrEnum):
+class CallEvidence(StrEnum):
     """How a call was discovered, most reliable first. It is stored in the manifest's ``known_by``."""
 
     SOCKETS = "sockets"
@@ -234,21 +240,21 @@ class Evidence(StrEnum):
 
 
 _EVIDENCE = {
-    Evidence.SOCKETS: "an open connection",
-    Evidence.ENVIRONMENT: "named in its settings",
-    Evidence.GUESS: "a guess: it starts after it",
+    CallEvidence.SOCKETS: "an open connection",
+    CallEvidence.ENVIRONMENT: "named in its settings",
+    CallEvidence.GUESS: "a guess: it starts after it",
 }
 
 
-class FoundCall(msgspec.Struct, frozen=True):
-    """A discovered call from ``caller`` to ``callee``. Both are ``Found.name`` values."""
+class DiscoveredCall(msgspec.Struct, frozen=True):
+    """A discovered call from ``caller`` to ``callee``. Both are ``DiscoveredService.name`` values."""
 
     caller: str
     callee: str
-    known_by: Evidence
+    known_by: CallEvidence
 
 
-class Promised(msgspec.Struct, frozen=True):
+class DiscoveredEntryPoint(msgspec.Struct, frozen=True):
     """A user-facing URL to probe, and the name of the service that serves it."""
 
     url: str
@@ -272,7 +278,7 @@ class Promised(msgspec.Struct, frozen=True):
 def kind_of(program: str) -> tuple[str, bool]:
     """Return the manifest kind of ``program``, and whether it is a datastore."""
     words = set(re.split(r"[^a-z]+", program.lower()))
-    for kind, programs in SERVERS.items():
+    for kind, programs in DATASTORE_PROGRAMS.items():
         if words & set(programs):
             return kind or "http", True
     return "http", False
@@ -283,6 +289,6 @@ def one_line(text: str) -> str:
     return "".join(it if it.isprintable() else " " for it in text).strip()[:120]
 
 
-def counted(number: int, word: str) -> str:
+def pluralize(number: int, word: str) -> str:
     """Return a count with its noun, such as ``1 service`` or ``3 services``."""
     return f"{number} {word}{'' if number == 1 else 's'}"

@@ -4,14 +4,14 @@ import msgspec
 
 from engine.remediation.orchestrators.registry import ORCHESTRATORS
 
-__all__ = ["PROMETHEUS", "TOOLS", "Context", "Where"]
+__all__ = ["PROMETHEUS", "TOOLS", "DiscoveryOptions", "KubeContext"]
 
 TOOLS = (*ORCHESTRATORS, "prometheus")
 PROMETHEUS = "http://127.0.0.1:9090"
 """The default address of Prometheus."""
 
 
-class Context(msgspec.Struct, frozen=True):
+class KubeContext(msgspec.Struct, frozen=True):
     """A ``kubectl`` context, which is shown to the user before it is used."""
 
     name: str
@@ -32,7 +32,7 @@ class Context(msgspec.Struct, frozen=True):
         return f"{self.name} at {self.server} as {self.user or 'nobody'}"
 
 
-class Where(msgspec.Struct, frozen=True):
+class DiscoveryOptions(msgspec.Struct, frozen=True):
     """Where to discover services. Omitted options use their default locations."""
 
     tools: tuple[str, ...] = TOOLS
@@ -40,7 +40,7 @@ class Where(msgspec.Struct, frozen=True):
     prometheus: str = PROMETHEUS
     docker_is_far: bool = False
     """Whether Docker is on another machine."""
-    context: Context | None = None
+    context: KubeContext | None = None
     """The Kubernetes context. Without one, Kubernetes is skipped."""
     namespaces: tuple[str, ...] = ()
     """The Kubernetes namespaces to search. If empty, all readable ones are searched."""

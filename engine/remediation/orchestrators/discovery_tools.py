@@ -3,16 +3,16 @@
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from engine.core.io.command_output import json_in
-from engine.remediation.orchestrators.discovered import UNREACHABLE, Looked
-from engine.remediation.orchestrators.tool_query import Answer, Silent, ask
+from engine.core.io.command_output import parse_json_output
+from engine.remediation.orchestrators.discovered import UNREACHABLE, DiscoveryResult
+from engine.remediation.orchestrators.tool_query import ToolOutput, ToolQueryError, query_tool
 
-__all__ = ["Tool", "answer_of", "json_of", "missing"]
+__all__ = ["DiscoveryTool", "missing", "parse_json_or_none", "query_or_explain"]
 
 _DENIED = ("permission denied", "forbidden", "unauthorized", "must be logged in")
 
 
-class Tool(NamedTuple):
+class DiscoveryTool(NamedTuple):
     """Static facts about a command-line tool that discovery uses."""
 
     asks: str
@@ -27,34 +27,38 @@ class Tool(NamedTuple):
     """The command to suggest if the server does not respond."""
 
 
-def missing(tool: Tool) -> Looked:
+def missing(tool: DiscoveryTool) -> DiscoveryResult:
     """Return the result for a missing tool, with an install command if this machine needs it."""
     mend = f"sudo apt-get install {tool.package}" if tool.needed_by.exists() else ""
-    return Looked(tool.asks, False, f"there is no {tool.name} here", mend)
+    return DiscoveryResult(tool.asks, False, f"there is no {tool.name} here", mend)
 
 
-async def answer_of(tool: Tool, *words: str) -> Answer | Looked:
+async def query_or_explain(tool: DiscoveryTool, *words: str) -> ToolOutput | DiscoveryResult:
     """Run the tool and return its output, or a discovery result that explains the failure."""
     try:
-        answer = await ask(tool.name, *words)
+        answer = await query_tool(tool.name, *words)
     except FileNotFoundError:
         return missing(tool)
-    except Silent as error:
-        return Looked(tool.asks, False, str(error), tool.for_silence)
+    except ToolQueryError as error:
+        return DiscoveryResult(tool.asks, False, str(error), tool.for_silence)
     # kubectl lists what it is permitted to and reports errors for the rest.
     if not answer.code or answer.text.startswith("{"):
         return answer
     complaint = answer.complaint.lower()
     if any(word in complaint for word in _DENIED):
-        return Looked(tool.asks, False, "it refuses: this user has no rights", tool.for_rights)
+        return DiscoveryResult(
+            tool.asks, False, "it refuses: this user has no rights", tool.for_rights
+        )
     if any(word in complaint for word in UNREACHABLE):
-        return Looked(tool.asks, False, "nobody answers", tool.for_silence)
-    return Looked(tool.asks, False, f"{tool.name} ended with code {answer.code}", tool.for_silence)
+        return DiscoveryResult(tool.asks, False, "nobody answers", tool.for_silence)
+    return DiscoveryResult(
+        tool.asks, False, f"{tool.name} ended with code {answer.code}", tool.for_silence
+    )
 
 
-def json_of(text: str) -> Any:  # noqa: ANN401 -- as the tools print it
+def parse_json_or_none(text: str) -> Any:  # noqa: ANN401 -- as the tools print it
     """Parse ``text`` as JSON, or return None if it is invalid."""
     try:
-        return json_in(text)
+        return parse_json_output(text)
     except ValueError:
         return None

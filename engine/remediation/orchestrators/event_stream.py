@@ -6,20 +6,20 @@ import signal
 from collections.abc import Sequence
 from contextlib import suppress
 
-from engine.core.process.parent_watch import dying_with
+from engine.core.process.parent_watch import die_with_parent_hook
 from engine.remediation.orchestrators import tools
 
-BEGIN_ANEW_S = 5.0
+RESTART_DELAY_S = 5.0
 """Delay before restarting the watch command. The orchestrator may be starting."""
-AT_MOST_EVERY_S = 0.5
-AT_MOST_SHARE = 5
+MIN_POLL_INTERVAL_S = 0.5
+PAUSE_FACTOR = 5
 """On average, the pause between polls is at least this multiple of a poll's duration."""
-AT_ONCE_S = 30.0
+BURST_ALLOWANCE_S = 30.0
 """Pause time that may be deferred, so that after a quiet period each step of a change is seen at once."""
 CONNECTED_S = 3.0
-LOOK_EVERY_S = 1.0
+POLL_INTERVAL_S = 1.0
 """Poll interval while no watch command is connected."""
-LOOK_RARELY_S = 10.0
+IDLE_POLL_INTERVAL_S = 10.0
 """Poll interval while the watch command is connected, in case an event is lost."""
 
 
@@ -39,7 +39,7 @@ class EventStream:
         while self._argv:
             with suppress(OSError):  # The tool is not installed. The poll reports that.
                 await self._hear()
-            await asyncio.sleep(BEGIN_ANEW_S)
+            await asyncio.sleep(RESTART_DELAY_S)
 
     async def _hear(self) -> None:
         process = await asyncio.create_subprocess_exec(
@@ -49,7 +49,7 @@ class EventStream:
             stderr=asyncio.subprocess.DEVNULL,
             cwd="/",
             env=tools.environment(),
-            preexec_fn=dying_with(os.getpid()),
+            preexec_fn=die_with_parent_hook(os.getpid()),
             start_new_session=True,
         )
         assert process.stdout is not None, "it was asked for"
@@ -70,11 +70,11 @@ class EventStream:
         """Wait until the next poll is due. ``took_s`` is the duration of the poll that just ended."""
         # A busy cluster changes constantly, and polling it must not saturate a CPU.
         now_s = asyncio.get_running_loop().time()
-        rested_s = max(self._rested_s, now_s) + AT_MOST_SHARE * took_s
-        self._rested_s = min(rested_s, now_s + AT_ONCE_S + LOOK_RARELY_S)
-        pause_s = max(AT_MOST_EVERY_S, self._rested_s - now_s - AT_ONCE_S)
+        rested_s = max(self._rested_s, now_s) + PAUSE_FACTOR * took_s
+        self._rested_s = min(rested_s, now_s + BURST_ALLOWANCE_S + IDLE_POLL_INTERVAL_S)
+        pause_s = max(MIN_POLL_INTERVAL_S, self._rested_s - now_s - BURST_ALLOWANCE_S)
         await asyncio.sleep(pause_s)
-        patience_s = LOOK_RARELY_S if self._hears() else LOOK_EVERY_S
+        patience_s = IDLE_POLL_INTERVAL_S if self._hears() else POLL_INTERVAL_S
         with suppress(TimeoutError):
             async with asyncio.timeout(max(0.0, patience_s - pause_s)):
                 await self._spoken.wait()

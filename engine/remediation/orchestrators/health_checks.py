@@ -3,9 +3,16 @@
 import re
 from typing import NamedTuple
 
-__all__ = ["USUAL", "Answer", "is_page", "is_passed_on", "is_proxy", "is_same_page"]
+__all__ = [
+    "COMMON_HEALTH_PATHS",
+    "PageResponse",
+    "is_health_path",
+    "is_proxied_response",
+    "is_proxy",
+    "is_same_page",
+]
 
-USUAL = ("/healthz", "/health", "/readyz", "/actuator/health", "/ping", "/status")
+COMMON_HEALTH_PATHS = ("/healthz", "/health", "/readyz", "/actuator/health", "/ping", "/status")
 """The paths to try, in order, if no health check is configured."""
 _WORDS = (
     "health|healthz|healthcheck|health-check|health_check|ready|readyz|readiness|live|livez|liveness|alive|ping|"
@@ -14,7 +21,7 @@ _WORDS = (
 _PAGE = re.compile(rf"(?:/|(?:/[_-]?(?:{_WORDS}))+/?)(?:\.html|\.php|\.json)?", re.IGNORECASE)
 
 
-def is_page(path: str) -> bool:
+def is_health_path(path: str) -> bool:
     """Check whether ``path`` consists only of words that are typical of health checks.
 
     Other paths may work too, but they could contain a secret, so the user must configure them.
@@ -22,7 +29,7 @@ def is_page(path: str) -> bool:
     return _PAGE.fullmatch(path) is not None
 
 
-class Answer(NamedTuple):
+class PageResponse(NamedTuple):
     """A service's response to a GET request."""
 
     status: int
@@ -43,7 +50,7 @@ class Answer(NamedTuple):
         return bool(self.leads_to) or not is_data
 
 
-def is_same_page(one: Answer, other: Answer) -> bool:
+def is_same_page(one: PageResponse, other: PageResponse) -> bool:
     """Check whether two responses are the same page, even if it has a new token each time."""
     titles = [_TITLE.findall(it.body) for it in (one, other)]
     return one.status == other.status and (
@@ -67,13 +74,13 @@ _PROXIES = {
 _NUMBER = re.compile(rb"\d+(\.\d+)?")
 
 
-def is_passed_on(program: str, mine: Answer, behind: Answer) -> bool:
+def is_proxied_response(program: str, mine: PageResponse, behind: PageResponse) -> bool:
     """Check whether the response ``mine`` from ``program`` was proxied from the service ``behind``.
 
     The bodies must be equal except for numbers, such as the time. Two instances of one application
     also match that way, but then neither is a proxy and both send the same Server header.
     """
-    same = behind.status == mine.status and _unnumbered(behind) == _unnumbered(mine)
+    same = behind.status == mine.status and _mask_numbers(behind) == _mask_numbers(mine)
     return same and (is_proxy(program) or behind.server != mine.server)
 
 
@@ -82,5 +89,5 @@ def is_proxy(program: str) -> bool:
     return not _PROXIES.isdisjoint(re.split(r"[^a-z]+", program.lower()))
 
 
-def _unnumbered(answer: Answer) -> bytes:
+def _mask_numbers(answer: PageResponse) -> bytes:
     return _NUMBER.sub(b"0", answer.body)

@@ -5,9 +5,9 @@ from typing import Annotated
 
 import msgspec
 
-__all__ = ["MostReplicas", "check_name"]
+__all__ = ["MaxReplicas", "check_name"]
 
-MostReplicas = Annotated[int, msgspec.Meta(ge=0, le=1_000)]
+MaxReplicas = Annotated[int, msgspec.Meta(ge=0, le=1_000)]
 """The maximum number of replicas under overload. 0 disables scaling."""
 
 

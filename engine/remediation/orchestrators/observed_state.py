@@ -2,15 +2,15 @@
 
 import msgspec
 
-from engine.consensus.cluster.findings import Complaint
+from engine.consensus.cluster.findings import OrchestratorFinding
 from engine.consensus.cluster.fleet_manifest import ReleaseChange
-from engine.consensus.cluster.runtime_parameters import Dial
-from engine.core.lifecycle import Hold, Phase, Who
+from engine.consensus.cluster.runtime_parameters import RuntimeParameter
+from engine.core.lifecycle import ActionHold, OrchestratorPhase, Who
 
-__all__ = ["Look", "Unreadable"]
+__all__ = ["ObservedState", "StateUnavailableError"]
 
 
-class Unreadable(Exception):
+class StateUnavailableError(Exception):
     """A service's state cannot be read now. The error has the reason and a command that fixes it."""
 
     def __init__(self, why: str, mend: str = "") -> None:
@@ -18,7 +18,7 @@ class Unreadable(Exception):
         self.mend = mend
 
 
-class Look(msgspec.Struct, frozen=True):
+class ObservedState(msgspec.Struct, frozen=True):
     """The state of a service at one poll."""
 
     alive: bool
@@ -37,13 +37,13 @@ class Look(msgspec.Struct, frozen=True):
     """How often the orchestrator has restarted the service automatically."""
     last_exit: str = ""
     """How the previous process exited, if it was restarted automatically."""
-    complaints: tuple[Complaint, ...] = ()
+    complaints: tuple[OrchestratorFinding, ...] = ()
     """The orchestrator's findings on why the service does not work."""
     past: tuple[ReleaseChange, ...] = ()
     """Earlier releases, oldest first, if the orchestrator keeps a history."""
-    dials: tuple[Dial, ...] = ()
+    dials: tuple[RuntimeParameter, ...] = ()
     """The runtime parameters that the orchestrator itself can change."""
-    phase: Phase = Phase.NONE
+    phase: OrchestratorPhase = OrchestratorPhase.NONE
     """The lifecycle phase that the orchestrator reports."""
     ended_ms: int = 0
     """When the last process exited, in Unix milliseconds, or 0 if unknown."""
@@ -59,5 +59,5 @@ class Look(msgspec.Struct, frozen=True):
     """The replica with the most informative log, if each has its own. Empty if any will do."""
     coming: ReleaseChange | None = None
     """A release that is being rolled out beside the live one but does not serve yet."""
-    hold: Hold = Hold.NONE
+    hold: ActionHold = ActionHold.NONE
     """An operation of the orchestrator that currently forbids actions on the service."""

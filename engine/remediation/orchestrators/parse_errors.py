@@ -2,13 +2,13 @@
 
 import msgspec
 
-__all__ = ["MISREAD", "misread"]
+__all__ = ["PARSE_ERRORS", "describe_parse_error"]
 
-MISREAD = (msgspec.DecodeError, ValueError, LookupError, TypeError, RecursionError)
+PARSE_ERRORS = (msgspec.DecodeError, ValueError, LookupError, TypeError, RecursionError)
 """The exceptions that parsers raise on unexpected output."""
 
 
-def misread(error: Exception) -> str:
+def describe_parse_error(error: Exception) -> str:
     """Return a human-readable message for a parse error."""
     why = f"it has no {error}" if isinstance(error, KeyError) else str(error)
     return f"what it prints cannot be read: {why}"

@@ -2,13 +2,13 @@
 
 import msgspec
 
-__all__ = ["ACCOUNT", "Right"]
+__all__ = ["ACCOUNT", "RequiredPermission"]
 
 ACCOUNT = "incident-commander"
 """The name under which permissions are stored, such as that of a service account or a rule file."""
 
 
-class Right(msgspec.Struct, frozen=True):
+class RequiredPermission(msgspec.Struct, frozen=True):
     """A permission to grant, with the configuration text that grants it."""
 
     what: str

@@ -10,22 +10,22 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
 if TYPE_CHECKING:
-    from engine.core.types import Action, Adjust
-    from engine.remediation.orchestrators.action_context import Effect
-    from engine.remediation.orchestrators.base_binding import Bound
-    from engine.remediation.orchestrators.discovered import Looked
-    from engine.remediation.orchestrators.observed_state import Look, Unreadable
-    from engine.remediation.orchestrators.permission import Right
+    from engine.core.types import Action, SetParameter
+    from engine.remediation.orchestrators.action_context import ActionContext
+    from engine.remediation.orchestrators.base_binding import OrchestratorBinding
+    from engine.remediation.orchestrators.discovered import DiscoveryResult
+    from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
+    from engine.remediation.orchestrators.permission import RequiredPermission
 
 __all__ = [
     "ORCHESTRATORS",
     "PARTS",
     "binding_types",
-    "changes",
-    "finds",
-    "follows",
-    "needs",
-    "reads",
+    "change_module",
+    "discovery_module",
+    "logs_module",
+    "permissions_module",
+    "state_module",
 ]
 
 PARTS = ("binding", "find", "read", "change", "rights")
@@ -40,55 +40,57 @@ ORCHESTRATORS = (*_FIRST, *sorted(_FOLDERS - set(_FIRST)))
 """The orchestrators' package names, in the order in which ``connect`` lists them."""
 
 
-class Finds(Protocol):
+class DiscoveryModule(Protocol):
     """The interface of ``find.py``, which discovers services."""
 
     def questions(
         self,
         where: Any,  # noqa: ANN401 -- a ``Where``, which knows all of us
-        tell: "Callable[[Looked], None]",
-    ) -> "list[Awaitable[Looked]]":
+        tell: "Callable[[DiscoveryResult], None]",
+    ) -> "list[Awaitable[DiscoveryResult]]":
         """Return the discovery queries. If none is possible, pass the reason to ``tell`` at once."""
         ...
 
 
-class Source(Protocol):
+class BatchStateReader(Protocol):
     """Reads the state of many services at once."""
 
-    async def look(self, bindings: Mapping[str, Any], /) -> "dict[str, Look | Unreadable]":
+    async def look(
+        self, bindings: Mapping[str, Any], /
+    ) -> "dict[str, ObservedState | StateUnavailableError]":
         """Return the current state of each service in ``bindings``.
 
         Raises:
-            Unreadable: The orchestrator cannot be queried at all.
+            StateUnavailableError: The orchestrator cannot be queried at all.
         """
         ...
 
 
-class Reads(Protocol):
+class StateModule(Protocol):
     """The interface of ``read.py``, which reads the state of services in batches or one by one."""
 
-    def source(self, binding: Any) -> tuple[Source, Sequence[str]]:  # noqa: ANN401 -- of its own kind
+    def source(self, binding: Any) -> tuple[BatchStateReader, Sequence[str]]:  # noqa: ANN401 -- of its own kind
         """Return the reader for all bindings with this one's ``read_with``, and a watch command."""
         ...
 
-    async def look(self, binding: Any) -> "Look":  # noqa: ANN401 -- of its own kind
+    async def look(self, binding: Any) -> "ObservedState":  # noqa: ANN401 -- of its own kind
         """Return the current state of a binding that is not read in a batch.
 
         Raises:
-            Unreadable: The state cannot be read. The error has the reason and the fix.
+            StateUnavailableError: The state cannot be read. The error has the reason and the fix.
         """
         ...
 
 
-class Changes(Protocol):
+class ChangeModule(Protocol):
     """The interface of ``change.py``, which executes actions."""
 
-    async def change(self, binding: Any, action: "Action", effect: "Effect") -> str:  # noqa: ANN401
+    async def change(self, binding: Any, action: "Action", effect: "ActionContext") -> str:  # noqa: ANN401
         """Execute ``action``. Return the failure reason, or an empty string on success.
 
         Raises:
             Refused: Nothing was changed. The error has the reason and what an operator can do.
-            Unreadable: The orchestrator does not respond.
+            StateUnavailableError: The orchestrator does not respond.
         """
         ...
 
@@ -96,12 +98,12 @@ class Changes(Protocol):
         """Return the current number of replicas. Required for bindings with ``most_runs``."""
         ...
 
-    async def scale(self, binding: Any, action: "Adjust", effect: "Effect") -> str:  # noqa: ANN401
+    async def scale(self, binding: Any, action: "SetParameter", effect: "ActionContext") -> str:  # noqa: ANN401
         """Change the number of replicas. Return the failure reason, or an empty string on success."""
         ...
 
 
-class Follows(Protocol):
+class LogsModule(Protocol):
     """The interface of ``logs.py``, which builds the command that follows a log."""
 
     def follow(
@@ -112,49 +114,49 @@ class Follows(Protocol):
         """Return the log's display name and a function that builds the command to follow it.
 
         That function takes a start time in Unix seconds, where 0 means now. ``speaks`` returns the
-        replica to follow, as in ``Look``. If it names none, the command is empty.
+        replica to follow, as in ``ObservedState``. If it names none, the command is empty.
         """
         ...
 
 
-class Needs(Protocol):
+class PermissionsModule(Protocol):
     """The interface of ``rights.py``, which lists the minimal permissions."""
 
-    def rights(self, bindings: Sequence[Any], user: str) -> "Iterable[Right]":
+    def rights(self, bindings: Sequence[Any], user: str) -> "Iterable[RequiredPermission]":
         """Return the permissions that ``user``, who runs the actuator, needs for ``bindings``."""
         ...
 
 
-def binding_types(folder: str) -> "list[type[Bound]]":
+def binding_types(folder: str) -> "list[type[OrchestratorBinding]]":
     """Return an orchestrator's binding classes. Their tags are the ``type`` in ``[resources.NAME]``."""
     module = _part(folder, "binding")
     own = [it for it in vars(module).values() if getattr(it, "__module__", "") == module.__name__]
     return [it for it in own if hasattr(it, "line_for") and it.__struct_config__.tag]
 
 
-def finds(folder: str) -> Finds:
+def discovery_module(folder: str) -> DiscoveryModule:
     """Return the module that discovers an orchestrator's services."""
-    return cast(Finds, _part(folder, "find"))
+    return cast(DiscoveryModule, _part(folder, "find"))
 
 
-def reads(binding: "Bound") -> Reads:
+def state_module(binding: "OrchestratorBinding") -> StateModule:
     """Return the module that reads the state of ``binding``."""
-    return cast(Reads, _part(binding.folder, "read"))
+    return cast(StateModule, _part(binding.folder, "read"))
 
 
-def changes(binding: "Bound") -> Changes:
+def change_module(binding: "OrchestratorBinding") -> ChangeModule:
     """Return the module that executes actions on ``binding``."""
-    return cast(Changes, _part(binding.folder, "change"))
+    return cast(ChangeModule, _part(binding.folder, "change"))
 
 
-def follows(binding: "Bound") -> Follows:
+def logs_module(binding: "OrchestratorBinding") -> LogsModule:
     """Return the module that follows the log of ``binding``."""
-    return cast(Follows, _part(binding.folder, "logs"))
+    return cast(LogsModule, _part(binding.folder, "logs"))
 
 
-def needs(folder: str) -> Needs:
+def permissions_module(folder: str) -> PermissionsModule:
     """Return the module that lists the permissions that an orchestrator's services need."""
-    return cast(Needs, _part(folder, "rights"))
+    return cast(PermissionsModule, _part(folder, "rights"))
 
 
 def _part(folder: str, part: str) -> Any:  # noqa: ANN401 -- each has its own form

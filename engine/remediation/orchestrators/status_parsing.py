@@ -4,8 +4,8 @@ import re
 import signal
 from collections.abc import Mapping
 
-from engine.core.lifecycle import Phase, Who
-from engine.remediation.orchestrators.observed_state import Look, Unreadable
+from engine.core.lifecycle import OrchestratorPhase, Who
+from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
 
 MAX_RELEASE = 64
 _PID = re.compile(r"""(?ix) (?: \b | main\s?) pids?  ["']? \s* [:=(\#]? \s* ["']?  (\d{1,10}) \b""")
@@ -21,11 +21,11 @@ _ALLOWED = re.compile(r"[A-Za-z0-9._:@/+][A-Za-z0-9._:@/+-]*")
 _UP = {"STARTING", "RUNNING", "STOPPING"}
 _DOWN = {"STOPPED", "BACKOFF", "EXITED", "FATAL"}
 _PHASES = {
-    "STARTING": Phase.STARTING,
-    "STOPPING": Phase.STOPPING,
-    "BACKOFF": Phase.RETRYING,
+    "STARTING": OrchestratorPhase.STARTING,
+    "STOPPING": OrchestratorPhase.STOPPING,
+    "BACKOFF": OrchestratorPhase.RETRYING,
 }
-_SAID_OF_END = re.compile(r" (stopped|exited|gave up): (\S+)(?: \((.*)\))?")
+_EXIT_LOG_LINE = re.compile(r" (stopped|exited|gave up): (\S+)(?: \((.*)\))?")
 """Matches an exit in supervisord's log. After "gave up", any new start must be manual."""
 
 
@@ -49,7 +49,9 @@ def is_release(word: str) -> bool:
     return len(word) <= MAX_RELEASE and _ALLOWED.fullmatch(word) is not None
 
 
-def look_from_command(code: int, output: str, started: Mapping[int, tuple[str, int]]) -> Look:
+def state_from_command(
+    code: int, output: str, started: Mapping[int, tuple[str, int]]
+) -> ObservedState:
     """Return a service's state from the exit code and output of its status command.
 
     Args:
@@ -58,51 +60,53 @@ def look_from_command(code: int, output: str, started: Mapping[int, tuple[str, i
         started: For each PID, the kernel's start identifier and the start time in Unix milliseconds.
 
     Raises:
-        Unreadable: The exit code indicates neither state.
+        StateUnavailableError: The exit code indicates neither state.
     """
     if code in {1, 2, 3}:
-        return Look(alive=False, exit="stopped")
+        return ObservedState(alive=False, exit="stopped")
     if code:
-        raise Unreadable(f"the status command ended with {code}; 0 is running, 1 to 3 is stopped")
+        raise StateUnavailableError(
+            f"the status command ended with {code}; 0 is running, 1 to 3 is stopped"
+        )
     pid, release = pid_in(output), release_in(output)
     # Nothing restarts the service automatically, so a new process was started on purpose by someone
     # unknown.
     if not pid:
         said = f"says {output.strip()}"
-        return Look(alive=True, run=said, release=release, replaced_by=Who.UNKNOWN)
+        return ObservedState(alive=True, run=said, release=release, replaced_by=Who.UNKNOWN)
     start, started_ms = started.get(pid, ("", 0))
     run = f"pid {pid} {start}".strip()
-    return Look(True, run, pid, started_ms, release, replaced_by=Who.UNKNOWN)
+    return ObservedState(True, run, pid, started_ms, release, replaced_by=Who.UNKNOWN)
 
 
-def look_from_supervisord(info: Mapping[str, object]) -> Look:
+def state_from_supervisord(info: Mapping[str, object]) -> ObservedState:
     """Return a service's state from the result of ``supervisor.getProcessInfo``.
 
     Raises:
-        Unreadable: supervisord does not know the state.
+        StateUnavailableError: supervisord does not know the state.
     """
     state, pid, start = str(info.get("statename")), _int(info, "pid"), _int(info, "start")
     if state not in _UP | _DOWN:
-        raise Unreadable(f"supervisord calls its state {state}")
+        raise StateUnavailableError(f"supervisord calls its state {state}")
     run = f"{pid} {start}" if pid else ""
-    phase = _PHASES.get(state, Phase.NONE)
+    phase = _PHASES.get(state, OrchestratorPhase.NONE)
     if state in _UP and pid:
-        return Look(True, run, pid, start * 1_000, phase=phase)
+        return ObservedState(True, run, pid, start * 1_000, phase=phase)
     if state == "EXITED" and not info.get("spawnerr"):
-        phase = Phase.ENDED  # supervisord reports an unexpected exit code in spawnerr.
-    return Look(
+        phase = OrchestratorPhase.ENDED  # supervisord reports an unexpected exit code in spawnerr.
+    return ObservedState(
         False,
         run,
         pid,
         start * 1_000,
-        exit=_ended(info) if start else "never started",
+        exit=_describe_exit(info) if start else "never started",
         on_purpose=state == "STOPPED",
-        phase=Phase.RETRYING if state in _UP else phase,
+        phase=OrchestratorPhase.RETRYING if state in _UP else phase,
         ended_ms=_int(info, "stop") * 1_000,
     )
 
 
-def end_before(pid: int, program: str, log: str) -> tuple[Who | None, str]:
+def previous_exit(pid: int, program: str, log: str) -> tuple[Who | None, str]:
     """Return who ended the process that ``pid`` replaced, and how, from supervisord's ``log``.
 
     The API reports nothing about a replaced process. The first value is None if the log does not show it.
@@ -110,17 +114,17 @@ def end_before(pid: int, program: str, log: str) -> tuple[Who | None, str]:
     by: Who | None = None
     how = ""
     for line in log.splitlines():
-        if said := _SAID_OF_END.search(line):
+        if said := _EXIT_LOG_LINE.search(line):
             word, name, ended = said.groups()
             if name == program:
                 by = Who.ORCHESTRATOR if word == "exited" else Who.PERSON
-                how = _in_our_words(ended) if ended else how
+                how = _normalize_exit(ended) if ended else how
         elif line.endswith(f"spawned: '{program}' with pid {pid}"):
             return by, how
     return None, ""
 
 
-def _in_our_words(ended: str) -> str:
+def _normalize_exit(ended: str) -> str:
     """Convert a text such as ``terminated by SIGKILL; not expected`` to ``signal 9``."""
     found = re.match(r"(?:exit status (\d+)|terminated by (SIG\w+))", ended)
     if found is None:
@@ -131,7 +135,7 @@ def _in_our_words(ended: str) -> str:
     return f"signal {int(number)}" if number is not None else "signal"
 
 
-def _ended(info: Mapping[str, object]) -> str:
+def _describe_exit(info: Mapping[str, object]) -> str:
     """Return how the last process exited. supervisord 4 reports -1 for every signal."""
     status, why = _int(info, "exitstatus"), str(info.get("spawnerr") or "")
     if status < -1:

@@ -9,7 +9,7 @@ from urllib.parse import unquote
 
 from engine.remediation.orchestrators.discovered import one_line
 
-__all__ = ["names_in"]
+__all__ = ["find_telemetry_names"]
 
 _NAME = re.compile(r"(?:OTEL_SERVICE_NAME|-Dotel\.service\.name)=(.+)", re.DOTALL)
 _ATTRIBUTES = re.compile(
@@ -19,7 +19,7 @@ _ATTRIBUTES = re.compile(
 """The variables that OpenTelemetry specifies for all SDKs. Java also accepts them as properties."""
 
 
-def names_in(texts: Iterable[str]) -> tuple[str, ...]:
+def find_telemetry_names(texts: Iterable[str]) -> tuple[str, ...]:
     """Return the service names in ``texts``. An explicit name overrides a resource attribute."""
     told = tuple(texts)
     for form in (_NAME, _ATTRIBUTES):

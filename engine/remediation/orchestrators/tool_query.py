@@ -6,18 +6,18 @@ A tool's error output may contain URLs with passwords, so it is inspected but ne
 import asyncio
 from typing import NamedTuple
 
-from engine.core.io.command_output import MAX_BYTES, objection_to
+from engine.core.io.command_output import MAX_BYTES, output_size_error
 
-__all__ = ["WITHIN_S", "Answer", "Silent", "ask"]
+__all__ = ["TIMEOUT_S", "ToolOutput", "ToolQueryError", "query_tool"]
 
-WITHIN_S = 10.0
+TIMEOUT_S = 10.0
 
 
-class Silent(Exception):
+class ToolQueryError(Exception):
     """The tool gave no usable output. The message gives the reason."""
 
 
-class Answer(NamedTuple):
+class ToolOutput(NamedTuple):
     """The exit code and output of a tool."""
 
     code: int
@@ -26,12 +26,12 @@ class Answer(NamedTuple):
     """The standard error output. Search it with ``in``, but never show it."""
 
 
-async def ask(*argv: str, within_s: float = WITHIN_S) -> Answer:
+async def query_tool(*argv: str, within_s: float = TIMEOUT_S) -> ToolOutput:
     """Run ``argv`` without a shell or a password prompt, and return its output.
 
     Raises:
         FileNotFoundError: The tool is not installed.
-        Silent: The tool timed out, printed too much, or could not be started.
+        ToolQueryError: The tool timed out, printed too much, or could not be started.
     """
     try:
         process = await asyncio.create_subprocess_exec(
@@ -44,7 +44,7 @@ async def ask(*argv: str, within_s: float = WITHIN_S) -> Answer:
     except FileNotFoundError:
         raise
     except OSError as error:
-        raise Silent(f"{argv[0]} cannot be started: {error.strerror}") from None
+        raise ToolQueryError(f"{argv[0]} cannot be started: {error.strerror}") from None
     assert process.stdout is not None
     assert process.stderr is not None
     try:
@@ -52,16 +52,16 @@ async def ask(*argv: str, within_s: float = WITHIN_S) -> Answer:
             printed, complaint = await asyncio.gather(_read(process.stdout), _read(process.stderr))
             code = await process.wait()
     except TimeoutError:
-        raise Silent(f"{argv[0]} does not answer within {within_s:g} s") from None
+        raise ToolQueryError(f"{argv[0]} does not answer within {within_s:g} s") from None
     finally:
         if process.returncode is None:
             process.kill()
             await process.wait()
     text = printed.decode(errors="replace")
-    objection = objection_to(text)
+    objection = output_size_error(text)
     if objection:
-        raise Silent(objection)
-    return Answer(code, text, complaint.decode(errors="replace"))
+        raise ToolQueryError(objection)
+    return ToolOutput(code, text, complaint.decode(errors="replace"))
 
 
 async def _read(stream: asyncio.StreamReader) -> bytes:
@@ -69,5 +69,5 @@ async def _read(stream: asyncio.StreamReader) -> bytes:
     while data := await stream.read(1 << 16):
         found += data
         if len(found) > MAX_BYTES:
-            raise Silent(f"it prints more than {MAX_BYTES >> 20} MB")
+            raise ToolQueryError(f"it prints more than {MAX_BYTES >> 20} MB")
     return bytes(found)

@@ -17,20 +17,25 @@ from typing import BinaryIO
 
 import msgspec
 
-from engine.core.io.command_output import MAX_BYTES, objection_to
-from engine.remediation.orchestrators.observed_state import Unreadable
+from engine.core.io.command_output import MAX_BYTES, output_size_error
+from engine.remediation.orchestrators.observed_state import StateUnavailableError
 from engine.remediation.orchestrators.user_commands import end_group, ended_within
 
-MAX_WHY = 200
-PLAIN = {"LC_ALL": "C.UTF-8", "NO_COLOR": "1", "SYSTEMD_COLORS": "0", "DOCKER_CLI_HINTS": "false"}
+MAX_REASON_CHARS = 200
+PLAIN_OUTPUT_ENV = {
+    "LC_ALL": "C.UTF-8",
+    "NO_COLOR": "1",
+    "SYSTEMD_COLORS": "0",
+    "DOCKER_CLI_HINTS": "false",
+}
 """Environment variables that make the tools' output parseable."""
 
 
-class Refused(Exception):
+class ActionRefusedError(Exception):
     """An action was refused and nothing was changed. The message has the reason and the next step."""
 
 
-class Said(msgspec.Struct, frozen=True):
+class CompletedTool(msgspec.Struct, frozen=True):
     """The exit code and output of a tool that has finished."""
 
     code: int
@@ -46,19 +51,21 @@ class Said(msgspec.Struct, frozen=True):
         lines.append(f"exit code {self.code}")
         # Some tools print progress messages before the error.
         line = next((it for it in lines if it.lower().startswith("error")), lines[0])
-        return "".join(letter if letter.isprintable() else " " for letter in line)[:MAX_WHY]
+        return "".join(letter if letter.isprintable() else " " for letter in line)[
+            :MAX_REASON_CHARS
+        ]
 
 
 async def run(
     argv: Sequence[str], within_s: float, begun: Callable[[int], None] | None = None
-) -> Said:
+) -> CompletedTool:
     """Run ``argv`` to completion.
 
     Pass ``begun`` for a command that makes a change. It is called with the PID, and the command
     keeps running if this call is cancelled.
 
     Raises:
-        Unreadable: The tool is not installed or timed out.
+        StateUnavailableError: The tool is not installed or timed out.
     """
     with _in_memory() as output, _in_memory() as errors:
         process = _start(argv, output, errors)
@@ -81,27 +88,27 @@ async def run(
             await end_group(process.pid)
             process.wait()
             why = f"{argv[0]} did not answer within {within_s:g} s"
-            raise Unreadable(why, f"time {' '.join(argv[:2])}")
+            raise StateUnavailableError(why, f"time {' '.join(argv[:2])}")
         code = process.wait()
-        return Said(code, _text_of(output, argv), _text_of(errors, argv))
+        return CompletedTool(code, _text_of(output, argv), _text_of(errors, argv))
 
 
-async def ask(argv: Sequence[str], within_s: float = 10.0, mend: str = "") -> str:
+async def tool_stdout(argv: Sequence[str], within_s: float = 10.0, mend: str = "") -> str:
     """Run ``argv`` and return its output. ``mend`` is the command to suggest if it fails.
 
     Raises:
-        Unreadable: The tool is not installed, failed or timed out.
+        StateUnavailableError: The tool is not installed, failed or timed out.
     """
     said = await run(argv, within_s)
     if said.code:
-        raise Unreadable(f"{argv[0]}: {said.why}", mend or " ".join(argv[:2]))
+        raise StateUnavailableError(f"{argv[0]}: {said.why}", mend or " ".join(argv[:2]))
     return said.output
 
 
 def environment() -> dict[str, str]:
     """Return this process's environment plus the variables that make tool output plain."""
     # The default XDG_RUNTIME_DIR lets a process without a login session find the user's systemd.
-    return {"XDG_RUNTIME_DIR": f"/run/user/{os.geteuid()}", **os.environ, **PLAIN}
+    return {"XDG_RUNTIME_DIR": f"/run/user/{os.geteuid()}", **os.environ, **PLAIN_OUTPUT_ENV}
 
 
 def _start(argv: Sequence[str], output: BinaryIO, errors: BinaryIO) -> "subprocess.Popen[bytes]":
@@ -117,7 +124,7 @@ def _start(argv: Sequence[str], output: BinaryIO, errors: BinaryIO) -> "subproce
         )
     except OSError as error:
         why = f"{argv[0]} cannot be run: {(error.strerror or str(error)).lower()}"
-        raise Unreadable(why, f"command -v {argv[0]}") from None
+        raise StateUnavailableError(why, f"command -v {argv[0]}") from None
 
 
 def _in_memory() -> BinaryIO:
@@ -130,7 +137,7 @@ def _text_of(file: BinaryIO, argv: Sequence[str]) -> str:
     if file.seek(0, os.SEEK_END) < MAX_BYTES:
         file.seek(0)
         text = file.read().decode(errors="replace")
-        objection = objection_to(text)
+        objection = output_size_error(text)
         if not objection:
             return text
-    raise Unreadable(f"{argv[0]}: {objection}", f"{' '.join(argv[:2])} | wc --bytes")
+    raise StateUnavailableError(f"{argv[0]}: {objection}", f"{' '.join(argv[:2])} | wc --bytes")

@@ -18,38 +18,38 @@ from pathlib import Path
 
 import structlog
 
-from engine.remediation.orchestrators.command.binding import Command
+from engine.remediation.orchestrators.command.binding import CommandBinding
 from engine.remediation.orchestrators.command_safety import objection_to
-from engine.remediation.orchestrators.observed_state import Look, Unreadable
-from engine.remediation.orchestrators.status_parsing import look_from_command, pid_in
+from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
+from engine.remediation.orchestrators.status_parsing import pid_in, state_from_command
 
 MAX_OUTPUT_BYTES = 16_384
-TO_END_S = 2.0
+KILL_GRACE_S = 2.0
 """Time between SIGTERM and SIGKILL for a process group."""
-SEARCH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+SEARCH_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 log = structlog.get_logger()
 
 
-class TooLong(TimeoutError):
+class CommandTimeoutError(TimeoutError):
     """A command timed out and was killed together with its process group."""
 
 
-async def look(binding: Command) -> Look:
+async def look(binding: CommandBinding) -> ObservedState:
     """Run the status command and return the service's state.
 
     Raises:
-        Unreadable: The command may not be run, timed out, or gave no usable result.
+        StateUnavailableError: The command may not be run, timed out, or gave no usable result.
     """
     try:
-        code, output = await hear(binding.status, binding.limits.status)
-    except TooLong as error:
-        raise Unreadable(str(error), f"time {' '.join(binding.status)}") from None
+        code, output = await capture_output(binding.status, binding.limits.status)
+    except CommandTimeoutError as error:
+        raise StateUnavailableError(str(error), f"time {' '.join(binding.status)}") from None
     except OSError as error:
         why, _, mend = str(error).partition("; run: ")
-        raise Unreadable(why, mend) from None
+        raise StateUnavailableError(why, mend) from None
     pid = pid_in(output)
-    return look_from_command(code, output, {pid: start_of(pid)} if pid else {})
+    return state_from_command(code, output, {pid: process_start_time(pid)} if pid else {})
 
 
 async def change(argv: Sequence[str], within_s: float, begun: Callable[[int], None]) -> int:
@@ -59,7 +59,7 @@ async def change(argv: Sequence[str], within_s: float, begun: Callable[[int], No
 
     Raises:
         PermissionError: The command is unsafe or may not be run.
-        TooLong: The command timed out.
+        CommandTimeoutError: The command timed out.
         OSError: The command cannot be started.
     """
     process = _start(argv, subprocess.DEVNULL)
@@ -73,11 +73,11 @@ async def change(argv: Sequence[str], within_s: float, begun: Callable[[int], No
     if not in_time:
         await end_group(process.pid)
         process.wait()
-        raise TooLong(f"{argv[0]} took over {within_s:g} s")
+        raise CommandTimeoutError(f"{argv[0]} took over {within_s:g} s")
     return process.wait()
 
 
-async def carry_out(
+async def run_change_command(
     service: str, argv: Sequence[str], within_s: float, begun: Callable[[int], None]
 ) -> str:
     """Run ``argv`` to change ``service``. Return a short failure reason, or an empty string."""
@@ -85,27 +85,27 @@ async def carry_out(
         code = await change(argv, within_s, begun)
     except OSError as error:
         log.warning("command_failed", service=service, why=str(error))
-        took_long = isinstance(error, TooLong)
+        took_long = isinstance(error, CommandTimeoutError)
         return "the command took too long" if took_long else "the command cannot be run"
     if code:
         log.warning("command_failed", service=service, code=code, see_why=shlex.join(argv))
     return "the command failed" if code else ""
 
 
-async def await_left_behind(service: str, pid: int, start: str, within_s: float) -> None:
+async def wait_for_orphaned_command(service: str, pid: int, start: str, within_s: float) -> None:
     """Wait for a command that outlived a previous actuator, and kill it after ``within_s``."""
-    if pid and start_of(pid)[0] == start:
+    if pid and process_start_time(pid)[0] == start:
         log.warning("command_left_behind", service=service, pid=pid)
         if not await ended_within(pid, within_s):
             await end_group(pid)
 
 
-async def hear(argv: Sequence[str], within_s: float) -> tuple[int, str]:
+async def capture_output(argv: Sequence[str], within_s: float) -> tuple[int, str]:
     """Run ``argv`` and return its exit code and the beginning of its output.
 
     Raises:
         PermissionError: The command is unsafe or may not be run.
-        TooLong: The command timed out.
+        CommandTimeoutError: The command timed out.
         OSError: The command cannot be started.
     """
     read, write = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
@@ -119,11 +119,11 @@ async def hear(argv: Sequence[str], within_s: float) -> tuple[int, str]:
         raise
     finally:
         os.close(write)
-    loop.add_reader(read, _take, read, heard)
+    loop.add_reader(read, _read_output, read, heard)
     in_time = False
     try:
         in_time = await ended_within(process.pid, within_s)
-        _take(read, heard)
+        _read_output(read, heard)
     finally:
         loop.remove_reader(read)
         os.close(read)
@@ -131,11 +131,11 @@ async def hear(argv: Sequence[str], within_s: float) -> tuple[int, str]:
         _signal_group(process.pid, signal.SIGKILL)
         process.wait()
     if not in_time:
-        raise TooLong(f"{argv[0]} took over {within_s:g} s")
+        raise CommandTimeoutError(f"{argv[0]} took over {within_s:g} s")
     return process.returncode, heard.decode(errors="replace")
 
 
-def _take(read: int, heard: bytearray) -> None:
+def _read_output(read: int, heard: bytearray) -> None:
     """Read the available output, keeping the beginning and discarding the rest."""
     try:
         data = os.read(read, MAX_OUTPUT_BYTES)
@@ -156,7 +156,7 @@ def _start(argv: Sequence[str], stdout: int) -> "subprocess.Popen[bytes]":
         stdout=stdout,
         stderr=subprocess.DEVNULL,
         cwd="/",
-        env={"PATH": SEARCH, "HOME": _home(), "LANG": "C.UTF-8"},
+        env={"PATH": SEARCH_PATH, "HOME": _home(), "LANG": "C.UTF-8"},
         start_new_session=True,
         umask=0o022,
     )
@@ -195,7 +195,7 @@ async def ended_within(pid: int, within_s: float) -> bool:
 async def end_group(leader: int) -> None:
     """Stop a process group with SIGTERM, and then with SIGKILL."""
     _signal_group(leader, signal.SIGTERM)
-    await ended_within(leader, TO_END_S)
+    await ended_within(leader, KILL_GRACE_S)
     _signal_group(leader, signal.SIGKILL)
 
 
@@ -207,7 +207,7 @@ def _signal_group(leader: int, number: int) -> None:
         return
 
 
-def start_of(pid: int) -> tuple[str, int]:
+def process_start_time(pid: int) -> tuple[str, int]:
     """Return a process's start time as a stable kernel identifier and in Unix milliseconds.
 
     Return an empty string and 0 if the process is gone or not visible.

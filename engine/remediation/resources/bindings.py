@@ -7,9 +7,13 @@ from operator import or_
 from typing import TYPE_CHECKING, assert_never
 
 from engine.core.aws import bindings as aws
-from engine.core.types import Action, Adjust, Knob, Repair, RestartService
-from engine.remediation.orchestrators.base_binding import Bound, fields_of
-from engine.remediation.orchestrators.command.binding import RELEASE, Command, Within
+from engine.core.types import Action, Repair, RestartService, RuntimeParameterKind, SetParameter
+from engine.remediation.orchestrators.base_binding import OrchestratorBinding, fields_of
+from engine.remediation.orchestrators.command.binding import (
+    RELEASE_PLACEHOLDER,
+    CommandBinding,
+    CommandTimeouts,
+)
 from engine.remediation.orchestrators.docker.binding import Compose, Docker
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.remediation.orchestrators.registry import ORCHESTRATORS, binding_types
@@ -18,31 +22,33 @@ from engine.remediation.orchestrators.supervisord.binding import Supervisord
 from engine.remediation.orchestrators.systemd.binding import Systemd
 
 __all__ = [
-    "RELEASE",
+    "RELEASE_PLACEHOLDER",
     "Binding",
-    "Command",
+    "CommandBinding",
+    "CommandTimeouts",
     "Compose",
     "Docker",
     "Kubernetes",
     "LocalBinding",
     "Supervisord",
     "Systemd",
-    "Within",
-    "action_by",
+    "describe_action",
+    "describe_adjustment",
     "fields_of",
-    "grown_by",
     "knows_releases",
     "on_aws",
     "on_this_machine",
-    "turned_by",
+    "scalable_binding",
 ]
 
 if TYPE_CHECKING:
-    LocalBinding = Bound
+    LocalBinding = OrchestratorBinding
     """Any binding in ``[resources]`` that is not on AWS."""
 else:
     # msgspec needs a union to select the class by its tag.
-    LocalBinding = reduce(or_, (it for one in ORCHESTRATORS for it in binding_types(one)), Command)
+    LocalBinding = reduce(
+        or_, (it for one in ORCHESTRATORS for it in binding_types(one)), CommandBinding
+    )
 Binding = aws.Binding | LocalBinding
 
 
@@ -61,7 +67,7 @@ def knows_releases(binding: LocalBinding) -> bool:
     return binding.knows_releases
 
 
-def action_by(binding: Binding, action: Action) -> str:
+def describe_action(binding: Binding, action: Action) -> str:
     """Return the exact command or operation that ``action`` runs for ``binding``."""
     if isinstance(binding, LocalBinding):
         return binding.line_for(action)
@@ -70,22 +76,26 @@ def action_by(binding: Binding, action: Action) -> str:
     return _release_on_aws(binding, action.to_release)
 
 
-def grown_by(binding: LocalBinding) -> LocalBinding | None:
+def scalable_binding(binding: LocalBinding) -> LocalBinding | None:
     """Return ``binding`` if its service may be scaled under overload, else None."""
     return binding if binding.most_runs else None
 
 
-def turned_by(binding: Binding | None, action: Repair) -> str:
+def describe_adjustment(binding: Binding | None, action: Repair) -> str:
     """Return the exact command that sets a runtime parameter, or an empty string if none does."""
-    if not isinstance(binding, LocalBinding) or not isinstance(action, Adjust):
+    if not isinstance(binding, LocalBinding) or not isinstance(action, SetParameter):
         return ""
     if not is_release(action.old) or not is_release(action.new):
         return ""  # The values come from the proposer, and a user may paste this command.
     own = binding.own_dial(action.knob, action.about)
     if own is not None:
         return shlex.join(own.argv_for(action.new))
-    growing = grown_by(binding)
-    return growing.scale_line(action) if growing and action.knob is Knob.REPLICAS else ""
+    growing = scalable_binding(binding)
+    return (
+        growing.scale_line(action)
+        if growing and action.knob is RuntimeParameterKind.REPLICAS
+        else ""
+    )
 
 
 def _restart_on_aws(binding: aws.Binding) -> str:

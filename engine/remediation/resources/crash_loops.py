@@ -9,21 +9,21 @@ Kubernetes to five.
 import msgspec
 from msgspec.structs import replace
 
-from engine.core.lifecycle import CLEAN, Phase, Who
-from engine.remediation.orchestrators.observed_state import Look
+from engine.core.lifecycle import CLEAN_EXIT, OrchestratorPhase, Who
+from engine.remediation.orchestrators.observed_state import ObservedState
 
 STEADY_MS = 10_000
 """A process that lives this long counts as stable. Docker resets its backoff after the same time."""
-DECIDES_MS = 2_000
+RESTART_DECISION_MS = 2_000
 """Time within which an orchestrator restarts an exited process or reports a backoff."""
-UNSEEN_MS = 30_000
+MAX_POLL_GAP_MS = 30_000
 """After a longer gap between polls, it is unknown how long the processes lived meanwhile."""
 
 
-class Tries(msgspec.Struct, frozen=True):
+class CrashLoopState(msgspec.Struct, frozen=True):
     """The crash-loop state of one service, carried from poll to poll."""
 
-    first: Look
+    first: ObservedState
     """The process instance that represents all retries."""
     restarts: int
     risen_ms: tuple[int, ...] = ()
@@ -37,15 +37,17 @@ class Tries(msgspec.Struct, frozen=True):
         return self.in_vain > 1
 
 
-def judge(known: Tries | None, seen: Look, now_ms: int) -> tuple[Tries, Look]:
+def track_crash_loop(
+    known: CrashLoopState | None, seen: ObservedState, now_ms: int
+) -> tuple[CrashLoopState, ObservedState]:
     """Return the updated crash-loop state, and ``seen`` marked as down if the service is looping."""
     if known is None or seen.restarts < known.restarts or seen.release != known.first.release:
-        return Tries(seen, seen.restarts, looked_ms=now_ms), seen
-    before = known.in_vain if now_ms - known.looked_ms <= UNSEEN_MS else 0
+        return CrashLoopState(seen, seen.restarts, looked_ms=now_ms), seen
+    before = known.in_vain if now_ms - known.looked_ms <= MAX_POLL_GAP_MS else 0
     # A clean exit followed by a restart is normal, for example for a worker with a job limit.
-    rose = seen.restarts - known.restarts if seen.last_exit != CLEAN else 0
-    tries = Tries(known.first, seen.restarts, in_vain=before + rose, looked_ms=now_ms)
-    if seen.alive and now_ms - seen.started_ms >= max(STEADY_MS, _paused_ms(seen)):
+    rose = seen.restarts - known.restarts if seen.last_exit != CLEAN_EXIT else 0
+    tries = CrashLoopState(known.first, seen.restarts, in_vain=before + rose, looked_ms=now_ms)
+    if seen.alive and now_ms - seen.started_ms >= max(STEADY_MS, _backoff_ms(seen)):
         tries = replace(tries, in_vain=0)
     if seen.on_purpose or not tries.is_loop():
         return replace(tries, first=seen), seen
@@ -58,16 +60,18 @@ def judge(known: Tries | None, seen: Look, now_ms: int) -> tuple[Tries, Look]:
         started_ms=tries.first.started_ms,
         exit=f"{how}, restarted {seen.restarts} times",
         # While a retry is running or has just exited, another one is still to come.
-        phase=Phase.RETRYING if seen.alive or now_ms - seen.ended_ms <= DECIDES_MS else seen.phase,
+        phase=OrchestratorPhase.RETRYING
+        if seen.alive or now_ms - seen.ended_ms <= RESTART_DECISION_MS
+        else seen.phase,
     )
 
 
-def _paused_ms(seen: Look) -> int:
+def _backoff_ms(seen: ObservedState) -> int:
     """Return the backoff before this retry. The process must outlive it to count as stable."""
     return seen.started_ms - seen.ended_ms if seen.restarts and seen.ended_ms else 0
 
 
-def counted(before: Look | None, seen: Look) -> Look:
+def with_restart_count(before: ObservedState | None, seen: ObservedState) -> ObservedState:
     """Return a supervisord state with a restart count, which supervisord does not keep.
 
     The previous exit is read from the log only while a process is new, so it is carried over for as

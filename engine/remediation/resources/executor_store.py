@@ -11,42 +11,42 @@ import msgspec
 
 from engine.consensus.cluster.fleet_manifest import ReleaseChange
 from engine.core.codec import Malformed, decode, encode
-from engine.core.interfaces import ActionKey, Report
+from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.io.sqlite_files import disk_error_message, is_disk_error
-from engine.core.types import Adjust, Generation
-from engine.remediation.orchestrators.custom_parameters import Stood
-from engine.remediation.resources.instances import KnownRun
+from engine.core.types import InstanceId, SetParameter
+from engine.remediation.orchestrators.custom_parameters import ObservedValue
+from engine.remediation.resources.instances import KnownInstance
 
-MAX_MARKS = 10_000
+MAX_ACTION_RECORDS = 10_000
 """Number of recent records to keep. A certificate has long expired when its record is deleted."""
 
 
-class Mark(msgspec.Struct, frozen=True):
+class StartedActionRecord(msgspec.Struct, frozen=True):
     """The record of an action that was started."""
 
-    before: Generation | None
+    before: InstanceId | None
     """The process instance that was live when the action started, or else the last one."""
     was_alive: bool
     pid: int = 0
     """The PID of the command that executes the action, or 0 if there is none yet."""
     start: str = ""
     """The kernel's identifier for the start time of that process."""
-    report: Report | None = None
+    report: ExecutorReport | None = None
     """The outcome, or None while it is unknown."""
 
 
-class Lapse(msgspec.Struct, frozen=True):
+class ScheduledRevert(msgspec.Struct, frozen=True):
     """A temporary parameter change that is reverted automatically."""
 
-    turned: Adjust
+    turned: SetParameter
     due_ms: int
     """When to revert the change, in Unix milliseconds."""
 
 
-class Remembered(msgspec.Struct, frozen=True):
+class StoredService(msgspec.Struct, frozen=True):
     """The stored state of one service: its latest process instance and its release history."""
 
-    run: KnownRun
+    run: KnownInstance
     changes: tuple[ReleaseChange, ...]
 
 
@@ -67,7 +67,7 @@ CREATE TABLE IF NOT EXISTS lapses (
 """
 
 
-class Memory:
+class ExecutorStore:
     """A SQLite file with the state of services, action records, parameter values and reverts."""
 
     def __init__(self, path: Path) -> None:
@@ -91,30 +91,30 @@ class Memory:
         """Close the file."""
         self._db.close()
 
-    def services(self) -> dict[str, Remembered]:
+    def services(self) -> dict[str, StoredService]:
         """Return the stored state of each service, skipping rows in an older format."""
         found = {}
         for name, data in self._db.execute("SELECT name, remembered FROM services"):
             try:
-                found[str(name)] = decode(data, Remembered)
+                found[str(name)] = decode(data, StoredService)
             except Malformed:
                 continue
         return found
 
-    def remember(self, service: str, remembered: Remembered) -> None:
+    def remember(self, service: str, remembered: StoredService) -> None:
         """Store the current state of a service."""
         self._db.execute(
             "INSERT OR REPLACE INTO services VALUES (?, ?)", (service, encode(remembered))
         )
 
-    def mark(self, key: ActionKey) -> Mark | None:
+    def mark(self, key: ActionKey) -> StartedActionRecord | None:
         """Return the record of an action, or None if it was never started."""
         found = self._db.execute(
             "SELECT mark FROM marks WHERE certificate=? AND step=? AND undo=?", _row(key)
         ).fetchone()
-        return None if found is None else decode(found[0], Mark)
+        return None if found is None else decode(found[0], StartedActionRecord)
 
-    def keep(self, key: ActionKey, mark: Mark) -> None:
+    def keep(self, key: ActionKey, mark: StartedActionRecord) -> None:
         """Store the record of an action."""
         self._db.execute(
             "INSERT INTO marks VALUES (?, ?, ?, ?)"
@@ -122,34 +122,35 @@ class Memory:
             (*_row(key), encode(mark)),
         )
         self._db.execute(
-            "DELETE FROM marks WHERE rowid <= (SELECT MAX(rowid) FROM marks) - ?", (MAX_MARKS,)
+            "DELETE FROM marks WHERE rowid <= (SELECT MAX(rowid) FROM marks) - ?",
+            (MAX_ACTION_RECORDS,),
         )
 
-    def stood(self, dial: tuple[str, str, str]) -> tuple[Stood, ...]:
+    def stood(self, dial: tuple[str, str, str]) -> tuple[ObservedValue, ...]:
         """Return the value history of a parameter, identified by service, kind and caller."""
         found = self._db.execute(
             "SELECT stood FROM dials WHERE service=? AND knob=? AND about=?", dial
         ).fetchone()
         try:
-            return () if found is None else decode(found[0], tuple[Stood, ...])
+            return () if found is None else decode(found[0], tuple[ObservedValue, ...])
         except Malformed:
             return ()  # Another release stored it in a different format.
 
-    def keep_stood(self, dial: tuple[str, str, str], stood: tuple[Stood, ...]) -> None:
+    def keep_stood(self, dial: tuple[str, str, str], stood: tuple[ObservedValue, ...]) -> None:
         """Store the value history of a parameter."""
         self._db.execute("INSERT OR REPLACE INTO dials VALUES (?, ?, ?, ?)", (*dial, encode(stood)))
 
-    def lapses(self) -> dict[ActionKey, Lapse]:
+    def lapses(self) -> dict[ActionKey, ScheduledRevert]:
         """Return the scheduled reverts, by the action that made the change."""
         found = {}
         for certificate, step, data in self._db.execute("SELECT * FROM lapses"):
             try:
-                found[ActionKey(certificate, step)] = decode(data, Lapse)
+                found[ActionKey(certificate, step)] = decode(data, ScheduledRevert)
             except Malformed:
                 continue
         return found
 
-    def keep_lapse(self, key: ActionKey, lapse: Lapse | None) -> None:
+    def keep_lapse(self, key: ActionKey, lapse: ScheduledRevert | None) -> None:
         """Store a scheduled revert, or delete it if ``lapse`` is None."""
         place = key.certificate, key.step
         if lapse is None:
@@ -160,7 +161,7 @@ class Memory:
             )
 
 
-def name_of(key: ActionKey) -> str:
+def format_action_id(key: ActionKey) -> str:
     """Return the ID of an action, for orchestrators that can store one."""
     return f"{key.certificate.hex()[:40]}-{key.step}{'-undo' if key.undo else ''}"
 

@@ -4,15 +4,15 @@ import hashlib
 
 import msgspec
 
-from engine.core.types import Generation
-from engine.remediation.orchestrators.observed_state import Look
-from engine.remediation.resources.bindings import Command, LocalBinding, Supervisord
+from engine.core.types import InstanceId
+from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.remediation.resources.bindings import CommandBinding, LocalBinding, Supervisord
 
 NUMBER_BYTES = 6
 """Digest bytes in a fencing number. 48 bits fit every wire format, and the same is used on AWS."""
 
 
-class KnownRun(msgspec.Struct, frozen=True):
+class KnownInstance(msgspec.Struct, frozen=True):
     """The latest process instance of a service, whether or not it is still running."""
 
     run: str = ""
@@ -31,9 +31,11 @@ class KnownRun(msgspec.Struct, frozen=True):
         return not self.run.startswith("says ")
 
 
-def follow(known: KnownRun | None, look: Look, binding: LocalBinding, now_ms: int) -> KnownRun:
+def track_instance(
+    known: KnownInstance | None, look: ObservedState, binding: LocalBinding, now_ms: int
+) -> KnownInstance:
     """Return the latest known process instance, updated with a new poll."""
-    last = known or KnownRun(bound=binding.identity)
+    last = known or KnownInstance(bound=binding.identity)
     if not look.alive and (not look.started_ms or look.started_ms == last.started_ms):
         return msgspec.structs.replace(last, alive=False)
     # Instances that exit between polls have no ID and count as one, so a plan stays valid
@@ -46,7 +48,7 @@ def follow(known: KnownRun | None, look: Look, binding: LocalBinding, now_ms: in
         # No release is reported while a new one waits for the next start.
         release = look.release or last.release
         return msgspec.structs.replace(last, alive=look.alive, release=release)
-    return KnownRun(
+    return KnownInstance(
         look.run,
         look.pid,
         look.started_ms or now_ms,
@@ -57,19 +59,19 @@ def follow(known: KnownRun | None, look: Look, binding: LocalBinding, now_ms: in
     )
 
 
-def generation_of(known: KnownRun, binding: LocalBinding) -> Generation:
+def instance_id_of(known: KnownInstance, binding: LocalBinding) -> InstanceId:
     """Return the instance ID that an action's precondition refers to.
 
     The ID changes with the binding, so an approval expires if the commands that would run have changed.
     """
     if isinstance(binding, Supervisord) and known.bound == binding.identity:
         number = known.pid
-    elif isinstance(binding, Command):
+    elif isinstance(binding, CommandBinding):
         count = "" if known.is_named else str(known.count)
         number = _number(binding.identity, known.run, count)
     else:
         number = _number(binding.identity, known.run)
-    return Generation(number, known.started_ms, known.release)
+    return InstanceId(number, known.started_ms, known.release)
 
 
 def _number(*parts: str) -> int:

@@ -2,19 +2,19 @@
 
 from typing import Protocol
 
-from engine.core.types import Adjust, Knob
-from engine.remediation.orchestrators import user_commands as running
-from engine.remediation.orchestrators.action_context import Effect
-from engine.remediation.orchestrators.custom_parameters import OwnDial
-from engine.remediation.orchestrators.registry import changes
-from engine.remediation.orchestrators.tools import Refused
-from engine.remediation.resources.bindings import LocalBinding, grown_by
-from engine.remediation.resources.parameter_reader import DialReader
+from engine.core.types import RuntimeParameterKind, SetParameter
+from engine.remediation.orchestrators import user_commands
+from engine.remediation.orchestrators.action_context import ActionContext
+from engine.remediation.orchestrators.custom_parameters import CustomParameter
+from engine.remediation.orchestrators.registry import change_module
+from engine.remediation.orchestrators.tools import ActionRefusedError
+from engine.remediation.resources.bindings import LocalBinding, scalable_binding
+from engine.remediation.resources.parameter_reader import ParameterReader
 
-__all__ = ["Handle", "handle_of"]
+__all__ = ["ParameterHandle", "find_parameter_handle"]
 
 
-class Handle(Protocol):
+class ParameterHandle(Protocol):
     """Access to one runtime parameter of one service."""
 
     @property
@@ -34,20 +34,20 @@ class Handle(Protocol):
         """Check whether the parameter may be set to ``value``."""
         ...
 
-    async def turn(self, action: Adjust, effect: Effect) -> str:
+    async def turn(self, action: SetParameter, effect: ActionContext) -> str:
         """Set the parameter. Return the failure reason, or an empty string on success.
 
         Raises:
-            Refused: Nothing was changed. The error has the reason and what an operator can do.
+            ActionRefusedError: Nothing was changed. The error has the reason and what an operator can do.
             Unreadable: The orchestrator does not respond.
         """
         ...
 
 
-class ByCommand:
+class CommandParameterHandle:
     """A runtime parameter that is read and set with user-defined commands."""
 
-    def __init__(self, service: str, own: OwnDial, dials: DialReader) -> None:
+    def __init__(self, service: str, own: CustomParameter, dials: ParameterReader) -> None:
         self.within_s = own.within_s
         self._service = service
         self._own = own
@@ -61,14 +61,16 @@ class ByCommand:
         """Check whether ``value`` is a configured value or one that the parameter had before."""
         return self._own.allows(value, self._dials.stood(self._service, self._own))
 
-    async def turn(self, action: Adjust, effect: Effect) -> str:
+    async def turn(self, action: SetParameter, effect: ActionContext) -> str:
         """Run the user's command with the new value."""
         effect.begin()
         argv = self._own.argv_for(action.new)
-        return await running.carry_out(self._service, argv, self.within_s, effect.begun)
+        return await user_commands.run_change_command(
+            self._service, argv, self.within_s, effect.begun
+        )
 
 
-class ByOrchestrator:
+class ReplicaCountHandle:
     """The number of a service's pods or containers, as a runtime parameter."""
 
     within_s = 30.0
@@ -79,24 +81,30 @@ class ByOrchestrator:
 
     async def read(self) -> str:
         """Return the replica count that the orchestrator reports."""
-        return await changes(self._binding).replicas(self._binding)
+        return await change_module(self._binding).replicas(self._binding)
 
     def allows(self, value: str) -> bool:
         """Check whether ``value`` is between 1 and the configured maximum."""
         is_number = value.isascii() and value.isdecimal()
         return is_number and 1 <= int(value) <= self._binding.most_runs
 
-    async def turn(self, action: Adjust, effect: Effect) -> str:
+    async def turn(self, action: SetParameter, effect: ActionContext) -> str:
         """Add or remove one replica, unless another tool controls the count."""
         if abs(int(action.new) - int(action.old)) != 1:
-            raise Refused("it gets one more at a time, and loses one at a time")
-        return await changes(self._binding).scale(self._binding, action, effect)
+            raise ActionRefusedError("it gets one more at a time, and loses one at a time")
+        return await change_module(self._binding).scale(self._binding, action, effect)
 
 
-def handle_of(binding: LocalBinding, action: Adjust, dials: DialReader) -> Handle | None:
+def find_parameter_handle(
+    binding: LocalBinding, action: SetParameter, dials: ParameterReader
+) -> ParameterHandle | None:
     """Return the handle that executes ``action`` for ``binding``, or None if there is none."""
     own = binding.own_dial(action.knob, action.about)
     if own is not None:
-        return ByCommand(action.service, own, dials)
-    growing = grown_by(binding)
-    return ByOrchestrator(growing) if growing and action.knob is Knob.REPLICAS else None
+        return CommandParameterHandle(action.service, own, dials)
+    growing = scalable_binding(binding)
+    return (
+        ReplicaCountHandle(growing)
+        if growing and action.knob is RuntimeParameterKind.REPLICAS
+        else None
+    )

@@ -9,30 +9,34 @@ from pathlib import Path
 import structlog
 from msgspec.structs import replace
 
-from engine.consensus.cluster.fleet_manifest import ServiceStatus, ToldStatus
-from engine.consensus.cluster.runtime_parameters import Dial
-from engine.core.aws.bindings import Run
+from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus, ServiceStatus
+from engine.consensus.cluster.runtime_parameters import RuntimeParameter
+from engine.core.aws.bindings import AwsInstance
 from engine.core.clock import Clock
-from engine.core.lifecycle import Course, Hold, Life, Phase
-from engine.core.lifecycle import follow as follow_life
-from engine.remediation.orchestrators.action_context import PastRun
-from engine.remediation.orchestrators.observed_state import Look, Unreadable
+from engine.core.lifecycle import ActionHold, LifecycleTracking, OrchestratorPhase, ProcessLifecycle
+from engine.core.lifecycle import track_lifecycle as follow_life
+from engine.remediation.orchestrators.action_context import PastInstance
+from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
 from engine.remediation.orchestrators.supervisord import leftovers
 from engine.remediation.resources.bindings import LocalBinding
-from engine.remediation.resources.crash_loops import Tries, counted, judge
-from engine.remediation.resources.executor_store import Memory, Remembered
-from engine.remediation.resources.instances import KnownRun, follow, generation_of
+from engine.remediation.resources.crash_loops import (
+    CrashLoopState,
+    track_crash_loop,
+    with_restart_count,
+)
+from engine.remediation.resources.executor_store import ExecutorStore, StoredService
+from engine.remediation.resources.instances import KnownInstance, instance_id_of, track_instance
 from engine.remediation.resources.package_upgrades import PackageUpgrades
-from engine.remediation.resources.parameter_reader import DialReader
-from engine.remediation.resources.releases import Releases
-from engine.remediation.resources.sources import Together, look_at, sources_of
+from engine.remediation.resources.parameter_reader import ParameterReader
+from engine.remediation.resources.releases import ReleaseHistory
+from engine.remediation.resources.sources import PollingGroup, polling_groups, read_service_state
 
-__all__ = ["Reader", "look_at"]
+__all__ = ["ServiceStateReader", "read_service_state"]
 
-LOOK_EVERY_S = 1.0
-MAX_RUNS = 16
+POLL_INTERVAL_S = 1.0
+MAX_PAST_INSTANCES = 16
 """Number of past process instances per service that are checked for leftover processes."""
-UNSTEADY = 5
+UNSTABLE_ID_POLLS = 5
 """If this many consecutive polls each see a new instance ID, the status output does not identify instances."""
 LATE_MS = 2_000
 """If a poll takes longer, the last known states are marked as unconfirmed."""
@@ -40,15 +44,15 @@ LATE_MS = 2_000
 log = structlog.get_logger()
 
 
-class Reader:
+class ServiceStateReader:
     """Polls and tracks the state of each service that is managed from this machine."""
 
     def __init__(
         self,
         bindings: Mapping[str, LocalBinding],
-        memory: Memory,
+        memory: ExecutorStore,
         clock: Clock,
-        look: Callable[[LocalBinding], Awaitable[Look]] = look_at,
+        look: Callable[[LocalBinding], Awaitable[ObservedState]] = read_service_state,
         upgrades: PackageUpgrades | None = None,
     ) -> None:
         """Continue from the instances and releases in ``memory``.
@@ -64,20 +68,20 @@ class Reader:
         self._clock = clock
         self._look = look
         self._known = memory.services()
-        self._releases = Releases({name: it.changes for name, it in self._known.items()})
-        self.dials = DialReader(bindings, memory, clock)
+        self._releases = ReleaseHistory({name: it.changes for name, it in self._known.items()})
+        self.dials = ParameterReader(bindings, memory, clock)
         """The reader of user-defined runtime parameters."""
         self._newest: dict[str, ServiceStatus] = {}
         self._why: dict[str, str] = {}
         self._unsteady = dict.fromkeys(bindings, 0)
-        self._tries: dict[str, Tries] = {}
-        self._seen: dict[str, Look] = {}
-        self._courses: dict[str, Course] = {}
+        self._tries: dict[str, CrashLoopState] = {}
+        self._seen: dict[str, ObservedState] = {}
+        self._courses: dict[str, LifecycleTracking] = {}
         self._speaks: dict[str, str] = {}
-        self._holds: dict[str, Hold] = {}
+        self._holds: dict[str, ActionHold] = {}
         self._ours: set[str] = set()
-        self._runs = {name: list[PastRun]() for name in bindings}
-        self._together = sources_of(bindings)
+        self._runs = {name: list[PastInstance]() for name in bindings}
+        self._together = polling_groups(bindings)
         self._source = {name: it for it in self._together for name in it.bindings}
         self._one_at_a_time = {name: asyncio.Lock() for name in bindings}
         for source in self._together:
@@ -92,10 +96,10 @@ class Reader:
                 tasks.create_task(source.watch.run())
                 tasks.create_task(self._watch_together(source))
             for place, service in enumerate(alone):
-                phase_s = LOOK_EVERY_S * place / len(alone)
+                phase_s = POLL_INTERVAL_S * place / len(alone)
                 tasks.create_task(self._watch(service, phase_s))
 
-    async def _watch_together(self, source: Together) -> None:
+    async def _watch_together(self, source: PollingGroup) -> None:
         services = tuple(source.bindings)
         while True:
             async with self._one_at_a_time[services[0]]:
@@ -114,16 +118,16 @@ class Reader:
             await self.look(service)
             took_s = (self._clock.monotonic_ns() - began_ns) / 1e9
             # Poll a slow service less often.
-            await asyncio.sleep(max(LOOK_EVERY_S - took_s, took_s))
+            await asyncio.sleep(max(POLL_INTERVAL_S - took_s, took_s))
 
     @property
-    def status(self) -> ToldStatus:
+    def status(self) -> ReportedFleetStatus:
         """The results of the latest polls. An unreadable service is listed only with the reason."""
         known = (self._newest[it] for it in self._bindings if it in self._newest)
         services = tuple(replace(it, dials=self._dials(it), life=self._life(it)) for it in known)
-        return ToldStatus(services, {name: why for name, why in self._why.items() if why})
+        return ReportedFleetStatus(services, {name: why for name, why in self._why.items() if why})
 
-    def _life(self, status: ServiceStatus) -> Life | None:
+    def _life(self, status: ServiceStatus) -> ProcessLifecycle | None:
         """Return a service's lifecycle state, with its current hold and whether it is unconfirmed."""
         if status.life is None:
             return None
@@ -131,21 +135,21 @@ class Reader:
         is_late = now_ms - self._asked_ms.get(status.name, now_ms) > LATE_MS
         return replace(status.life, hold=self._hold(status.name), is_unconfirmed=is_late)
 
-    def _hold(self, service: str, *, fresh: bool = False) -> Hold:
+    def _hold(self, service: str, *, fresh: bool = False) -> ActionHold:
         now_ms = self._clock.monotonic_ns() // 1_000_000
         if (
             self._upgrades is not None
             and self._bindings[service].uses_host_packages
             and self._upgrades.in_progress(now_ms, fresh=fresh)
         ):
-            return Hold.UPGRADE
-        return self._holds.get(service, Hold.NONE)
+            return ActionHold.UPGRADE
+        return self._holds.get(service, ActionHold.NONE)
 
-    def current_hold(self, service: str) -> Hold:
+    def current_hold(self, service: str) -> ActionHold:
         """Return the operation that forbids actions on ``service``, rechecking the package lock."""
         return self._hold(service, fresh=True)
 
-    def _dials(self, status: ServiceStatus) -> tuple[Dial, ...]:
+    def _dials(self, status: ServiceStatus) -> tuple[RuntimeParameter, ...]:
         """Return a service's user-defined parameters, followed by its orchestrator's other ones."""
         own = self.dials.of(status.name)
         taken = {(it.knob, it.about) for it in own}
@@ -159,7 +163,7 @@ class Reader:
         """Check whether this reader has seen ``release`` live for ``service``."""
         return any(change.release == release for change in self._releases.changes(service))
 
-    def runs_of(self, service: str) -> Sequence[PastRun]:
+    def runs_of(self, service: str) -> Sequence[PastInstance]:
         """Return the recent process instances that had a PID, with the live one last."""
         return tuple(self._runs[service])
 
@@ -182,17 +186,19 @@ class Reader:
         async with self._one_at_a_time[service]:
             return self._take(service, await self._ask(service))
 
-    async def _ask(self, service: str) -> Look | Unreadable:
+    async def _ask(self, service: str) -> ObservedState | StateUnavailableError:
         if service in self._source:
             return (await self._source[service].look(service))[service]
         try:
             return await self._look(self._bindings[service])
-        except Unreadable as error:
+        except StateUnavailableError as error:
             return error
 
-    def _take(self, service: str, seen: Look | Unreadable) -> ServiceStatus | None:
+    def _take(
+        self, service: str, seen: ObservedState | StateUnavailableError
+    ) -> ServiceStatus | None:
         """Record the result of a poll and return the status, or None if the poll failed."""
-        if isinstance(seen, Unreadable):
+        if isinstance(seen, StateUnavailableError):
             self._newest.pop(service, None)
             self._say(service, str(seen), seen.mend)
             return None
@@ -203,15 +209,15 @@ class Reader:
             runs = self._runs[service]
             if runs and runs[-1].pid == seen.pid:
                 runs.pop()
-            runs.append(PastRun(seen.pid, self._clock.unix_ms()))
-            if len(runs) > MAX_RUNS:
-                runs[:] = leftovers.worth_knowing(runs, MAX_RUNS)
+            runs.append(PastInstance(seen.pid, self._clock.unix_ms()))
+            if len(runs) > MAX_PAST_INSTANCES:
+                runs[:] = leftovers.prune_instances(runs, MAX_PAST_INSTANCES)
         if not self._bindings[service].counts_restarts:
-            seen = self._seen[service] = counted(self._seen.get(service), seen)
+            seen = self._seen[service] = with_restart_count(self._seen.get(service), seen)
         now_ms = self._clock.unix_ms()
-        self._tries[service], seen = judge(self._tries.get(service), seen, now_ms)
-        if seen.phase is Phase.RETRYING and self._is_in_the_way(service):
-            seen = replace(seen, phase=Phase.NONE)
+        self._tries[service], seen = track_crash_loop(self._tries.get(service), seen, now_ms)
+        if seen.phase is OrchestratorPhase.RETRYING and self._is_in_the_way(service):
+            seen = replace(seen, phase=OrchestratorPhase.NONE)
         self._courses[service], events = follow_life(
             service, self._courses.get(service), seen, now_ms, ours=service in self._ours
         )
@@ -229,16 +235,18 @@ class Reader:
 
         supervisord does not kill them, so they hold the port and every retry fails.
         """
-        return not self._bindings[service].ends_all and leftovers.are_there(self.runs_of(service))
+        return not self._bindings[service].ends_all and leftovers.has_leftovers(
+            self.runs_of(service)
+        )
 
-    def _follow(self, service: str, binding: LocalBinding, seen: Look) -> ServiceStatus:
+    def _follow(self, service: str, binding: LocalBinding, seen: ObservedState) -> ServiceStatus:
         now_ms = self._clock.unix_ms()
         before = self._known.get(service)
-        known = follow(before.run if before else None, seen, binding, now_ms)
-        run = Run(known.run, generation_of(known, binding), known.alive)
+        known = track_instance(before.run if before else None, seen, binding, now_ms)
+        run = AwsInstance(known.run, instance_id_of(known, binding), known.alive)
         self._releases.begin_with(service, seen.past)
         status = self._releases.status(service, run, now_ms, seen.exit)
-        remembered = Remembered(known, status.changes)
+        remembered = StoredService(known, status.changes)
         if remembered != before:
             self._known[service] = remembered
             try:
@@ -247,7 +255,7 @@ class Reader:
                 # A full disk must not stop the actuator, which still has to accept freezes.
                 log.warning("not_remembered", service=service, why=str(error))
         self._notice_unsteady(service, before.run if before else known, known)
-        process = known.pid if known.alive and _is_here(binding, seen) else 0
+        process = known.pid if known.alive and _is_local_process(binding, seen) else 0
         return replace(
             status,
             restarts=seen.restarts,
@@ -258,13 +266,13 @@ class Reader:
             coming=seen.coming,
         )
 
-    def _notice_unsteady(self, service: str, before: KnownRun, now: KnownRun) -> None:
+    def _notice_unsteady(self, service: str, before: KnownInstance, now: KnownInstance) -> None:
         """Warn once about a status command whose output always changes, such as an uptime."""
         if now.is_named or not now.alive or not before.alive or now.run == before.run:
             self._unsteady[service] = 0
             return
         self._unsteady[service] += 1
-        if self._unsteady[service] == UNSTEADY:
+        if self._unsteady[service] == UNSTABLE_ID_POLLS:
             remedy = "have it print the process id, like: pid 1234"
             log.warning("status_names_no_run", service=service, remedy=remedy)
 
@@ -278,7 +286,7 @@ class Reader:
                 log.info("state_readable", service=service)
 
 
-def _is_here(binding: LocalBinding, seen: Look) -> bool:
+def _is_local_process(binding: LocalBinding, seen: ObservedState) -> bool:
     """Check whether the reported process runs on this machine. Docker may be remote."""
     if not binding.may_be_far:
         return True

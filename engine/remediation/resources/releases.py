@@ -3,13 +3,13 @@
 from collections.abc import Mapping
 
 from engine.consensus.cluster.fleet_manifest import ReleaseChange, ServiceStatus
-from engine.core.aws.bindings import Run
+from engine.core.aws.bindings import AwsInstance
 from engine.core.types import ServiceName
 
 MAX_CHANGES = 16
 
 
-class Releases:
+class ReleaseHistory:
     """Tracks the release changes of each service from the first poll on.
 
     Orchestrators report the live release but often not the earlier ones, so those are kept here.
@@ -34,7 +34,7 @@ class Releases:
             self._changes[service] = tuple(new[-MAX_CHANGES:])
 
     def status(
-        self, service: str, run: Run | None, now_ms: int, ended: str = "stopped"
+        self, service: str, run: AwsInstance | None, now_ms: int, ended: str = "stopped"
     ) -> ServiceStatus:
         """Record the release of ``run``, the latest process instance, and return the service's status.
 

@@ -7,14 +7,14 @@ import msgspec
 
 from engine.consensus.cluster.fleet_manifest import ServiceStatus
 from engine.core.clock import Clock
-from engine.core.interfaces import Report
-from engine.core.types import Generation, OutcomeKind
+from engine.core.interfaces import ExecutorReport
+from engine.core.types import InstanceId, OutcomeKind
 
 
-class Wanted(msgspec.Struct, frozen=True):
+class ExpectedState(msgspec.Struct, frozen=True):
     """The state that a service must reach after an action."""
 
-    before: Generation | None
+    before: InstanceId | None
     """The process instance that the action replaces."""
     was_alive: bool
     release: str = ""
@@ -31,7 +31,7 @@ class Wanted(msgspec.Struct, frozen=True):
         return not self.was_alive or status.generation != self.before or (self.alike and had_time)
 
 
-class Settling(msgspec.Struct, frozen=True):
+class SettlingPolicy(msgspec.Struct, frozen=True):
     """The waiting times for verifying an action, in seconds."""
 
     stays_s: float = 1.0
@@ -45,10 +45,10 @@ class Settling(msgspec.Struct, frozen=True):
     async def watch(
         self,
         look: Callable[[], Awaitable[ServiceStatus | None]],
-        wanted: Wanted,
+        wanted: ExpectedState,
         clock: Clock,
         failure: str,
-    ) -> Report:
+    ) -> ExecutorReport:
         """Poll until ``wanted`` has held for a while or the time is up, and return the report.
 
         ``failure`` is the command's error, or empty if it succeeded.
@@ -64,10 +64,12 @@ class Settling(msgspec.Struct, frozen=True):
             elif live != run:
                 run, since_s = live, now_s
             elif now_s - since_s >= self.stays_s:
-                return Report(OutcomeKind.DONE, live)
+                return ExecutorReport(OutcomeKind.DONE, live)
             if now_s - began_s > (self.failed_s if failure else self.within_s) + self.stays_s:
                 break
             await asyncio.sleep(self.look_every_s)
         if status is not None and live == wanted.before and status.alive == wanted.was_alive:
-            return Report(OutcomeKind.NOT_DONE, live, failure or "the same run is still there")
-        return Report(OutcomeKind.UNKNOWN, live, failure or "no new run has stayed up")
+            return ExecutorReport(
+                OutcomeKind.NOT_DONE, live, failure or "the same run is still there"
+            )
+        return ExecutorReport(OutcomeKind.UNKNOWN, live, failure or "no new run has stayed up")

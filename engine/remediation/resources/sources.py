@@ -7,75 +7,77 @@ would cost more than everything else.
 from collections.abc import Hashable, Mapping
 
 from engine.core.types import Action
-from engine.remediation.orchestrators import user_commands as running
-from engine.remediation.orchestrators.action_context import Effect
+from engine.remediation.orchestrators import user_commands
+from engine.remediation.orchestrators.action_context import ActionContext
 from engine.remediation.orchestrators.event_stream import EventStream
-from engine.remediation.orchestrators.observed_state import Look, Unreadable
-from engine.remediation.orchestrators.parse_errors import MISREAD, misread
-from engine.remediation.orchestrators.registry import Source, changes, reads
-from engine.remediation.resources.bindings import Command, LocalBinding
+from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
+from engine.remediation.orchestrators.parse_errors import PARSE_ERRORS, describe_parse_error
+from engine.remediation.orchestrators.registry import BatchStateReader, change_module, state_module
+from engine.remediation.resources.bindings import CommandBinding, LocalBinding
 
-__all__ = ["Source", "Together", "change", "look_at", "sources_of"]
+__all__ = ["BatchStateReader", "PollingGroup", "change", "polling_groups", "read_service_state"]
 
 
-class Together:
+class PollingGroup:
     """A group of services that are read in one query, with the watch that schedules its polls."""
 
-    def __init__(self, source: Source, watch: EventStream) -> None:
+    def __init__(self, source: BatchStateReader, watch: EventStream) -> None:
         self.bindings: dict[str, LocalBinding] = {}
         self.watch = watch
         self._source = source
 
-    async def look(self, *services: str) -> dict[str, Look | Unreadable]:
+    async def look(self, *services: str) -> dict[str, ObservedState | StateUnavailableError]:
         """Return the current state of each of ``services``, or the error that prevented reading it."""
         try:
             return await self._source.look({name: self.bindings[name] for name in services})
-        except Unreadable as error:
+        except StateUnavailableError as error:
             return dict.fromkeys(services, error)
-        except MISREAD as error:
-            return dict.fromkeys(services, Unreadable(misread(error)))
+        except PARSE_ERRORS as error:
+            return dict.fromkeys(services, StateUnavailableError(describe_parse_error(error)))
 
 
-def sources_of(bindings: Mapping[str, LocalBinding]) -> list[Together]:
+def polling_groups(bindings: Mapping[str, LocalBinding]) -> list[PollingGroup]:
     """Group the ``bindings`` that can be read in one query."""
-    found: dict[Hashable, Together] = {}
+    found: dict[Hashable, PollingGroup] = {}
     for service, binding in bindings.items():
         key = binding.read_with
         if key is None:
             continue
         if key not in found:
-            source, watch = reads(binding).source(binding)
-            found[key] = Together(source, EventStream(watch))
+            source, watch = state_module(binding).source(binding)
+            found[key] = PollingGroup(source, EventStream(watch))
         found[key].bindings[service] = binding
     return list(found.values())
 
 
-async def look_at(binding: LocalBinding) -> Look:
+async def read_service_state(binding: LocalBinding) -> ObservedState:
     """Return the current state of one service.
 
     Raises:
-        Unreadable: The state cannot be read. The error has the reason and the fix.
+        StateUnavailableError: The state cannot be read. The error has the reason and the fix.
     """
-    if isinstance(binding, Command):
-        return await running.look(binding)
+    if isinstance(binding, CommandBinding):
+        return await user_commands.look(binding)
     if binding.read_with is None:
         try:
-            return await reads(binding).look(binding)
-        except MISREAD as error:
-            raise Unreadable(f"{binding.folder}: {misread(error)}") from None
-    (together,) = sources_of({"": binding})
+            return await state_module(binding).look(binding)
+        except PARSE_ERRORS as error:
+            raise StateUnavailableError(
+                f"{binding.folder}: {describe_parse_error(error)}"
+            ) from None
+    (together,) = polling_groups({"": binding})
     seen = (await together.look(""))[""]
-    if isinstance(seen, Unreadable):
+    if isinstance(seen, StateUnavailableError):
         raise seen
     return seen
 
 
-async def change(binding: LocalBinding, action: Action, effect: Effect) -> str:
+async def change(binding: LocalBinding, action: Action, effect: ActionContext) -> str:
     """Execute ``action``. Return the failure reason, or an empty string on success.
 
     Raises:
         Refused: Nothing was changed. The error has the reason and what an operator can do.
-        Unreadable: The orchestrator does not respond.
+        StateUnavailableError: The orchestrator does not respond.
     """
-    assert not isinstance(binding, Command), "it has commands of its own"
-    return await changes(binding).change(binding, action, effect)
+    assert not isinstance(binding, CommandBinding), "it has commands of its own"
+    return await change_module(binding).change(binding, action, effect)

@@ -8,8 +8,12 @@ from typing import TypeVar, get_args
 import msgspec
 
 from engine.core.codec import Malformed
-from engine.remediation.orchestrators.custom_parameters import MAX_OWN_DIALS, TURNED, OwnDial
-from engine.remediation.resources.bindings import Binding, Command
+from engine.remediation.orchestrators.custom_parameters import (
+    CONFIGURABLE_PARAMETERS,
+    MAX_CUSTOM_PARAMETERS,
+    CustomParameter,
+)
+from engine.remediation.resources.bindings import Binding, CommandBinding
 
 __all__ = ["read_resources"]
 
@@ -38,33 +42,33 @@ def _checked(place: str, table: object) -> dict[str, object]:
         said = f"type {table['type']!r} is unknown" if "type" in table else "there is no type"
         raise Malformed(f"{place}: {said}; it is one of {', '.join(sorted(_KINDS))}")
     _refuse_unknown(place, tag, table, ("type", *kind.__struct_fields__))
-    if kind is Command:
-        _refuse_lines(place, table, ("status", "restart", "roll_back"))
-    _check_dials(place, table.get("dial", []))
+    if kind is CommandBinding:
+        _reject_shell_strings(place, table, ("status", "restart", "roll_back"))
+    _check_parameters(place, table.get("dial", []))
     checked = {**table, "type": tag}
     _convert(place, checked, kind)
     return checked
 
 
-def _check_dials(place: str, rows: object) -> None:
+def _check_parameters(place: str, rows: object) -> None:
     """Validate each runtime parameter separately, so that an error can name its position."""
     if not isinstance(rows, list) or not all(isinstance(it, Mapping) for it in rows):
         raise Malformed(f"{place}: dial is no list of tables; write [[{place}.dial]] for each")
     titles = []
     for number, row in enumerate(rows, 1):
         where = f"{place}: dial {number}"
-        _refuse_unknown(where, "a dial", row, OwnDial.__struct_fields__)
-        _refuse_lines(where, row, ("read", "turn"))
+        _refuse_unknown(where, "a dial", row, CustomParameter.__struct_fields__)
+        _reject_shell_strings(where, row, ("read", "turn"))
         knob = row.get("knob")
-        if knob not in TURNED:
+        if knob not in CONFIGURABLE_PARAMETERS:
             said = f"knob {knob!r} is unknown" if knob else "there is no knob"
-            raise Malformed(f"{where}: {said}; it is one of {', '.join(TURNED)}")
-        titles.append(_convert(where, row, OwnDial).title)
+            raise Malformed(f"{where}: {said}; it is one of {', '.join(CONFIGURABLE_PARAMETERS)}")
+        titles.append(_convert(where, row, CustomParameter).title)
     twice = next((it for it in titles if titles.count(it) > 1), "")
     if twice:
         raise Malformed(f"{place}: there are two dials for {twice}; keep one")
-    if len(titles) > MAX_OWN_DIALS:
-        raise Malformed(f"{place}: {len(titles)} dials; {MAX_OWN_DIALS} are allowed")
+    if len(titles) > MAX_CUSTOM_PARAMETERS:
+        raise Malformed(f"{place}: {len(titles)} dials; {MAX_CUSTOM_PARAMETERS} are allowed")
 
 
 def _convert(place: str, table: Mapping[str, object], kind: type[T]) -> T:
@@ -87,7 +91,7 @@ def _refuse_unknown(
             raise Malformed(f"{place}: unknown field {field!r}; {meant}{takes}")
 
 
-def _refuse_lines(place: str, table: Mapping[str, object], fields: Sequence[str]) -> None:
+def _reject_shell_strings(place: str, table: Mapping[str, object], fields: Sequence[str]) -> None:
     """Reject a command that is written as a shell string, and show the list form to use."""
     for field in fields:
         line = table.get(field)

@@ -18,9 +18,9 @@ import msgspec
 from engine.core.codec import Malformed
 from engine.core.io.files import PRIVATE
 
-HEADING = "backup.json"
+HEADER_FILE = "backup.json"
 FORMAT = 1
-PIECE = 1 << 20
+CHUNK_BYTES = 1 << 20
 SPARE_BYTES = 64 << 20
 """Disk space to leave free for a backup or restore, because a file may grow while it is being packed."""
 HEAD_BYTES = 4 << 10
@@ -30,11 +30,11 @@ AHEAD_BYTES = 16 << 10
 READABLE = 0o644
 """The widest mode for a restored file: anyone may read a public file, but only its owner may write."""
 
-Told = Callable[[int], None]
+BytesCallback = Callable[[int], None]
 """A callback that receives the number of bytes processed since its last call."""
 
 
-class Heading(msgspec.Struct, frozen=True):
+class BackupHeader(msgspec.Struct, frozen=True):
     """The metadata at the start of a backup."""
 
     format: int
@@ -51,10 +51,10 @@ class Heading(msgspec.Struct, frozen=True):
     """The total uncompressed size of all files, in bytes."""
 
 
-class Writer:
+class BackupWriter:
     """Adds files to a backup that is being written."""
 
-    def __init__(self, archive: tarfile.TarFile, told: Told) -> None:
+    def __init__(self, archive: tarfile.TarFile, told: BytesCallback) -> None:
         self._archive = archive
         self._told = told
 
@@ -67,7 +67,7 @@ class Writer:
         """Add the file at ``path``, up to its current length."""
         with path.open("rb") as file:
             described = _described(name, path.stat().st_size, mode)
-            self._archive.addfile(described, _Heard(file, self._told))
+            self._archive.addfile(described, _ProgressReader(file, self._told))
 
 
 def _described(name: str, size: int, mode: int) -> tarfile.TarInfo:
@@ -76,10 +76,10 @@ def _described(name: str, size: int, mode: int) -> tarfile.TarInfo:
     return member
 
 
-class _Heard(io.RawIOBase):
+class _ProgressReader(io.RawIOBase):
     """A file wrapper that reports how many bytes were read."""
 
-    def __init__(self, file: BinaryIO, told: Told) -> None:
+    def __init__(self, file: BinaryIO, told: BytesCallback) -> None:
         self._file = file
         self._heard = told
 
@@ -90,19 +90,21 @@ class _Heard(io.RawIOBase):
 
 
 @contextmanager
-def writing(file: BinaryIO, heading: Heading, told: Told) -> Generator[Writer]:
+def open_backup_writer(
+    file: BinaryIO, heading: BackupHeader, told: BytesCallback
+) -> Generator[BackupWriter]:
     """Write a backup to ``file``. It is complete when the ``with`` block ends without an error."""
     # Use the fastest compression level, since signatures and hashes barely compress.
     with (
         gzip.GzipFile("", "wb", 1, file) as packed,
         tarfile.open(fileobj=packed, mode="w|", format=tarfile.PAX_FORMAT) as archive,
     ):
-        writer = Writer(archive, told)
-        writer.add(HEADING, msgspec.json.format(msgspec.json.encode(heading)))
+        writer = BackupWriter(archive, told)
+        writer.add(HEADER_FILE, msgspec.json.format(msgspec.json.encode(heading)))
         yield writer
 
 
-class _Announced(io.RawIOBase):
+class _SizeLimitedReader(io.RawIOBase):
     """A decompressing reader that refuses to return more data than the archive has declared."""
 
     def __init__(self, path: Path, packed: gzip.GzipFile) -> None:
@@ -127,10 +129,10 @@ class _Announced(io.RawIOBase):
         return data
 
 
-class Reader:
+class BackupReader:
     """Reads the files of a backup in sequence."""
 
-    def __init__(self, path: Path, packed: _Announced, archive: tarfile.TarFile) -> None:
+    def __init__(self, path: Path, packed: _SizeLimitedReader, archive: tarfile.TarFile) -> None:
         """Read the backup's header.
 
         Raises:
@@ -140,11 +142,11 @@ class Reader:
         self._packed = packed
         self._archive = archive
         first = archive.next()
-        if first is None or first.name != HEADING or not 0 <= first.size <= PIECE:
+        if first is None or first.name != HEADER_FILE or not 0 <= first.size <= CHUNK_BYTES:
             raise Malformed(f"{path}: this is no backup of a run")
         packed.expect(first.size)
         try:
-            self.heading = msgspec.json.decode(self._data(first), type=Heading)
+            self.heading = msgspec.json.decode(self._data(first), type=BackupHeader)
         except msgspec.DecodeError:
             raise Malformed(f"{path}: this is no backup of a run") from None
         if self.heading.format > FORMAT:
@@ -154,7 +156,7 @@ class Reader:
         file = self._archive.extractfile(member)
         return b"" if file is None else file.read()
 
-    def unpack(self, folder: Path, told: Told, only: str = "") -> None:
+    def unpack(self, folder: Path, told: BytesCallback, only: str = "") -> None:
         """Extract the files whose paths begin with ``only`` into ``folder``, where they must not exist yet.
 
         The checksum is always verified over all files.
@@ -179,10 +181,10 @@ class Reader:
             descriptor = os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL, PRIVATE)
             with os.fdopen(descriptor, "wb") as file:
                 os.fchmod(descriptor, PRIVATE | member.mode & READABLE)
-                while piece := source.read(PIECE):
+                while piece := source.read(CHUNK_BYTES):
                     file.write(piece)
                     told(len(piece))
-        while self._packed.read(PIECE):
+        while self._packed.read(CHUNK_BYTES):
             pass  # Read to the end to verify the checksum.
         if count != self.heading.files:
             raise _damaged(self._path)
@@ -217,7 +219,7 @@ def _damaged(path: Path) -> Malformed:
 
 
 @contextmanager
-def reading(path: Path) -> Generator[Reader]:
+def open_backup_reader(path: Path) -> Generator[BackupReader]:
     """Open the backup at ``path`` for reading.
 
     Raises:
@@ -229,8 +231,8 @@ def reading(path: Path) -> Generator[Reader]:
         file.seek(0)
         try:
             with gzip.GzipFile(fileobj=file) as packed:
-                announced = _Announced(path, packed)
+                announced = _SizeLimitedReader(path, packed)
                 with tarfile.open(fileobj=announced, mode="r|") as it:
-                    yield Reader(path, announced, it)
+                    yield BackupReader(path, announced, it)
         except (tarfile.TarError, gzip.BadGzipFile, EOFError, zlib.error):
             raise _damaged(path) from None

@@ -13,10 +13,23 @@ from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.ledger.integrity import ledger_damage
 from engine.core.codec import Malformed
 from engine.core.io.files import PRIVATE
-from engine.core.paths import RunPaths
-from engine.server.data_dir.archive import FORMAT, SPARE_BYTES, Heading, Writer, reading, writing
+from engine.core.paths import DataPaths
+from engine.server.data_dir.archive import (
+    FORMAT,
+    SPARE_BYTES,
+    BackupHeader,
+    BackupWriter,
+    open_backup_reader,
+    open_backup_writer,
+)
 from engine.server.data_dir.contents import MIB
-from engine.server.data_dir.snapshot import Moment, copy_database, files_below, hold, size_of
+from engine.server.data_dir.snapshot import (
+    DataDirSnapshot,
+    copy_database,
+    files_below,
+    open_snapshot,
+    size_of,
+)
 
 Progress = Callable[[int, int], None]
 """A callback that receives the number of bytes done and the total."""
@@ -24,7 +37,7 @@ _LEDGER_FILES = "engine/consensus/ledger."
 """The path prefix of the engine's ledger and its archives in a backup."""
 
 
-def back_up(paths: RunPaths, target: Path, now_ms: int, told: Progress) -> Heading:
+def back_up(paths: DataPaths, target: Path, now_ms: int, told: Progress) -> BackupHeader:
     """Back up the data directory ``paths`` to the file ``target``, atomically.
 
     The new file is read back and verified before it replaces an older backup.
@@ -37,13 +50,13 @@ def back_up(paths: RunPaths, target: Path, now_ms: int, told: Progress) -> Headi
     _check_target(paths.root, target)
     scratch = target.with_name(f"{target.name}.{secrets.token_hex(4)}")
     copy = scratch.with_name(f"{scratch.name}.sqlite")
-    with hold(paths.root) as moment:
+    with open_snapshot(paths.root) as moment:
         databases = [size_of(database) for database in moment.databases.values()]
         ledger = sum(
             size for name, size in files_below(paths.root) if name.startswith(_LEDGER_FILES)
         )
-        check_room(target.parent, moment.size + max([ledger, *databases]))
-        heading = Heading(
+        check_free_space(target.parent, moment.size + max([ledger, *databases]))
+        heading = BackupHeader(
             format=FORMAT,
             name=genesis.name,
             cluster=genesis.cluster.hex(),
@@ -54,11 +67,11 @@ def back_up(paths: RunPaths, target: Path, now_ms: int, told: Progress) -> Headi
             size=moment.size,
         )
         # Databases count twice, because they are copied and then packed.
-        heard = counting(moment.size + sum(databases), told)
+        heard = cumulative_progress(moment.size + sum(databases), told)
         try:
             descriptor = os.open(scratch, os.O_WRONLY | os.O_CREAT | os.O_EXCL, PRIVATE)
             with os.fdopen(descriptor, "wb") as file:
-                with writing(file, heading, heard) as archive:
+                with open_backup_writer(file, heading, heard) as archive:
                     _add_all(archive, paths.root, moment, copy, heard)
                 file.flush()
                 os.fsync(descriptor)
@@ -83,17 +96,21 @@ def _damage_in(backup: Path, genesis: genesis_file.Genesis) -> str:
     """Verify the checksum of ``backup`` and the engine's ledger in it. Return a description of any damage."""
     with TemporaryDirectory(dir=backup.parent, prefix=f"{backup.name}.") as folder:
         try:
-            with reading(backup) as written:
+            with open_backup_reader(backup) as written:
                 written.unpack(Path(folder), lambda _: None, only=_LEDGER_FILES)
         except Malformed:
             return "the file cannot be read back"
-        ledger = RunPaths(Path(folder)).engine_ledger
+        ledger = DataPaths(Path(folder)).engine_ledger
         damage = ledger_damage(ledger, genesis) if ledger.exists() else ""
     return damage and f"in the engine's ledger, {damage.replace(f'{folder}/', '')}"
 
 
 def _add_all(
-    archive: Writer, root: Path, moment: Moment, copy: Path, heard: Callable[[int], None]
+    archive: BackupWriter,
+    root: Path,
+    moment: DataDirSnapshot,
+    copy: Path,
+    heard: Callable[[int], None],
 ) -> None:
     for name, data in moment.read.items():
         archive.add(name, data, _mode_of(root / name))
@@ -120,7 +137,7 @@ def _check_target(root: Path, target: Path) -> None:
         raise Malformed(f"{target}: lies in the run itself; name a file outside, on another disk")
     if target.exists():
         try:
-            with reading(target):
+            with open_backup_reader(target):
                 pass
         except Malformed:
             raise Malformed(
@@ -128,7 +145,7 @@ def _check_target(root: Path, target: Path) -> None:
             ) from None
 
 
-def check_room(folder: Path, needed: int) -> None:
+def check_free_space(folder: Path, needed: int) -> None:
     """Check that the disk of ``folder`` has room for ``needed`` bytes.
 
     Raises:
@@ -142,7 +159,7 @@ def check_room(folder: Path, needed: int) -> None:
         )
 
 
-def counting(total: int, told: Progress) -> Callable[[int], None]:
+def cumulative_progress(total: int, told: Progress) -> Callable[[int], None]:
     """Return a callback that adds up byte counts and reports the running total to ``told``."""
     done = 0
 

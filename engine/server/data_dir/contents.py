@@ -12,7 +12,7 @@ from typing import NamedTuple
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
 LOG_BYTES = 8 * MIB
 """Maximum size of a log. A longer log is rotated, which replaces the previous rotated file."""
-OLDER = ".1"
+ROTATED_SUFFIX = ".1"
 """The file name suffix of a rotated log."""
 
 _SIDE = re.compile(r"-(wal|shm|journal)$")
@@ -21,7 +21,7 @@ _SCRATCH = re.compile(r"\.[0-9a-f]{8}$")
 """Matches a temporary file that a killed process left while replacing a file (``engine.core.io.files``)."""
 
 
-class Kind(NamedTuple):
+class DataFileKind(NamedTuple):
     """One kind of file in the data directory."""
 
     pattern: str
@@ -36,90 +36,92 @@ class Kind(NamedTuple):
     """Whether the engine rotates it (``engine.server.data_dir.logs``)."""
 
 
-def _log(pattern: str, holds: str) -> Kind:
-    return Kind(pattern, holds, LOG_BYTES, "the engine, which cuts it off", False, is_log=True)
+def _log(pattern: str, holds: str) -> DataFileKind:
+    return DataFileKind(
+        pattern, holds, LOG_BYTES, "the engine, which cuts it off", False, is_log=True
+    )
 
 
 KINDS = (
-    Kind("genesis.json", "the cluster's keys and rules", MIB, "written once"),
-    Kind("charters.json", "later keys and rules", 16 * MIB, "one for each order of an operator"),
-    Kind("fleet.toml", "the fleet", MIB, "you"),
-    Kind("policy.toml", "the founding policy", MIB, "you"),
-    Kind("settings.toml", "how the fleet is watched", MIB, "you"),
-    Kind("settings.path", "where your own copy lies", 4 * KIB, "written anew"),
-    Kind("other-names.txt", "names that are no service of yours", 512 * KIB, "1,000 names"),
-    Kind("runbooks.path", "where your runbooks lie", 4 * KIB, "written anew"),
-    Kind("tell.toml", "who is told in a rehearsal", MIB, "you"),
-    Kind("models.toml", "who writes in a rehearsal", MIB, "you"),
-    Kind("keys/**", "public keys and claims", MIB, "64 successors of an agent"),
-    Kind("place.json", "of which swarm this machine is a place", 64 * KIB, "written once"),
-    Kind("outside.json", "what a place watches from outside", 64 * KIB, "written once"),
-    Kind("outside/**", "whom it told of that", 64 * MIB, "2,000 messages"),
-    Kind("bus.key", "a key to the bus", KIB, "written once"),
-    Kind("secrets/undo.jsonl", "how a drill's faults are undone", MIB, "the drill", False),
-    Kind("secrets/drill.json", "that a drill runs", KIB, "the drill", False),
-    Kind("secrets/**", "operators' keys and tokens", MIB, "you: main.py token revoke NAME"),
-    Kind("agents/*/ledger.sqlite", "an agent's ledger", None, "the log"),
-    Kind("agents/*/ledger.archive/**", "an agent's older entries", 512 * MIB, "the agent: 512 files"),
-    Kind("agents/*/ledger.snapshot", "what the log led to", 64 * MIB, "written anew"),
-    Kind("agents/*/votes", "what an agent signed", 128 * MIB, "each checkpoint"),
-    Kind("agents/*/spoken", "what an agent said", 4 * MIB, "the agent: its newest 512 words"),
-    Kind("agents/*/answered", "which addresses an agent has had answers from", MIB, "2,000 addresses"),
-    Kind("engine/answered", "the same of the engine", MIB, "2,000 addresses"),
-    Kind("agents/*/key", "an agent's private key", KIB, "written once"),
+    DataFileKind("genesis.json", "the cluster's keys and rules", MIB, "written once"),
+    DataFileKind("charters.json", "later keys and rules", 16 * MIB, "one for each order of an operator"),
+    DataFileKind("fleet.toml", "the fleet", MIB, "you"),
+    DataFileKind("policy.toml", "the founding policy", MIB, "you"),
+    DataFileKind("settings.toml", "how the fleet is watched", MIB, "you"),
+    DataFileKind("settings.path", "where your own copy lies", 4 * KIB, "written anew"),
+    DataFileKind("other-names.txt", "names that are no service of yours", 512 * KIB, "1,000 names"),
+    DataFileKind("runbooks.path", "where your runbooks lie", 4 * KIB, "written anew"),
+    DataFileKind("tell.toml", "who is told in a rehearsal", MIB, "you"),
+    DataFileKind("models.toml", "who writes in a rehearsal", MIB, "you"),
+    DataFileKind("keys/**", "public keys and claims", MIB, "64 successors of an agent"),
+    DataFileKind("place.json", "of which swarm this machine is a place", 64 * KIB, "written once"),
+    DataFileKind("outside.json", "what a place watches from outside", 64 * KIB, "written once"),
+    DataFileKind("outside/**", "whom it told of that", 64 * MIB, "2,000 messages"),
+    DataFileKind("bus.key", "a key to the bus", KIB, "written once"),
+    DataFileKind("secrets/undo.jsonl", "how a drill's faults are undone", MIB, "the drill", False),
+    DataFileKind("secrets/drill.json", "that a drill runs", KIB, "the drill", False),
+    DataFileKind("secrets/**", "operators' keys and tokens", MIB, "you: main.py token revoke NAME"),
+    DataFileKind("agents/*/ledger.sqlite", "an agent's ledger", None, "the log"),
+    DataFileKind("agents/*/ledger.archive/**", "an agent's older entries", 512 * MIB, "the agent: 512 files"),
+    DataFileKind("agents/*/ledger.snapshot", "what the log led to", 64 * MIB, "written anew"),
+    DataFileKind("agents/*/votes", "what an agent signed", 128 * MIB, "each checkpoint"),
+    DataFileKind("agents/*/spoken", "what an agent said", 4 * MIB, "the agent: its newest 512 words"),
+    DataFileKind("agents/*/answered", "which addresses an agent has had answers from", MIB, "2,000 addresses"),
+    DataFileKind("engine/answered", "the same of the engine", MIB, "2,000 addresses"),
+    DataFileKind("agents/*/key", "an agent's private key", KIB, "written once"),
     _log("agents/*.err", "an agent's log"),
-    Kind("actuator/journal.sqlite", "actions", 128 * MIB, "the actuator: its newest 10,000"),
-    Kind("actuator/hands.sqlite", "services' runs", 64 * MIB, "the actuator: 10,000 actions"),
-    Kind("actuator/compose/**", "which images Compose keeps", MIB, "one file a service"),
-    Kind("actuator/alone.json", "what a place did while it was cut off", MIB, "its newest 1,000 actions"),
-    Kind("actuator/repair.token", "a token", KIB, "written once"),
-    Kind("actuator/key", "the actuator's private key", KIB, "written once"),
+    DataFileKind("actuator/journal.sqlite", "actions", 128 * MIB, "the actuator: its newest 10,000"),
+    DataFileKind("actuator/hands.sqlite", "services' runs", 64 * MIB, "the actuator: 10,000 actions"),
+    DataFileKind("actuator/compose/**", "which images Compose keeps", MIB, "one file a service"),
+    DataFileKind("actuator/alone.json", "what a place did while it was cut off", MIB, "its newest 1,000 actions"),
+    DataFileKind("actuator/repair.token", "a token", KIB, "written once"),
+    DataFileKind("actuator/key", "the actuator's private key", KIB, "written once"),
     _log("actuator/actuator.err", "the actuator's log"),
-    Kind("teller/journal.sqlite", "who was told what", 64 * MIB, "the teller: 2,000 messages"),
-    Kind("teller/orders.json", "who is told by which way", MIB, "written anew"),
-    Kind("teller/key", "the teller's private key", KIB, "written once"),
-    Kind("teller/links.key", "what signs links to pages", KIB, "written once"),
+    DataFileKind("teller/journal.sqlite", "who was told what", 64 * MIB, "the teller: 2,000 messages"),
+    DataFileKind("teller/orders.json", "who is told by which way", MIB, "written anew"),
+    DataFileKind("teller/key", "the teller's private key", KIB, "written once"),
+    DataFileKind("teller/links.key", "what signs links to pages", KIB, "written once"),
     _log("teller/teller.err", "the teller's log"),
-    Kind("scribe/accounts.sqlite", "what models cost", 256 * MIB, "the scribe: 400 days"),
-    Kind("scribe/orders.json", "which models write", MIB, "written anew"),
+    DataFileKind("scribe/accounts.sqlite", "what models cost", 256 * MIB, "the scribe: 400 days"),
+    DataFileKind("scribe/orders.json", "which models write", MIB, "written anew"),
     _log("scribe/scribe.err", "the scribe's log"),
-    Kind("engine/ledger.sqlite", "the engine's ledger", None, "the log"),
-    Kind("engine/ledger.archive/**", "older entries", None, "the log"),
-    Kind("engine/ledger.snapshot", "what the log led to", 64 * MIB, "written anew"),
-    Kind("engine/tape.sqlite", "telemetry", 4 * GIB, "the engine: two hours"),
-    Kind("engine/trace.sqlite", "the agents' messages", 64 * MIB, "the engine: 200,000"),
-    Kind("engine/sightings.sqlite", "what screens showed", 512 * MIB, "the engine: two hours, incidents longer"),
-    Kind("engine/log-examples.sqlite", "redacted log lines of incidents", 64 * MIB, "the engine: 1,000 lines"),
-    Kind("engine/handover.jsonl", "who was told what", MIB, "an earlier release; only read"),
-    Kind("engine/events.cursor", "which events were sent", KIB, "written anew"),
-    Kind("engine/evidence/**", "proofs against agents", 64 * MIB, "one for each agent"),
-    Kind("engine/processes.json", "which processes run", MIB, "written anew", False),
-    Kind("engine/stream.url", "where screens connect", KIB, "written anew", False),
-    Kind("engine/listen", "where other machines are let in", 4 * KIB, "written anew"),
-    Kind("engine/eyes.key", "what signs what the engine sees", KIB, "written once"),
-    Kind("engine/awaited/**", "machines that are awaited as places", MIB, "an hour"),
-    Kind("engine/outside.json", "the same, as it is now", 4 * KIB, "written anew", False),
+    DataFileKind("engine/ledger.sqlite", "the engine's ledger", None, "the log"),
+    DataFileKind("engine/ledger.archive/**", "older entries", None, "the log"),
+    DataFileKind("engine/ledger.snapshot", "what the log led to", 64 * MIB, "written anew"),
+    DataFileKind("engine/tape.sqlite", "telemetry", 4 * GIB, "the engine: two hours"),
+    DataFileKind("engine/trace.sqlite", "the agents' messages", 64 * MIB, "the engine: 200,000"),
+    DataFileKind("engine/sightings.sqlite", "what screens showed", 512 * MIB, "the engine: two hours, incidents longer"),
+    DataFileKind("engine/log-examples.sqlite", "redacted log lines of incidents", 64 * MIB, "the engine: 1,000 lines"),
+    DataFileKind("engine/handover.jsonl", "who was told what", MIB, "an earlier release; only read"),
+    DataFileKind("engine/events.cursor", "which events were sent", KIB, "written anew"),
+    DataFileKind("engine/evidence/**", "proofs against agents", 64 * MIB, "one for each agent"),
+    DataFileKind("engine/processes.json", "which processes run", MIB, "written anew", False),
+    DataFileKind("engine/stream.url", "where screens connect", KIB, "written anew", False),
+    DataFileKind("engine/listen", "where other machines are let in", 4 * KIB, "written anew"),
+    DataFileKind("engine/eyes.key", "what signs what the engine sees", KIB, "written once"),
+    DataFileKind("engine/awaited/**", "machines that are awaited as places", MIB, "an hour"),
+    DataFileKind("engine/outside.json", "the same, as it is now", 4 * KIB, "written anew", False),
     _log("engine/*.err", "the engine's and drills' logs"),
     _log("*.err", "logs of the shop and of who started it"),
     _log("bus/*.err", "the bus's log"),
-    Kind("bus/**", "the bus's users", MIB, "written anew", False),
+    DataFileKind("bus/**", "the bus's users", MIB, "written anew", False),
     _log("fleet/logs/*.out", "logs of the shop"),
-    Kind("fleet/**", "the demonstration shop", 4 * GIB, "main.py up, for as long as it runs", False),
-    Kind("**/lock", "that a process lives", 0, "always empty", False),
-    Kind("**/*.lock", "that a process lives", 0, "always empty", False),
+    DataFileKind("fleet/**", "the demonstration shop", 4 * GIB, "main.py up, for as long as it runs", False),
+    DataFileKind("**/lock", "that a process lives", 0, "always empty", False),
+    DataFileKind("**/*.lock", "that a process lives", 0, "always empty", False),
 )  # fmt: skip
 
 
-def kind_of(path: str) -> Kind | None:
+def kind_of(path: str) -> DataFileKind | None:
     """Return the kind of the file at the relative ``path``, or None if no component creates such a file."""
-    name = own_name(path)
+    name = main_file_name(path)
     return next((kind for kind in KINDS if _fits(name, kind.pattern)), None)
 
 
-def own_name(path: str) -> str:
+def main_file_name(path: str) -> str:
     """Return the main file's path for an auxiliary, temporary or rotated file, otherwise ``path``."""
     name = _SCRATCH.sub("", _SIDE.sub("", path))
-    older = name.removesuffix(OLDER)
+    older = name.removesuffix(ROTATED_SUFFIX)
     return older if older.endswith((".err", ".out")) else name
 
 
@@ -137,11 +139,11 @@ def _fits(name: str, pattern: str) -> bool:
     return len(parts) == len(wanted) and all(map(fnmatchcase, parts, wanted))
 
 
-class Use(NamedTuple):
+class FileUsage(NamedTuple):
     """The disk usage of one file, or of one directory that is counted as a whole."""
 
     name: str
-    kind: Kind | None
+    kind: DataFileKind | None
     size: int
 
     @property
@@ -152,24 +154,24 @@ class Use(NamedTuple):
         return self.size > self.kind.limit * (2 if self.kind.is_log else 1) + MIB
 
 
-class Share(NamedTuple):
+class FileKindUsage(NamedTuple):
     """The total disk usage of all files of one kind."""
 
     name: str
     files: int
     size: int
-    kind: Kind | None
+    kind: DataFileKind | None
     is_over: bool
     """Whether any of the files exceeds its limit."""
 
 
-def shares(found: Iterable[Use]) -> list[Share]:
+def usage_by_kind(found: Iterable[FileUsage]) -> list[FileKindUsage]:
     """Group the usage in ``found`` by kind, largest first. Each unknown file is its own group."""
-    alike: dict[str, list[Use]] = {}
+    alike: dict[str, list[FileUsage]] = {}
     for use in found:
         alike.setdefault(use.name if use.kind is None else use.kind.pattern, []).append(use)
     kinds = (
-        Share(
+        FileKindUsage(
             name if len(them) > 1 else them[0].name,
             len(them),
             sum(it.size for it in them),
@@ -181,14 +183,16 @@ def shares(found: Iterable[Use]) -> list[Share]:
     return sorted(kinds, key=lambda it: -it.size)
 
 
-def uses(sizes: Iterable[tuple[str, int]]) -> list[Use]:
+def usage_by_file(sizes: Iterable[tuple[str, int]]) -> list[FileUsage]:
     """Compute the usage of each file or directory from pairs of path and size, largest first."""
     found: dict[str, int] = {}
-    kinds: dict[str, Kind | None] = {}
+    kinds: dict[str, DataFileKind | None] = {}
     for path, size in sizes:
-        kind, name = kind_of(path), own_name(path)
+        kind, name = kind_of(path), main_file_name(path)
         if kind is not None and kind.pattern.endswith("/**"):
             name = kind.pattern.removesuffix("**")
         kinds[name] = kind
         found[name] = found.get(name, 0) + size
-    return sorted((Use(it, kinds[it], size) for it, size in found.items()), key=lambda it: -it.size)
+    return sorted(
+        (FileUsage(it, kinds[it], size) for it, size in found.items()), key=lambda it: -it.size
+    )

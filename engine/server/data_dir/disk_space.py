@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from engine.core.io.files import FULL_BYTES
-from engine.server.data_dir.contents import GIB, KIB, MIB, Use
+from engine.core.io.files import MIN_FREE_BYTES
+from engine.server.data_dir.contents import GIB, KIB, MIB, FileUsage
 
 LOW_SHARE = 10
 """A notification is sent when less than 1/``LOW_SHARE`` of the disk is free."""
@@ -12,27 +12,27 @@ LOW_BYTES = 4 * GIB
 """Upper limit of the low-space threshold. This leaves time to free space however fast logs grow."""
 
 
-class Space(NamedTuple):
+class DiskCapacity(NamedTuple):
     """The free and total size of a file system, in bytes."""
 
     free: int
     total: int
 
 
-def bound_of(space: Space) -> int:
+def low_space_threshold(space: DiskCapacity) -> int:
     """Return the lowest threshold that the free space is below, or 0 if there is enough space.
 
     Each threshold is half of the previous one, so that the message does not change with every byte.
     """
-    bound = max(min(space.total // LOW_SHARE, LOW_BYTES), 4 * FULL_BYTES)
+    bound = max(min(space.total // LOW_SHARE, LOW_BYTES), 4 * MIN_FREE_BYTES)
     if space.free >= bound:
         return 0
-    while bound // 2 > max(space.free, FULL_BYTES):
+    while bound // 2 > max(space.free, MIN_FREE_BYTES):
         bound //= 2
     return bound
 
 
-def in_words(size: int) -> str:
+def format_bytes(size: int) -> str:
     """Format a number of bytes with a binary unit."""
     for unit, name in ((GIB, "GiB"), (MIB, "MiB"), (KIB, "KiB")):
         if size >= unit:
@@ -40,21 +40,21 @@ def in_words(size: int) -> str:
     return f"{size} bytes"
 
 
-def trouble_in_words(space: Space, root: str) -> str:
+def describe_low_disk(space: DiskCapacity, root: str) -> str:
     """Describe the effect of low disk space on the instance in ``root``. Return "" if there is enough."""
     # True wherever the agents run: those on other nodes do not use this disk.
     effect = (
         "agents on this node vote on nothing, and repairs stop unless other nodes have a quorum"
     )
-    if space.free < FULL_BYTES:
+    if space.free < MIN_FREE_BYTES:
         return f"the disk of {root} is full: {effect}"
-    if bound := bound_of(space):
-        return f"the disk of {root} has under {in_words(bound)} left: when it is full, {effect}"
+    if bound := low_space_threshold(space):
+        return f"the disk of {root} has under {format_bytes(bound)} left: when it is full, {effect}"
     return ""
 
 
-def remedy_in_words(uses: Sequence[Use], root: str) -> str:
+def describe_disk_remedy(uses: Sequence[FileUsage], root: str) -> str:
     """Return advice for freeing disk space. ``uses`` must be sorted with the largest file first."""
     total = sum(it.size for it in uses)
-    largest = f", most of it {uses[0].name} ({in_words(uses[0].size)})" if uses else ""
-    return f"make room there; the run itself has {in_words(total)}{largest}: main.py doctor --run-dir {root}"
+    largest = f", most of it {uses[0].name} ({format_bytes(uses[0].size)})" if uses else ""
+    return f"make room there; the run itself has {format_bytes(total)}{largest}: main.py doctor --run-dir {root}"

@@ -5,10 +5,10 @@ import shutil
 from collections.abc import Iterable
 from pathlib import Path
 
-from engine.server.data_dir.contents import LOG_BYTES, OLDER, kind_of
+from engine.server.data_dir.contents import LOG_BYTES, ROTATED_SUFFIX, kind_of
 
 
-def cut_off(root: Path, sizes: Iterable[tuple[str, int]], most: int = LOG_BYTES) -> list[str]:
+def rotate_logs(root: Path, sizes: Iterable[tuple[str, int]], most: int = LOG_BYTES) -> list[str]:
     """Rotate each log in the data directory that is larger than ``most`` bytes, and return their names.
 
     The writer has the file open for appending, so it is copied and truncated instead of renamed.
@@ -16,10 +16,10 @@ def cut_off(root: Path, sizes: Iterable[tuple[str, int]], most: int = LOG_BYTES)
     cut = []
     for name, size in sizes:
         kind = kind_of(name)
-        if kind is None or not kind.is_log or size <= most or name.endswith(OLDER):
+        if kind is None or not kind.is_log or size <= most or name.endswith(ROTATED_SUFFIX):
             continue
         path = root / name
-        older = path.with_name(path.name + OLDER)
+        older = path.with_name(path.name + ROTATED_SUFFIX)
         try:
             shutil.copyfile(path, older)
         except OSError:

@@ -5,20 +5,20 @@ The actuator reports their outcome as unknown, so the swarm checks the fleet aga
 
 from collections.abc import Iterator
 
-from engine.consensus.state_machine import Council, IncidentStatus
-from engine.consensus.state_machine.state import Incident
-from engine.core.interfaces import Report
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.consensus.state_machine.state import IncidentLifecycleState
+from engine.core.interfaces import ExecutorReport
 from engine.core.types import Certificate, OutcomeKind
-from engine.remediation.actuator.authorization import Order, steps_of
-from engine.remediation.actuator.journal import Journal
+from engine.remediation.actuator.authorization import ActionRequest, steps_of
+from engine.remediation.actuator.journal import ActionJournal
 
-WHY = "it may have been done after the backup from which this run was restored"
+UNKNOWN_REASON = "it may have been done after the backup from which this run was restored"
 
 
-def note_lost_actions(council: Council, journal: Journal, now_ms: int) -> int:
+def note_lost_actions(council: IncidentStateMachine, journal: ActionJournal, now_ms: int) -> int:
     """Record each authorised step that has no outcome in the log, and return the number of such steps."""
     count = 0
-    for incident, order in _allowed(council):
+    for incident, order in _authorized_actions(council):
         attempt = incident.attempt
         known = attempt.undo_outcomes if order.undo_orders else attempt.outcomes
         for key, _ in steps_of(order):
@@ -29,12 +29,16 @@ def note_lost_actions(council: Council, journal: Journal, now_ms: int) -> int:
                 journal.intend(key, order, now_ms, 0)
             report = entry.report if entry is not None else None
             # Report a known outcome again, since the restored log may lack the first report.
-            journal.finish(key, report or Report(OutcomeKind.UNKNOWN, reason=WHY), 0)
+            journal.finish(
+                key, report or ExecutorReport(OutcomeKind.UNKNOWN, reason=UNKNOWN_REASON), 0
+            )
             count += 1
     return count
 
 
-def _allowed(council: Council) -> Iterator[tuple[Incident, Order]]:
+def _authorized_actions(
+    council: IncidentStateMachine,
+) -> Iterator[tuple[IncidentLifecycleState, ActionRequest]]:
     """Yield the actions that are certified, or decided and only waiting for signatures."""
     for incident in council.open_incidents:
         attempt, live = incident.attempt, incident.attempt.live
@@ -44,6 +48,6 @@ def _allowed(council: Council) -> Iterator[tuple[Incident, Order]]:
         if certificate is None:
             continue
         if incident.status in (IncidentStatus.DECIDED, IncidentStatus.CERTIFIED):
-            yield incident, Order(certificate)
+            yield incident, ActionRequest(certificate)
         elif incident.status is IncidentStatus.UNDOING:
-            yield incident, Order(certificate, tuple(attempt.undo_orders.values()))
+            yield incident, ActionRequest(certificate, tuple(attempt.undo_orders.values()))

@@ -9,36 +9,36 @@ import stat
 from contextlib import suppress
 from pathlib import Path
 
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 
-__all__ = ["hand_over", "take_back"]
+__all__ = ["give_to_engine_user", "reclaim_ownership"]
 
-SHARED = 0o1771
+SHARED_DIR_MODE = 0o1771
 """The data directory's mode: its group may add files, and nobody may replace another user's file."""
 
 
-def hand_over(paths: RunPaths, user: int, group: int) -> None:
+def give_to_engine_user(paths: DataPaths, user: int, group: int) -> None:
     """Let ``user`` run the engine and the agents in ``paths``. The protected files keep their owner."""
     kept = {paths.actuator, paths.settings, paths.manifest, paths.policy, paths.operator_key}
     # Operator commands write to the file that ``settings_place`` names, so protect it too.
     kept |= {paths.settings_place, paths.other_names}
-    _give(paths.root, user, group, kept)
+    _chown_tree(paths.root, user, group, kept)
     for path in kept - {paths.actuator, paths.operator_key}:
         if path.exists():
             path.chmod(0o644)
     os.chown(paths.root, os.geteuid(), group)
-    paths.root.chmod(SHARED)
+    paths.root.chmod(SHARED_DIR_MODE)
 
 
-def take_back(paths: RunPaths) -> None:
+def reclaim_ownership(paths: DataPaths) -> None:
     """Make the current user the sole owner of the data directory again."""
-    if paths.root.is_dir() and stat.S_IMODE(paths.root.stat().st_mode) == SHARED:
-        _give(paths.root, os.geteuid(), os.getegid(), set())
+    if paths.root.is_dir() and stat.S_IMODE(paths.root.stat().st_mode) == SHARED_DIR_MODE:
+        _chown_tree(paths.root, os.geteuid(), os.getegid(), set())
         os.chown(paths.root, os.geteuid(), os.getegid())
         paths.make()
 
 
-def _give(folder: Path, user: int, group: int, kept: set[Path]) -> None:
+def _chown_tree(folder: Path, user: int, group: int, kept: set[Path]) -> None:
     """Change the owner of everything below ``folder`` except ``kept``, without following symlinks."""
     for parent, folders, files in os.walk(folder):
         here = Path(parent)

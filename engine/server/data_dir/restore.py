@@ -6,27 +6,27 @@ from typing import NamedTuple
 
 from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.cluster.bootstrap import check_pins
-from engine.consensus.effects import Renounced
-from engine.consensus.ledger.byzantine_evidence import convicts
+from engine.consensus.effects import MinViewRecord
+from engine.consensus.ledger.byzantine_evidence import make_evidence_checker
 from engine.consensus.ledger.integrity import ledger_damage
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.ledger.sqlite import LedgerDamaged, SqliteLedger
-from engine.consensus.state_machine import Council
+from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.vote_log import VoteLog, VotesDamaged
 from engine.core.codec import Malformed
-from engine.core.io.files import whole_folder
-from engine.core.paths import RunPaths
+from engine.core.io.files import atomic_directory
+from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Verifier
-from engine.remediation.actuator.journal import Journal
-from engine.server.data_dir.archive import Heading, reading
-from engine.server.data_dir.backup import Progress, check_room, counting
+from engine.remediation.actuator.journal import ActionJournal
+from engine.server.data_dir.archive import BackupHeader, open_backup_reader
+from engine.server.data_dir.backup import Progress, check_free_space, cumulative_progress
 from engine.server.data_dir.lost_actions import note_lost_actions
 
 
-class Restored(NamedTuple):
+class RestoreResult(NamedTuple):
     """A summary of a restored backup."""
 
-    heading: Heading
+    heading: BackupHeader
     entries: int
     """The number of entries in the longest ledger."""
     open_incidents: int
@@ -40,7 +40,7 @@ class Restored(NamedTuple):
 
 def restore(
     archive: Path, run: Path, now_ms: int, told: Progress, *, force: bool = False
-) -> Restored:
+) -> RestoreResult:
     """Create the data directory ``run`` from the backup ``archive``, atomically.
 
     With ``force``, the backup is restored even if the engine's ledger in it has a gap or other damage.
@@ -53,7 +53,7 @@ def restore(
         raise Malformed(
             f"{run}: is not empty; name a new folder, a run is never restored over another"
         )
-    with reading(archive) as backup:
+    with open_backup_reader(archive) as backup:
         heading = backup.heading
         if now_ms <= heading.made_ms:
             raise Malformed(
@@ -61,29 +61,31 @@ def restore(
                 "clock says now; set the clock first, or agents would count anew what they signed"
             )
         run.parent.mkdir(parents=True, exist_ok=True)
-        check_room(run.parent, heading.size)
-        with whole_folder(run) as scratch:
-            paths = RunPaths(scratch).make()
+        check_free_space(run.parent, heading.size)
+        with atomic_directory(run) as scratch:
+            paths = DataPaths(scratch).make()
             # Unpacking is half of the progress. Replaying the log takes about as long.
-            backup.unpack(scratch, counting(heading.size, lambda done, all_: told(done, 2 * all_)))
+            backup.unpack(
+                scratch, cumulative_progress(heading.size, lambda done, all_: told(done, 2 * all_))
+            )
             damage = _ledger_damage(paths)
             if damage and not force:
                 raise Malformed(
                     f"{archive}: the engine's ledger in this backup is damaged: {damage}. Nothing was "
                     "restored. Use another backup, or add --force if agents still have the entries."
                 )
-            _renounce(paths, view=now_ms)
-            return _look_through(paths, heading, now_ms, told)._replace(ledger_damage=damage)
+            _abandon_old_views(paths, view=now_ms)
+            return _replay_restored(paths, heading, now_ms, told)._replace(ledger_damage=damage)
 
 
-def _ledger_damage(paths: RunPaths) -> str:
+def _ledger_damage(paths: DataPaths) -> str:
     if not paths.engine_ledger.exists():
         return ""
     damage = ledger_damage(paths.engine_ledger, genesis_file.read(paths.genesis))
     return damage.replace(f"{paths.root}/", "")
 
 
-def _renounce(paths: RunPaths, view: int) -> None:
+def _abandon_old_views(paths: DataPaths, view: int) -> None:
     """Make each agent abandon all views in which it may have voted since the backup. Those votes are lost.
 
     ``view`` is the current Unix time in milliseconds. A view change takes at least about 100 ms, so
@@ -96,16 +98,20 @@ def _renounce(paths: RunPaths, view: int) -> None:
         except VotesDamaged:
             continue  # The agent will refuse to start and explain the fix.
         try:
-            log.append((Renounced(view),))
+            log.append((MinViewRecord(view),))
         finally:
             log.close()
 
 
-def _look_through(paths: RunPaths, heading: Heading, now_ms: int, told: Progress) -> Restored:
+def _replay_restored(
+    paths: DataPaths, heading: BackupHeader, now_ms: int, told: Progress
+) -> RestoreResult:
     """Replay the restored ledgers as at startup, and mark the actions that may have run since."""
     genesis, verifier = genesis_file.read(paths.genesis), Ed25519Verifier()
     rules, manifest = check_pins(genesis, paths.policy, paths.manifest)
-    council = Council(genesis, rules, manifest, verifier, convicts(verifier))
+    council = IncidentStateMachine(
+        genesis, rules, manifest, verifier, make_evidence_checker(verifier)
+    )
     replay = Replay(council)
     ledgers = [paths.engine_ledger, *sorted(paths.agents.glob("*/ledger.sqlite"))]
     for path in filter(Path.exists, ledgers):
@@ -120,8 +126,8 @@ def _look_through(paths: RunPaths, heading: Heading, now_ms: int, told: Progress
                 for entry in ledger.read_all(head[0] + 1):
                     replay.apply(entry)
                     told(last + entry.sequence_number, 2 * last)
-    with closing(Journal(paths.actuator / "journal.sqlite")) as journal:
-        return Restored(
+    with closing(ActionJournal(paths.actuator / "journal.sqlite")) as journal:
+        return RestoreResult(
             heading=heading,
             entries=replay.epochs.head[0],
             open_incidents=len(list(council.open_incidents)),

@@ -14,22 +14,22 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
-from engine.consensus.effects import Settled
-from engine.consensus.vote_frames import MAGIC, DamagedAt, parsed
+from engine.consensus.effects import StableCheckpointRecord
+from engine.consensus.vote_frames import MAGIC, VoteGroupCorrupt, parse_vote_log
 from engine.core.codec import Malformed
 from engine.server.data_dir.contents import is_temporary, kind_of
 
 SQLITE = b"SQLite format 3\0"
 TRIES = 100
 """Maximum number of attempts. Checkpoints are at least seconds apart, and an attempt takes milliseconds."""
-HELD_BYTES = 1 << 20
+SMALL_FILE_BYTES = 1 << 20
 """Files up to this size are read immediately, with the votes. Larger ones are read when they are packed."""
 
-Pages = Callable[[int], None]
+CopyCallback = Callable[[int], None]
 """A callback that receives the number of bytes copied since its last call."""
 
 
-class Moment(NamedTuple):
+class DataDirSnapshot(NamedTuple):
     """The contents of a data directory at one point in time."""
 
     databases: Mapping[str, sqlite3.Connection]
@@ -54,7 +54,7 @@ def files_below(root: Path) -> Iterator[tuple[str, int]]:
                 yield path.relative_to(root).as_posix(), found.st_size
 
 
-def kept_files(root: Path) -> list[str]:
+def files_to_back_up(root: Path) -> list[str]:
     """Return the files that belong in a backup: all except temporary and automatically recreated ones."""
     return [
         path
@@ -64,7 +64,7 @@ def kept_files(root: Path) -> list[str]:
 
 
 @contextmanager
-def hold(root: Path) -> Generator[Moment]:
+def open_snapshot(root: Path) -> Generator[DataDirSnapshot]:
     """Take a snapshot of the data directory ``root``, which stays valid inside the ``with`` block.
 
     Raises:
@@ -72,8 +72,8 @@ def hold(root: Path) -> Generator[Moment]:
     """
     for _ in range(TRIES):
         with ExitStack() as held:
-            moment = _look(root, held)
-            if not _left_behind(moment):
+            moment = _take_snapshot(root, held)
+            if not _votes_ahead_of_ledger(moment):
                 yield moment
                 return
     raise Malformed(f"{root}: its agents are too busy to be backed up; try again in a minute")
@@ -81,11 +81,11 @@ def hold(root: Path) -> Generator[Moment]:
 
 def _ledgers_first(root: Path) -> Iterator[str]:
     """Yield the ledgers, and only then list the other files, since a ledger may refer to a new archive."""
-    yield from (name for name in kept_files(root) if name.endswith("/ledger.sqlite"))
-    yield from (name for name in kept_files(root) if not name.endswith("/ledger.sqlite"))
+    yield from (name for name in files_to_back_up(root) if name.endswith("/ledger.sqlite"))
+    yield from (name for name in files_to_back_up(root) if not name.endswith("/ledger.sqlite"))
 
 
-def _look(root: Path, held: ExitStack) -> Moment:
+def _take_snapshot(root: Path, held: ExitStack) -> DataDirSnapshot:
     databases: dict[str, sqlite3.Connection] = {}
     others: list[str] = []
     size = 0
@@ -94,7 +94,7 @@ def _look(root: Path, held: ExitStack) -> Moment:
         with (root / name).open("rb") as file:
             is_database = file.read(len(SQLITE)) == SQLITE
         if is_database:
-            databases[name] = _still(root / name)
+            databases[name] = _open_read_transaction(root / name)
             held.callback(databases[name].close)
             size += size_of(databases[name])
         else:
@@ -103,16 +103,16 @@ def _look(root: Path, held: ExitStack) -> Moment:
     large: list[str] = []
     for name in others:
         length = (root / name).stat().st_size
-        if length <= HELD_BYTES or name.endswith("/votes"):
+        if length <= SMALL_FILE_BYTES or name.endswith("/votes"):
             read[name] = (root / name).read_bytes()
             length = len(read[name])
         else:
             large.append(name)
         size += length
-    return Moment(databases, read, tuple(large), size)
+    return DataDirSnapshot(databases, read, tuple(large), size)
 
 
-def _still(path: Path) -> sqlite3.Connection:
+def _open_read_transaction(path: Path) -> sqlite3.Connection:
     """Open a read transaction that keeps seeing the database at ``path`` as it is now."""
     try:
         database = sqlite3.connect(path.absolute().as_uri() + "?mode=rw", uri=True)
@@ -132,7 +132,7 @@ def size_of(database: sqlite3.Connection) -> int:
     return int(pages) * int(page)
 
 
-def _left_behind(moment: Moment) -> bool:
+def _votes_ahead_of_ledger(moment: DataDirSnapshot) -> bool:
     """Check whether any agent's votes depend on entries that its ledger in the snapshot lacks."""
     for name, data in moment.read.items():
         folder, _, file = name.rpartition("/")
@@ -140,17 +140,21 @@ def _left_behind(moment: Moment) -> bool:
         if file != "votes" or ledger is None:
             continue
         try:
-            records, _ = parsed(data) if data.startswith(MAGIC) else ((), 0)
-        except DamagedAt:
+            records, _ = parse_vote_log(data) if data.startswith(MAGIC) else ((), 0)
+        except VoteGroupCorrupt:
             continue  # The agent reports this at startup. Back up the others anyway.
-        settled = [it.checkpoint.sequence_number for it in records if isinstance(it, Settled)]
+        settled = [
+            it.checkpoint.sequence_number
+            for it in records
+            if isinstance(it, StableCheckpointRecord)
+        ]
         (last,) = ledger.execute("SELECT max(sequence_number) FROM entries").fetchone()
         if max(settled, default=0) > (last or 0):
             return True
     return False
 
 
-def copy_database(source: sqlite3.Connection, target: Path, told: Pages) -> None:
+def copy_database(source: sqlite3.Connection, target: Path, told: CopyCallback) -> None:
     """Copy the database, as ``source`` sees it, into the new SQLite file ``target``."""
     (page,) = source.execute("PRAGMA page_size").fetchone()
     left: list[int] = []

@@ -11,20 +11,20 @@ from urllib.parse import urlsplit
 import aiohttp
 
 from engine.notify.channels.pagerduty import EVENTS
-from engine.notify.settings import LOOPBACK, Tell
-from engine.server.external_monitor.target import Watched
-from engine.telemetry.adapters.health_probe import TCP, answer_of
-from engine.telemetry.samples import HealthAnswer
+from engine.notify.settings import LOOPBACK, NotifyConfig
+from engine.server.external_monitor.target import MonitorTarget
+from engine.telemetry.adapters.health_probe import TCP, run_health_check
+from engine.telemetry.samples import HealthCheckResult
 
-__all__ = ["has_company", "others_of"]
+__all__ = ["connectivity_targets", "has_connectivity"]
 
-MOST = 3
+MAX_TARGETS = 3
 """Maximum number of targets to check. One response is enough."""
 
 
-def others_of(watched: Watched) -> tuple[str, ...]:
+def connectivity_targets(watched: MonitorTarget) -> tuple[str, ...]:
     """Return the addresses for the connectivity check, with the ``--also`` addresses first."""
-    tell, handover = watched.ways.tell or Tell(), watched.ways.handover
+    tell, handover = watched.ways.tell or NotifyConfig(), watched.ways.handover
     at = tell.addresses
     by = {step.by for step in tell.steps}
     services = [
@@ -37,27 +37,30 @@ def others_of(watched: Watched) -> tuple[str, ...]:
         f"{TCP}{tell.smtp.server}" if "mail" in by else "",
     ]
     site = urlsplit(watched.url).hostname
-    fronts = [_front(url) for url in services if url and _host(url) not in (*LOOPBACK, site)]
-    return tuple(dict.fromkeys((*watched.also, *fronts)))[:MOST]
+    fronts = [_root_url(url) for url in services if url and _host(url) not in (*LOOPBACK, site)]
+    return tuple(dict.fromkeys((*watched.also, *fronts)))[:MAX_TARGETS]
 
 
 def _host(url: str) -> str | None:
     return urlsplit(url).hostname
 
 
-def _front(url: str) -> str:
+def _root_url(url: str) -> str:
     parts = urlsplit(url)
     # Drop the path, which may be secret or trigger an action.
     port = f":{parts.port}" if parts.port else ""
     return url if url.startswith(TCP) else f"{parts.scheme}://{parts.hostname}{port}/"
 
 
-async def has_company(session: aiohttp.ClientSession, others: tuple[str, ...]) -> bool:
+async def has_connectivity(session: aiohttp.ClientSession, others: tuple[str, ...]) -> bool:
     """Check whether any of ``others`` responds, with any status. The session sets the timeout."""
     return any(await asyncio.gather(*(_answers(session, url) for url in others)))
 
 
 async def _answers(session: aiohttp.ClientSession, url: str) -> bool:
-    said = await answer_of(session, url)
-    is_open = url.startswith(TCP) and said.answer in (HealthAnswer.WELL, HealthAnswer.UNWELL)
+    said = await run_health_check(session, url)
+    is_open = url.startswith(TCP) and said.answer in (
+        HealthCheckResult.WELL,
+        HealthCheckResult.UNWELL,
+    )
     return is_open or said.status > 0

@@ -7,64 +7,66 @@ from pathlib import Path
 import aiohttp
 import msgspec
 
-from engine.consensus.cluster.policy import Handover
+from engine.consensus.cluster.policy import EscalationConfig
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
-from engine.core.io.toml_files import tables_in
-from engine.core.paths import RunPaths
+from engine.core.io.toml_files import read_toml
+from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, Signer
-from engine.notify.engine_status import Situation
-from engine.notify.journal import Journal
-from engine.notify.process import Teller
-from engine.notify.settings import Orders, read_tell
+from engine.notify.engine_status import EngineStatusReport
+from engine.notify.journal import DeliveryJournal
+from engine.notify.process import Notifier
+from engine.notify.settings import NotifierProcessConfig, read_notify_config
 
-__all__ = ["names_anybody", "read_ways", "tell_people"]
+__all__ = ["has_channel", "read_notify_settings", "run_monitor_notifier"]
 
-Look = Callable[[str], Situation]
+SituationSource = Callable[[str], EngineStatusReport]
 """A function that takes the monitor's public key in hex and returns the current state."""
 
 
-def read_ways(path: Path) -> Orders:
+def read_notify_settings(path: Path) -> NotifierProcessConfig:
     """Read ``[tell]`` and ``[handover]`` from a settings file, ignoring its other tables.
 
     Raises:
         Malformed: The file is missing or invalid.
     """
-    tell = read_tell(path)
+    tell = read_notify_config(path)
     try:
-        handover = msgspec.convert(tables_in(path).get("handover", {}), Handover)
+        handover = msgspec.convert(read_toml(path).get("handover", {}), EscalationConfig)
     except OSError as error:
         raise Malformed(f"{path}: cannot read it: {error.strerror}") from None
     except msgspec.ValidationError as error:
         raise Malformed(f"{path}: handover: {error}") from None
-    return Orders(tell, handover)
+    return NotifierProcessConfig(tell, handover)
 
 
-def names_anybody(ways: Orders) -> bool:
+def has_channel(ways: NotifierProcessConfig) -> bool:
     """Check whether any notification channel is configured."""
     return bool(ways.ways)
 
 
-async def tell_people(folder: Path, ways: Orders, look: Look, clock: Clock) -> None:
+async def run_monitor_notifier(
+    folder: Path, ways: NotifierProcessConfig, look: SituationSource, clock: Clock
+) -> None:
     """Send notifications for the state from ``look`` until cancelled, with a journal in ``folder``."""
-    paths = RunPaths(folder)
+    paths = DataPaths(folder)
     paths.make_private(paths.teller)
     signer = Ed25519Signer.load_or_create(paths.teller / "key")
-    with closing(Journal(paths.teller_journal)) as journal:
+    with closing(DeliveryJournal(paths.teller_journal)) as journal:
         async with aiohttp.ClientSession() as session:
-            await _OwnTeller(look, paths, ways, signer, journal, session, clock).run()
+            await _MonitorNotifier(look, paths, ways, signer, journal, session, clock).run()
 
 
-class _OwnTeller(Teller):
+class _MonitorNotifier(Notifier):
     """A notifier that polls the state before each decision, so it has no engine connection to lose."""
 
     def __init__(
         self,
-        look: Look,
-        paths: RunPaths,
-        ways: Orders,
+        look: SituationSource,
+        paths: DataPaths,
+        ways: NotifierProcessConfig,
         signer: Signer,
-        journal: Journal,
+        journal: DeliveryJournal,
         session: aiohttp.ClientSession,
         clock: Clock,
     ) -> None:

@@ -2,7 +2,7 @@
 
 import msgspec
 
-__all__ = ["Memory", "Outage"]
+__all__ = ["MonitorState", "Outage"]
 
 
 class Outage(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -42,7 +42,7 @@ class Outage(msgspec.Struct, frozen=True, omit_defaults=True):
         )
 
 
-class Memory(msgspec.Struct, omit_defaults=True):
+class MonitorState(msgspec.Struct, omit_defaults=True):
     """The state that the external monitor keeps across restarts."""
 
     outage: Outage | None = None

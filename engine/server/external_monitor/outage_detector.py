@@ -7,24 +7,24 @@ unknown, and all timers restart.
 
 import msgspec
 
-from engine.core.types import Probed
-from engine.server.external_monitor.outage import Memory, Outage
+from engine.core.types import SloProbeReported
+from engine.server.external_monitor.outage import MonitorState, Outage
 
-__all__ = ["Answer", "Judge"]
+__all__ = ["OutageDetector", "SiteProbeResult"]
 
 HOLD_MS = 30_000
 """Time that a state must last to be accepted. Deployments and restarts are shorter, and the swarm reports sooner."""
-ALONE_MS = 60_000
+SWARM_SILENCE_MS = 60_000
 """Time that the swarm may be silent while the site is up, before that counts as an outage."""
-HEARD_MS = 15_000
+RECENT_CONTACT_MS = 15_000
 """A peer that was in contact within this time counts as reachable."""
-STOOD_STILL_MS = 5_000
+MAX_STEP_GAP_MS = 5_000
 """A longer gap between two steps means that the monitor was suspended and observed nothing."""
-SAY_EVERY_MS = 3_600_000
+REPORT_INTERVAL_MS = 3_600_000
 """Interval for repeating an unchanged state. It is long because the log keeps every report forever."""
 
 
-class Answer(msgspec.Struct, frozen=True):
+class SiteProbeResult(msgspec.Struct, frozen=True):
     """The result of probing the site, with one retry after a failure. Times are monotonic."""
 
     is_good: bool
@@ -40,10 +40,12 @@ class Answer(msgspec.Struct, frozen=True):
     """The reason for the failure."""
 
 
-class Judge:
+class OutageDetector:
     """Tracks probe results and swarm contacts, and derives the state of the current outage."""
 
-    def __init__(self, subject: str, memory: Memory, now_ms: int, *, knows_site: bool) -> None:
+    def __init__(
+        self, subject: str, memory: MonitorState, now_ms: int, *, knows_site: bool
+    ) -> None:
         """Resume from ``memory``.
 
         ``knows_site`` means that the site has responded correctly at least once. Only then can it
@@ -54,7 +56,7 @@ class Judge:
         self._subject = subject
         self._blind_ms = self._looked_ms = now_ms
         """The state before ``_blind_ms`` is unknown. ``_looked_ms`` is the time of the last step."""
-        self._answer: Answer | None = None
+        self._answer: SiteProbeResult | None = None
         self._answers_since_ms, self._alike = now_ms, 0
         """Start time and length of the current run of equal (good or bad) probe results."""
         self._is_up: bool | None = None
@@ -71,7 +73,7 @@ class Judge:
 
     # --- Observations -----------------------------------------------------------------------------
 
-    def answered(self, answer: Answer) -> None:
+    def answered(self, answer: SiteProbeResult) -> None:
         """Record a probe result."""
         if self._answer is not None and not (
             self._sees or _is_recent(answer.at_ms, self._company_ms)
@@ -121,7 +123,7 @@ class Judge:
 
     def step(
         self, now_ms: int, unix_ms: int, heard_ms: int | None, *, is_telling: bool | None
-    ) -> Probed | None:
+    ) -> SloProbeReported | None:
         """Update the outage state, and return a report for the log if one is due.
 
         It is called several times a minute.
@@ -132,7 +134,7 @@ class Judge:
             heard_ms: Monotonic time of the last contact with the swarm.
             is_telling: Whether the swarm was sending notifications at that time, or None if unknown.
         """
-        if now_ms - self._looked_ms > STOOD_STILL_MS:
+        if now_ms - self._looked_ms > MAX_STEP_GAP_MS:
             self._know_nothing(now_ms)
         self._looked_ms = now_ms
         self._hear_swarm(now_ms, heard_ms, is_telling=is_telling)
@@ -168,7 +170,7 @@ class Judge:
         silent_since_ms = max(heard_ms or 0, self._blind_ms)
         # The swarm counts as silent only up to the last time that connectivity was confirmed.
         silent_ms = (self._company_ms or 0) - silent_since_ms
-        is_gone = self._sees and silent_ms >= (HOLD_MS if is_down else ALONE_MS)
+        is_gone = self._sees and silent_ms >= (HOLD_MS if is_down else SWARM_SILENCE_MS)
         is_heard, told_ms = _is_recent(now_ms, heard_ms), self._telling_ms
         is_told = is_heard and told_ms is not None and now_ms - told_ms < HOLD_MS
         is_missed = is_down and (is_gone or (is_heard and not is_told))
@@ -200,18 +202,18 @@ class Judge:
     def _known(self, is_told: bool) -> bool | None:
         return None if self._is_unsure and not is_told else is_told
 
-    def _word(self, now_ms: int, unix_ms: int) -> Probed | None:
+    def _word(self, now_ms: int, unix_ms: int) -> SloProbeReported | None:
         """Return a report of the site's state if it has changed or is due to be repeated."""
         if self._is_up is None:
             return None
-        if self._said_ms is not None and now_ms - self._said_ms < SAY_EVERY_MS:
+        if self._said_ms is not None and now_ms - self._said_ms < REPORT_INTERVAL_MS:
             return None
         self._said_ms = now_ms
         # Wall-clock time keeps the counter increasing even if the monitor's files are lost.
         self.memory.counter = max(self.memory.counter + 1, unix_ms)
         held_ms = now_ms - self._answers_since_ms
-        return Probed(self._subject, self.memory.counter, self._is_up, held_ms)
+        return SloProbeReported(self._subject, self.memory.counter, self._is_up, held_ms)
 
 
 def _is_recent(now_ms: int, heard_ms: int | None) -> bool:
-    return heard_ms is not None and now_ms - heard_ms < HEARD_MS
+    return heard_ms is not None and now_ms - heard_ms < RECENT_CONTACT_MS

@@ -10,105 +10,107 @@ import structlog
 
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
-from engine.core.io.bounded_files import text_in
+from engine.core.io.bounded_files import read_bounded_text
 from engine.core.io.files import PRIVATE, replace_file
-from engine.notify.engine_status import Situation
+from engine.notify.engine_status import EngineStatusReport
 from engine.notify.settings import LOOPBACK
-from engine.server.external_monitor.connectivity import has_company, others_of
-from engine.server.external_monitor.messages import reason_in, situation_of
-from engine.server.external_monitor.notifier import names_anybody, tell_people
-from engine.server.external_monitor.outage import Memory
-from engine.server.external_monitor.outage_detector import Answer, Judge
-from engine.server.external_monitor.target import SwarmLink, Watched
-from engine.telemetry.adapters.health_probe import InTurn, Question, Said
-from engine.telemetry.healthy_once import AnsweredBefore
-from engine.telemetry.probe_schedule import Heard, Place
-from engine.telemetry.samples import HealthAnswer
+from engine.server.external_monitor.connectivity import connectivity_targets, has_connectivity
+from engine.server.external_monitor.messages import short_failure_reason, situation_of
+from engine.server.external_monitor.notifier import has_channel, run_monitor_notifier
+from engine.server.external_monitor.outage import MonitorState
+from engine.server.external_monitor.outage_detector import OutageDetector, SiteProbeResult
+from engine.server.external_monitor.target import MonitorTarget, SwarmLink
+from engine.telemetry.adapters.health_probe import CheckResponse, CheckRunner, UrlCheck
+from engine.telemetry.healthy_once import HealthyOnceUrls
+from engine.telemetry.probe_schedule import RequestOutcome, RotationSlot
+from engine.telemetry.samples import HealthCheckResult
 
-__all__ = ["check_watched", "watch_from_outside"]
+__all__ = ["check_monitor_target", "run_external_monitor"]
 
-PLACE = Place(0, 3)
+PROBE_SLOT = RotationSlot(0, 3)
 """Probe as often as one of three agents: every 18 seconds while healthy, and every 6 otherwise."""
-LOOK_EVERY_S = 1.0
-OTHERS_WITHIN_S = 5.0
-MAX_MEMORY_BYTES = 64 << 10
+POLL_INTERVAL_S = 1.0
+CONNECTIVITY_TIMEOUT_S = 5.0
+MAX_STATE_BYTES = 64 << 10
 
 log = structlog.get_logger()
 
 
-def check_watched(watched: Watched) -> None:
+def check_monitor_target(watched: MonitorTarget) -> None:
     """Check that the external monitor can start.
 
     Raises:
         Malformed: There is no notification channel, or no target for the connectivity check.
     """
-    if not names_anybody(watched.ways):
+    if not has_channel(watched.ways):
         raise Malformed(
             "nobody is told of anything: write [tell] or [handover] into the settings of this machine "
             "(docs/outside.md)"
         )
-    if not others_of(watched):
+    if not connectivity_targets(watched):
         raise Malformed(
             "nothing says whether this machine is cut off itself: name an address elsewhere that always answers: "
             "--also https://…"
         )
 
 
-async def watch_from_outside(watched: Watched, link: SwarmLink, clock: Clock) -> None:
+async def run_external_monitor(watched: MonitorTarget, link: SwarmLink, clock: Clock) -> None:
     """Run the external monitor until cancelled.
 
     Raises:
-        Malformed: The configuration is incomplete. See ``check_watched``.
+        Malformed: The configuration is incomplete. See ``check_monitor_target``.
     """
-    check_watched(watched)
-    others = others_of(watched)
+    check_monitor_target(watched)
+    others = connectivity_targets(watched)
     if urlsplit(watched.url).hostname in LOOPBACK:
         # Either a demo, or the engine's settings name a URL that works only on the engine's host.
         log.warning("asks_this_machine", remedy="name the address that customers use")
     watched.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-    watcher = _Watcher(watched, link, clock, others)
+    watcher = _ExternalMonitor(watched, link, clock, others)
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(watcher.ask_site())
         tasks.create_task(watcher.ask_others())
         tasks.create_task(watcher.judge())
-        tasks.create_task(tell_people(watched.folder, watched.ways, watcher.situation, clock))
+        tasks.create_task(
+            run_monitor_notifier(watched.folder, watched.ways, watcher.situation, clock)
+        )
 
 
-class _Watcher:
+class _ExternalMonitor:
     """The monitor's tasks, which feed their observations into one outage detector."""
 
     def __init__(
-        self, watched: Watched, link: SwarmLink, clock: Clock, others: tuple[str, ...]
+        self, watched: MonitorTarget, link: SwarmLink, clock: Clock, others: tuple[str, ...]
     ) -> None:
         self._watched, self._link, self._clock, self._others = watched, link, clock, others
         self._file = watched.folder / "outage.json"
-        self._before = AnsweredBefore(watched.folder / "answered")
-        memory = _memory_in(self._file)
+        self._before = HealthyOnceUrls(watched.folder / "answered")
+        memory = _read_state(self._file)
         self._kept = msgspec.json.encode(memory)
         knows_site = watched.url in self._before
-        self._judge = Judge(watched.subject, memory, self._now_ms(), knows_site=knows_site)
+        self._judge = OutageDetector(watched.subject, memory, self._now_ms(), knows_site=knows_site)
         self._is_warned = self._is_cut_off = False
 
     async def ask_site(self) -> None:
         """Probe the site periodically, as a customer would reach it."""
         watched = self._watched
-        page = Question(
+        page = UrlCheck(
             watched.url, {watched.subject}, self._hear, watched.host, promise=watched.subject
         )
-        await InTurn([page], PLACE, self._clock).run()
+        await CheckRunner([page], PROBE_SLOT, self._clock).run()
 
     async def ask_others(self) -> None:
         """Run a connectivity check whenever neither the site nor the swarm responds."""
-        timeout = aiohttp.ClientTimeout(total=OTHERS_WITHIN_S)
+        timeout = aiohttp.ClientTimeout(total=CONNECTIVITY_TIMEOUT_S)
         # Use new connections only. An open one may predate a network failure.
         connector = aiohttp.TCPConnector(force_close=True)
         async with aiohttp.ClientSession(connector=connector, timeout=timeout) as session:
             while True:
                 if self._judge.is_in_doubt(self._now_ms(), self._link.heard_ms()):
-                    has_answer = await has_company(session, self._others)
+                    has_answer = await has_connectivity(session, self._others)
                     self._judge.asked_others(self._now_ms(), has_answer=has_answer)
                     self._note_connection(is_cut_off=not has_answer)
-                await asyncio.sleep(LOOK_EVERY_S)
+                await asyncio.sleep(POLL_INTERVAL_S)
 
     async def judge(self) -> None:
         """Periodically update the outage state, save it, and submit any report to the log."""
@@ -123,9 +125,9 @@ class _Watcher:
             self._keep()
             if said is not None:
                 link.say(said)
-            await asyncio.sleep(LOOK_EVERY_S)
+            await asyncio.sleep(POLL_INTERVAL_S)
 
-    def situation(self, watcher: str) -> Situation:
+    def situation(self, watcher: str) -> EngineStatusReport:
         """Return the current state for the notifier."""
         outage = self._judge.memory.outage
         return situation_of(outage, self._watched.fleet, watcher, self._clock.unix_ms())
@@ -138,8 +140,8 @@ class _Watcher:
             self._is_cut_off = is_cut_off
             log.warning("cut_off" if is_cut_off else "connected_again")
 
-    def _hear(self, heard: tuple[Heard, ...], said: Said) -> None:
-        answer = answer_in(heard, said, self._watched.url, self._now_ms())
+    def _hear(self, heard: tuple[RequestOutcome, ...], said: CheckResponse) -> None:
+        answer = to_probe_result(heard, said, self._watched.url, self._now_ms())
         if answer.is_good:
             self._before.add(self._watched.url)
         elif not self._judge.knows_site and not self._is_warned:
@@ -161,26 +163,30 @@ class _Watcher:
             log.warning("outage_not_kept", why=str(error))
 
 
-def answer_in(heard: tuple[Heard, ...], said: Said, url: str, now_ms: int) -> Answer:
+def to_probe_result(
+    heard: tuple[RequestOutcome, ...], said: CheckResponse, url: str, now_ms: int
+) -> SiteProbeResult:
     """Combine one or two probe attempts into a result. ``said`` is the response to the last attempt."""
     newest = heard[-1]
     asked_ms = [now_ms - it.ago_ms - it.took_ms for it in heard]
-    return Answer(
-        is_good=newest.answer is HealthAnswer.WELL,
+    return SiteProbeResult(
+        is_good=newest.answer is HealthCheckResult.WELL,
         began_ms=min(asked_ms),
         asked_ms=max(asked_ms),
         at_ms=now_ms - newest.ago_ms,
-        is_heard=newest.answer is HealthAnswer.WELL or said.status > 0,
-        why=reason_in(said.why, url),
+        is_heard=newest.answer is HealthCheckResult.WELL or said.status > 0,
+        why=short_failure_reason(said.why, url),
     )
 
 
-def _memory_in(file: Path) -> Memory:
+def _read_state(file: Path) -> MonitorState:
     try:
-        return msgspec.json.decode(text_in(file, MAX_MEMORY_BYTES, "remove it"), type=Memory)
+        return msgspec.json.decode(
+            read_bounded_text(file, MAX_STATE_BYTES, "remove it"), type=MonitorState
+        )
     except FileNotFoundError:
-        return Memory()
+        return MonitorState()
     except (OSError, Malformed, msgspec.DecodeError) as error:
         # An ongoing outage is notified again, which is better than not at all.
         log.warning("memory_not_used", why=str(error))
-        return Memory()
+        return MonitorState()

@@ -5,13 +5,13 @@ from typing import Protocol
 
 import msgspec
 
-from engine.core.types import Probed
-from engine.notify.settings import Orders
+from engine.core.types import SloProbeReported
+from engine.notify.settings import NotifierProcessConfig
 
-__all__ = ["SwarmLink", "Watched"]
+__all__ = ["MonitorTarget", "SwarmLink"]
 
 
-class Watched(msgspec.Struct, frozen=True):
+class MonitorTarget(msgspec.Struct, frozen=True):
     """The site to monitor, and where to send notifications about it."""
 
     fleet: str
@@ -22,8 +22,8 @@ class Watched(msgspec.Struct, frozen=True):
     """The URL that customers use, or ``tcp://host:port``."""
     folder: Path
     """The monitor's private directory, for its state and its record of sent notifications."""
-    ways: Orders
-    """The notification settings, from ``engine.server.external_monitor.notifier.read_ways``."""
+    ways: NotifierProcessConfig
+    """The notification settings, from ``engine.server.external_monitor.notifier.read_notify_settings``."""
     host: str = ""
     """The host name that customers use, if ``url`` contains only an IP address."""
     also: tuple[str, ...] = ()
@@ -51,6 +51,6 @@ class SwarmLink(Protocol):
         """
         ...
 
-    def say(self, operation: Probed) -> None:
+    def say(self, operation: SloProbeReported) -> None:
         """Queue ``operation`` for submission to the log as soon as the swarm accepts it."""
         ...

@@ -3,39 +3,39 @@
 from collections.abc import Iterator, Mapping
 
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.core.types import ActedAlone, AuthorId
-from engine.notify.engine_status import Away
-from engine.notify.summary.formatting import span
+from engine.core.types import ActedWhilePartitioned, AuthorId
+from engine.notify.engine_status import UnreachableNode
+from engine.notify.summary.formatting import format_time_span
 from engine.server.nodes.join_protocol import FRESH_MS
-from engine.server.nodes.permits import CUT_MS
+from engine.server.nodes.permits import PARTITION_AFTER_MS
 
-__all__ = ["Absences"]
+__all__ = ["NodeAbsenceTracker"]
 
 SILENT_MS = 60_000
 """Silence after which a node is reported. A reboot or a network restart takes less."""
-TOLD_MS = 600_000
+NOTICE_TTL_MS = 600_000
 """How long the notice about a reconnected node is shown."""
 
 
-class Absences:
+class NodeAbsenceTracker:
     """The last contact with each node, and the actions it reported after reconnecting."""
 
     def __init__(self) -> None:
         self._heard: dict[AuthorId, int] = {}
         self._back: dict[AuthorId, tuple[int, int]] = {}
         """For each node, when it reconnected and how long it was disconnected."""
-        self._did: dict[AuthorId, list[ActedAlone]] = {}
+        self._did: dict[AuthorId, list[ActedWhilePartitioned]] = {}
 
     def hear(self, place: AuthorId, now_ms: int) -> None:
         """Record a contact with the node ``place``."""
         away_ms = now_ms - self._heard.get(place, now_ms)
         self._heard[place] = now_ms
-        if away_ms > CUT_MS:
+        if away_ms > PARTITION_AFTER_MS:
             self._back[place] = now_ms, away_ms
 
     def silent(
         self, fleet: Manifest, places: Mapping[AuthorId, str], now_ms: int
-    ) -> Iterator[Away]:
+    ) -> Iterator[UnreachableNode]:
         """Yield the nodes that run services of ``fleet`` and have been silent for a minute.
 
         ``places`` maps each node's author ID to its name in the fleet.
@@ -44,9 +44,9 @@ class Absences:
             services = tuple(str(it.name) for it in fleet.service if place and it.place == place)
             since_ms = self._heard.setdefault(author, now_ms)
             if services and now_ms - since_ms > SILENT_MS:
-                yield Away(place, since_ms, services)
+                yield UnreachableNode(place, since_ms, services)
 
-    def acted(self, place: AuthorId, deed: ActedAlone) -> None:
+    def acted(self, place: AuthorId, deed: ActedWhilePartitioned) -> None:
         """Record an action that a node took while it was disconnected."""
         # A node repeats its report, and the outcome of an action may become known later.
         others = [
@@ -59,7 +59,7 @@ class Absences:
     def notices(self, now_ms: int) -> Iterator[str]:
         """Yield one notice for each node that has recently reconnected."""
         for place, (back_ms, away_ms) in self._back.items():
-            if now_ms - back_ms > TOLD_MS:
+            if now_ms - back_ms > NOTICE_TTL_MS:
                 continue
             since_ms = back_ms - away_ms - FRESH_MS  # Actions are timed by the node's clock.
             deeds = [it for it in self._did.get(place, ()) if it.at_ms >= since_ms]
@@ -67,4 +67,4 @@ class Absences:
             # A missing report does not prove that no action was taken: it needs a quorum and may be
             # delayed.
             what = f"; while cut off it used a permit: {did}" if did else ""
-            yield f"{place} is reachable again after {span(away_ms)}{what}"
+            yield f"{place} is reachable again after {format_time_span(away_ms)}{what}"

@@ -5,18 +5,18 @@ from collections.abc import Mapping, Sequence
 
 from engine.core.types import AgentId
 
-__all__ = ["HERE", "losses", "spread"]
+__all__ = ["ENGINE_HOST", "plan_agent_moves", "single_points_of_failure"]
 
-HERE = ""
+ENGINE_HOST = ""
 """The node name that stands for the engine's host."""
 
 
-def spread(stands: Mapping[AgentId, str], places: Sequence[str]) -> dict[AgentId, str]:
+def plan_agent_moves(stands: Mapping[AgentId, str], places: Sequence[str]) -> dict[AgentId, str]:
     """Return the fewest moves after which the machines' agent counts differ by at most one.
 
     ``stands`` gives each agent's current node. ``places`` lists the nodes other than the engine's host.
     """
-    machines = [HERE, *places]
+    machines = [ENGINE_HOST, *places]
     count = Counter(dict.fromkeys(machines, 0))
     count.update(at for at in stands.values() if at in count)
     moves = {}
@@ -34,7 +34,9 @@ def spread(stands: Mapping[AgentId, str], places: Sequence[str]) -> dict[AgentId
     return moves
 
 
-def losses(stands: Mapping[AgentId, str], quorum: int, buses: Sequence[str]) -> list[str]:
+def single_points_of_failure(
+    stands: Mapping[AgentId, str], quorum: int, buses: Sequence[str]
+) -> list[str]:
     """Return the machines whose loss stops all decisions.
 
     Such a machine hosts too many agents, or the only bus server. ``buses`` lists the machines that

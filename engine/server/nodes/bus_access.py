@@ -16,37 +16,43 @@ from msgspec.structs import replace
 
 from engine.consensus.bus import server
 from engine.consensus.bus.nkey import read_bus_key
-from engine.consensus.bus.remote import Far, Member, Server, far_of, write_far
+from engine.consensus.bus.remote import (
+    RemoteBusConfig,
+    RemoteBusMember,
+    RemoteBusServer,
+    read_remote_bus,
+    write_remote_bus,
+)
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.core.codec import Malformed
 from engine.server.nodes.enrolment import hosted_at, server_at
-from engine.stream.remote_listener import outside_of
+from engine.stream.remote_listener import read_remote_listener_status
 
 if TYPE_CHECKING:
     from engine.consensus.cluster.genesis import Genesis
     from engine.core.interfaces import Bus
-    from engine.core.paths import RunPaths
+    from engine.core.paths import DataPaths
     from engine.core.process.supervisor import Supervisor
 
-__all__ = ["BUS", "NEWS", "keep_gate"]
+__all__ = ["BUS", "CONFIG_CHANGED_SUBJECT", "sync_bus_access"]
 
 BUS = "nats"
 """The bus server's name among the engine's child processes."""
-NEWS = "news.engine"
+CONFIG_CHANGED_SUBJECT = "news.engine"
 """The bus subject that prompts nodes to fetch their configuration again."""
-NEWS_AT_LOOKS = (0, 4, 16)
+ANNOUNCE_AT_POLLS = (0, 4, 16)
 """The polls after a change at which it is announced. It is repeated because a server restart loses messages."""
-TROUBLE = "trouble.engine"
-TROUBLE_EVERY = 6
+USER_IMPACT_SUBJECT = "trouble.engine"
+USER_IMPACT_EVERY_POLLS = 6
 """Number of polls between two messages to external monitors about user impact."""
-LOOK_EVERY_S = 0.5
-MOST_TRIES = 16
+POLL_INTERVAL_S = 0.5
+MAX_PORT_TRIES = 16
 """Number of ports to try, starting after the UI port."""
 log = structlog.get_logger()
 
 
-async def keep_gate(
-    paths: "RunPaths",
+async def sync_bus_access(
+    paths: "DataPaths",
     constitution: "Callable[[], Genesis]",
     supervisor: "Supervisor",
     bus: "Bus",
@@ -59,7 +65,7 @@ async def keep_gate(
     """
     told, looks, changed_at, unapplied = None, 0, 0, None
     while True:
-        now, before, unapplied = constitution(), unapplied or far_of(paths), None
+        now, before, unapplied = constitution(), unapplied or read_remote_bus(paths), None
         try:
             wanted = _wanted(paths, now, before)
         except (OSError, Malformed) as error:
@@ -67,7 +73,7 @@ async def keep_gate(
             wanted = before
         if wanted != before:
             try:
-                write_far(paths, wanted)
+                write_remote_bus(paths, wanted)
                 server.prepare(paths, [member.id for member in now.agents])
             except OSError as error:
                 # A full disk must not end the engine. The next turn compares with ``before`` again.
@@ -75,55 +81,57 @@ async def keep_gate(
                 unapplied, wanted = before, before
         if wanted != before:
             anew = replace(wanted, members={}) != replace(before, members={})
-            _tell(supervisor, signal.SIGTERM if anew else signal.SIGHUP)
+            _signal_bus_server(supervisor, signal.SIGTERM if anew else signal.SIGHUP)
             log.info("bus_lets_in", at=wanted.urls, callers=sorted(wanted.members))
         news = wanted, now.epoch, [hosted_at(paths, it) for it in amendments_of(now).posts]
         if news != told:
             told, changed_at = news, looks
-        if looks - changed_at in NEWS_AT_LOOKS:
-            await bus.publish(NEWS, b"")
-        if looks % TROUBLE_EVERY == 0:
-            await bus.publish(TROUBLE, b"1" if has_trouble() else b"0")
+        if looks - changed_at in ANNOUNCE_AT_POLLS:
+            await bus.publish(CONFIG_CHANGED_SUBJECT, b"")
+        if looks % USER_IMPACT_EVERY_POLLS == 0:
+            await bus.publish(USER_IMPACT_SUBJECT, b"1" if has_trouble() else b"0")
         looks += 1
-        await asyncio.sleep(LOOK_EVERY_S)
+        await asyncio.sleep(POLL_INTERVAL_S)
 
 
-def _tell(supervisor: "Supervisor", number: signal.Signals) -> None:
+def _signal_bus_server(supervisor: "Supervisor", number: signal.Signals) -> None:
     pid = next((it.pid for it in supervisor.states if it.name == BUS), 0)
     if pid:
         os.kill(pid, number)
 
 
-def _wanted(paths: "RunPaths", now: "Genesis", before: Far) -> Far:
+def _wanted(paths: "DataPaths", now: "Genesis", before: RemoteBusConfig) -> RemoteBusConfig:
     """Return the wanted remote access settings. Keep the bus's port if only the engine's port failed to open."""
-    outside = outside_of(paths)
-    members: dict[str, Member] = dict(_members(paths, now))
+    outside = read_remote_listener_status(paths)
+    members: dict[str, RemoteBusMember] = dict(_members(paths, now))
     if outside.why and members:
         return replace(before, members=members) if before.servers else before
     if not members or not outside.url:
-        return Far()
+        return RemoteBusConfig()
     host, _, port = outside.url.removeprefix("wss://").rpartition(":")
     known = before.servers[0].callers if before.servers else ""
     own = server.own_server(
-        paths, known if known.rpartition(":")[0] == host else _free(host, int(port))
+        paths, known if known.rpartition(":")[0] == host else _free_address(host, int(port))
     )
     others = (server_at(paths, it) for it in sorted(amendments_of(now).posts))
-    servers: tuple[Server, ...] = (own, *(it for it in others if it is not None))
-    return Far(servers, members, before.password or secrets.token_urlsafe(32))
+    servers: tuple[RemoteBusServer, ...] = (own, *(it for it in others if it is not None))
+    return RemoteBusConfig(servers, members, before.password or secrets.token_urlsafe(32))
 
 
-def _free(host: str, port: int) -> str:
+def _free_address(host: str, port: int) -> str:
     """Return an address above ``port`` with two free ports in a row, for clients and for other servers."""
-    for number in range(port + 1, min(port + MOST_TRIES, 65_534)):
-        if server.is_free(f"{host}:{number}") and server.is_free(f"{host}:{number + 1}"):
+    for number in range(port + 1, min(port + MAX_PORT_TRIES, 65_534)):
+        if server.is_address_free(f"{host}:{number}") and server.is_address_free(
+            f"{host}:{number + 1}"
+        ):
             return f"{host}:{number}"
     raise Malformed(f"{host} has no two free ports after {port}")
 
 
-def _members(paths: "RunPaths", now: "Genesis") -> Iterator[tuple[str, Member]]:
+def _members(paths: "DataPaths", now: "Genesis") -> Iterator[tuple[str, RemoteBusMember]]:
     """Yield the remote bus clients: the nodes and the agents that they host."""
     for name, post in sorted(amendments_of(now).posts.items()):
         agents = ((str(agent), None) for agent in hosted_at(paths, name))
         for user, kind in ((str(name), post.post), *agents):
             if (file := paths.bus_member(user)).exists():
-                yield user, Member(read_bus_key(file), kind)
+                yield user, RemoteBusMember(read_bus_key(file), kind)

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import msgspec
 
-from engine.consensus.bus.remote import Server
+from engine.consensus.bus.remote import RemoteBusServer
 from engine.core.codec import Malformed
-from engine.core.io.bounded_files import bytes_in
+from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.io.files import PRIVATE, replace_file
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.stream.wire import MAX_COMMAND_BYTES
 
 __all__ = ["BusServers"]
@@ -24,14 +24,14 @@ _ACTIVE, _REQUESTED, _ALLOWED = "server", "server-request", "server-allowed"
 class BusServers:
     """The bus server requests and permissions of one instance."""
 
-    def __init__(self, paths: RunPaths) -> None:
+    def __init__(self, paths: DataPaths) -> None:
         self._folder = paths.awaited
 
-    def active(self, node: str) -> Server | None:
+    def active(self, node: str) -> RemoteBusServer | None:
         """Return the bus server that ``node`` runs for the swarm, if any."""
         return self._server(node, _ACTIVE)
 
-    def requested(self, node: str) -> Server | None:
+    def requested(self, node: str) -> RemoteBusServer | None:
         """Return the bus server that ``node`` has requested and no operator has allowed yet."""
         return self._server(node, _REQUESTED)
 
@@ -39,7 +39,7 @@ class BusServers:
         """Check whether an operator has allowed ``node`` to run a server."""
         return bool(self._read(node, _ALLOWED))
 
-    def request(self, node: str, node_key: bytes, server: Server) -> None:
+    def request(self, node: str, node_key: bytes, server: RemoteBusServer) -> None:
         """Use ``server`` if the node with this key may run one; else keep it as a request.
 
         A server that was in use before permissions existed stays in use, at its address.
@@ -60,19 +60,19 @@ class BusServers:
         for kind in (_ALLOWED, _ACTIVE, _REQUESTED):
             self._file(node, kind).unlink(missing_ok=True)
 
-    def _activate(self, node: str, server: Server) -> None:
+    def _activate(self, node: str, server: RemoteBusServer) -> None:
         self._write(node, _ACTIVE, msgspec.json.encode(server))
         self._file(node, _REQUESTED).unlink(missing_ok=True)
 
-    def _server(self, node: str, kind: str) -> Server | None:
+    def _server(self, node: str, kind: str) -> RemoteBusServer | None:
         try:
-            return msgspec.json.decode(self._read(node, kind), type=Server)
+            return msgspec.json.decode(self._read(node, kind), type=RemoteBusServer)
         except msgspec.DecodeError:
             return None
 
     def _read(self, node: str, kind: str) -> bytes:
         try:
-            return bytes_in(self._file(node, kind), MAX_COMMAND_BYTES, "remove the file")
+            return read_bounded_bytes(self._file(node, kind), MAX_COMMAND_BYTES, "remove the file")
         except (OSError, Malformed):
             return b""
 

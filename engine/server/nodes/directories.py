@@ -4,14 +4,14 @@ from pathlib import Path
 
 import platformdirs
 
-__all__ = ["place_folder", "places_here"]
+__all__ = ["local_node_dirs", "node_data_dir"]
 
 
-def place_folder(swarm: str) -> Path:
+def node_data_dir(swarm: str) -> Path:
     """Return the node data directory for the swarm named ``swarm``."""
     return platformdirs.user_state_path("incident-commander") / "places" / swarm
 
 
-def places_here() -> list[Path]:
+def local_node_dirs() -> list[Path]:
     """Return the node data directories of all swarms that this machine has joined, sorted by name."""
-    return sorted(it.parent for it in place_folder("*").parent.glob("*/place.json"))
+    return sorted(it.parent for it in node_data_dir("*").parent.glob("*/place.json"))

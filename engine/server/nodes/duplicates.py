@@ -5,10 +5,10 @@ from typing import NamedTuple
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
 
-__all__ = ["Duplicate", "Duplicates"]
+__all__ = ["DuplicateService", "DuplicateServiceDetector"]
 
 
-class Duplicate(NamedTuple):
+class DuplicateService(NamedTuple):
     """A second copy of a service. An empty node name means the engine's host."""
 
     service: str
@@ -17,7 +17,7 @@ class Duplicate(NamedTuple):
     since_ms: int
 
 
-class Duplicates:
+class DuplicateServiceDetector:
     """Tracks the former nodes of each service, and which of them still run it.
 
     The history is needed because two nodes may run unrelated services with the same name.
@@ -63,12 +63,12 @@ class Duplicates:
             if at == node and service not in bound and _renamed(service, node) not in bound:
                 del self._since_ms[at, service]
 
-    def on(self, node: str) -> Iterator[Duplicate]:
+    def on(self, node: str) -> Iterator[DuplicateService]:
         """Return the second copies that ran on ``node`` at its last report."""
         nodes = {str(it.name): it.place for it in self._fleet.service}
         for (at, service), since_ms in sorted(self._since_ms.items()):
             if at == node:
-                yield Duplicate(service, node, nodes[service], since_ms)
+                yield DuplicateService(service, node, nodes[service], since_ms)
 
 
 def _renamed(service: str, node: str) -> str:

@@ -13,8 +13,8 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from engine.config.loader import settings_of
-from engine.consensus.bus.nkey import checked_bus_key
-from engine.consensus.bus.remote import Far, Server, far_of
+from engine.consensus.bus.nkey import validate_bus_key
+from engine.consensus.bus.remote import RemoteBusConfig, RemoteBusServer, read_remote_bus
 from engine.consensus.clients import submission_in
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.fleet_manifest import Manifest
@@ -22,24 +22,32 @@ from engine.consensus.cluster.join_tokens import name_key, names_in_use
 from engine.consensus.ledger.replay import Replay
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
-from engine.core.io.bounded_files import bytes_in, text_in
+from engine.core.io.bounded_files import read_bounded_bytes, read_bounded_text
 from engine.core.io.files import PRIVATE, replace_file
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import Verifier
-from engine.core.types import AgentId, AuthorId, Entry, Frozen, Post, ServiceName, Thawed
-from engine.remediation.actuator.socket_reply import Answer, refusal
+from engine.core.types import (
+    AgentId,
+    AuthorId,
+    AutomationFrozen,
+    AutomationUnfrozen,
+    EnrolledRole,
+    LedgerEntry,
+    ServiceName,
+)
+from engine.remediation.actuator.socket_reply import SocketReply, format_refusal
 from engine.server.nodes.bus_servers import BusServers
 from engine.server.nodes.join_protocol import (
     AgentProgress,
-    Awaited,
-    Page,
-    Request,
-    Welcome,
+    ExpectedNode,
+    NodeRequest,
+    NodeResponse,
+    ProbeAddress,
+    decode_unverified_request,
     is_signed_by,
     progress_in,
     read_request,
     token_refusal,
-    unchecked,
 )
 from engine.stream.invitation import address_of
 from engine.stream.saved_engines import is_name
@@ -47,29 +55,29 @@ from engine.stream.wire import MAX_COMMAND_BYTES
 
 __all__ = [
     "Enrolment",
-    "await_machine",
     "awaited_key",
     "awaited_nodes",
-    "forget_machine",
-    "host_at",
+    "expect_node",
+    "forget_expected_node",
     "hosted_anywhere",
     "hosted_at",
-    "keep_word",
     "reported_cpu_s",
     "request_of",
     "server_at",
+    "set_hosted_agents",
+    "store_freeze_command",
 ]
 
-MAX_PAPER_BYTES = 16 << 20
+MAX_CONFIG_FILE_BYTES = 16 << 20
 """Maximum size of a configuration file sent to a node. The epoch configurations grow with each change."""
-_WORD = "freeze"
-_ANEW = "give the command for it anew"
+_FREEZE_FILE = "freeze"
+_RETRY_HINT = "give the command for it anew"
 
 
 class Enrolment:
     """Handles the requests that nodes send to the engine's port."""
 
-    def __init__(self, paths: RunPaths, replay: Replay, verifier: Verifier, clock: Clock) -> None:
+    def __init__(self, paths: DataPaths, replay: Replay, verifier: Verifier, clock: Clock) -> None:
         """Use the effective configuration from ``replay`` to answer requests."""
         self._paths = paths
         self._replay = replay
@@ -77,18 +85,18 @@ class Enrolment:
         self._clock = clock
         self._bus_servers = BusServers(paths)
 
-    def answer(self, raw: bytes) -> Answer:
-        """Handle the signed request ``raw``. The reply is a ``Welcome`` as JSON, or the reason for rejection."""
+    def answer(self, raw: bytes) -> SocketReply:
+        """Handle the signed request ``raw``. The reply is a ``NodeResponse`` as JSON, or the reason for rejection."""
         try:
             progress = progress_in(raw)
             welcome = self._welcome(raw) if progress is None else self._note_progress(raw, progress)
         except (Malformed, OSError) as error:
-            return Answer(refusal(str(error)), refused=True)
-        return Answer(msgspec.json.encode(welcome).decode(), refused=False)
+            return SocketReply(format_refusal(str(error)), refused=True)
+        return SocketReply(msgspec.json.encode(welcome).decode(), refused=False)
 
-    def _welcome(self, raw: bytes) -> Welcome:
+    def _welcome(self, raw: bytes) -> NodeResponse:
         genesis, now_ms = self._replay.council.genesis, self._clock.unix_ms()
-        name = unchecked(raw).name
+        name = decode_unverified_request(raw).name
         amendments = amendments_of(genesis)
         post = amendments.posts.get(name)
         key = post.public_key if post is not None else awaited_key(self._paths, name, now_ms)
@@ -105,16 +113,16 @@ class Enrolment:
         self._keep_request(raw, request)
         taken = _nodes_by_service(self._replay.council.manifest)
         if post.public_key != request.public_key:
-            return Welcome(taken=taken, epoch=genesis.epoch)
+            return NodeResponse(taken=taken, epoch=genesis.epoch)
         self._note(request, post.post)
-        welcome = Welcome(
+        welcome = NodeResponse(
             enrolled=True,
             taken=taken,
             epoch=genesis.epoch,
             far=self._far(name),
             promise=self._promise(),
             hosts=hosted_at(self._paths, name),
-            word=_newest_word(self._paths),
+            word=_newest_freeze_command(self._paths),
             awaited=bool(awaited_key(self._paths, name, now_ms)),
             bus_denied=request.server not in (None, server_at(self._paths, name)),
         )
@@ -123,13 +131,13 @@ class Enrolment:
         paths = self._paths
         return msgspec.structs.replace(
             welcome,
-            genesis=_paper(paths.genesis),
-            policy=_paper(paths.policy),
-            fleet=_paper(paths.manifest),
-            charters=_paper(paths.charters),
+            genesis=_read_config_file(paths.genesis),
+            policy=_read_config_file(paths.policy),
+            fleet=_read_config_file(paths.manifest),
+            charters=_read_config_file(paths.charters),
         )
 
-    def _welcome_invited(self, raw: bytes, request: Request) -> Welcome:
+    def _welcome_invited(self, raw: bytes, request: NodeRequest) -> NodeResponse:
         """Answer a node that has a one-time invitation, and store its request for ``place add``."""
         awaited = _awaited(self._paths, request.name)
         if (
@@ -145,7 +153,7 @@ class Enrolment:
             self._keep_request(raw, request)
         return welcome
 
-    def _welcome_by_token(self, request: Request, token: AuthorId) -> Welcome:
+    def _welcome_by_token(self, request: NodeRequest, token: AuthorId) -> NodeResponse:
         """Answer a node that has a join token. Nothing that it sends is stored."""
         council, name = self._replay.council, request.name
         changes = council.changes
@@ -168,7 +176,7 @@ class Enrolment:
         alike = {it.name: "" for it in request.what_runs().service if name_key(it.name) in used}
         return msgspec.structs.replace(welcome, taken=alike | welcome.taken)
 
-    def _welcome_new(self, request: Request) -> Welcome:
+    def _welcome_new(self, request: NodeRequest) -> NodeResponse:
         """Answer a node whose key is not in effect yet.
 
         The answer uses the next epoch's configuration, because other nodes may be joining too.
@@ -179,39 +187,43 @@ class Enrolment:
         pending = post is not None and post.public_key == request.public_key
         if request.name not in amendments_of(council.genesis).posts:
             self._bus_servers.forget(request.name)  # Left by a removed node.
-        return Welcome(
+        return NodeResponse(
             taken=_nodes_by_service(due.fleet_in(council.founding.fleet)),
             epoch=council.genesis.epoch,
             pending=pending,
             key_retired=not pending and request.public_key in council.changes.used,
         )
 
-    def _keep_request(self, raw: bytes, request: Request) -> None:
+    def _keep_request(self, raw: bytes, request: NodeRequest) -> None:
         if request.what_runs().service or request.outside:
             self._paths.awaited.mkdir(mode=0o700, exist_ok=True)
-            replace_file(_word(self._paths, request.name), raw, mode=PRIVATE)
+            replace_file(_request_path(self._paths, request.name), raw, mode=PRIVATE)
 
-    def _note_progress(self, raw: bytes, progress: AgentProgress) -> Welcome:
+    def _note_progress(self, raw: bytes, progress: AgentProgress) -> NodeResponse:
         post = amendments_of(self._replay.council.genesis).posts.get(progress.node)
         if post is None or not is_signed_by(raw, post.public_key, self._verifier):
             raise Malformed("this progress report is not signed by a node")
         if hosted_at(self._paths, progress.node).get(progress.agent) == progress.generation:
-            _keep(_progress(self._paths, progress.agent), msgspec.json.encode(progress).decode())
-        return Welcome()
+            _write_if_changed(
+                _progress(self._paths, progress.agent), msgspec.json.encode(progress).decode()
+            )
+        return NodeResponse()
 
-    def _far(self, name: AuthorId) -> Far:
+    def _far(self, name: AuthorId) -> RemoteBusConfig:
         """Return the bus settings for node ``name``. Only bus servers get the client list and the password."""
-        far = far_of(self._paths)
+        far = read_remote_bus(self._paths)
         if server_at(self._paths, name) in far.servers:
             return far
         return msgspec.structs.replace(far, members={}, password="")
 
-    def _promise(self) -> Page:
+    def _promise(self) -> ProbeAddress:
         settings = settings_of(self._paths)
         promise = settings.promise if settings is not None else None
-        return Page(promise.url, promise.host or "") if promise is not None else Page()
+        return (
+            ProbeAddress(promise.url, promise.host or "") if promise is not None else ProbeAddress()
+        )
 
-    def _note(self, request: Request, post: Post) -> None:
+    def _note(self, request: NodeRequest, post: EnrolledRole) -> None:
         """Store the bus keys of the node and its assigned agents, the agents' claims, and any server request.
 
         Raises:
@@ -219,15 +231,17 @@ class Enrolment:
         """
         paths, hosts = self._paths, hosted_at(self._paths, request.name)
         if request.server is not None:
-            if post is not Post.HANDS:
+            if post is not EnrolledRole.HANDS:
                 raise Malformed("who only watches from outside has no server of the bus")
             _require_server(request.server)
-        _keep_key(paths, request.name, request.bus_key)
+        _store_bus_key(paths, request.name, request.bus_key)
         for it in request.hosted:
             if hosts.get(it.agent) == it.generation:
-                _keep_key(paths, it.agent, it.bus_key)
+                _store_bus_key(paths, it.agent, it.bus_key)
                 if it.claimed:
-                    _keep(paths.claim(it.agent, it.generation), it.claimed.decode(errors="replace"))
+                    _write_if_changed(
+                        paths.claim(it.agent, it.generation), it.claimed.decode(errors="replace")
+                    )
         if request.server is not None:
             self._bus_servers.request(request.name, request.public_key, request.server)
 
@@ -236,41 +250,43 @@ def _nodes_by_service(fleet: Manifest) -> dict[ServiceName, str]:
     return {it.name: it.place for it in fleet.service}
 
 
-def keep_word(paths: RunPaths, entry: Entry, author: AuthorId) -> None:
+def store_freeze_command(paths: DataPaths, entry: LedgerEntry, author: AuthorId) -> None:
     """Store the freeze or unfreeze by ``author`` in ``entry``, for nodes that missed it."""
     if not paths.awaited.exists():
         return
     for raw in entry.batch:
         with suppress(Malformed):  # Other submissions in the batch may be invalid.
             said = submission_in(raw)
-            if said.author == author and isinstance(said.operations[0], Frozen | Thawed):
-                replace_file(paths.awaited / _WORD, raw, mode=PRIVATE)
+            if said.author == author and isinstance(
+                said.operations[0], AutomationFrozen | AutomationUnfrozen
+            ):
+                replace_file(paths.awaited / _FREEZE_FILE, raw, mode=PRIVATE)
 
 
-def _newest_word(paths: RunPaths) -> bytes:
+def _newest_freeze_command(paths: DataPaths) -> bytes:
     try:
-        return bytes_in(paths.awaited / _WORD, MAX_COMMAND_BYTES, _ANEW)
+        return read_bounded_bytes(paths.awaited / _FREEZE_FILE, MAX_COMMAND_BYTES, _RETRY_HINT)
     except (OSError, Malformed):
         return b""
 
 
-def _keep(file: Path, text: str) -> None:
+def _write_if_changed(file: Path, text: str) -> None:
     """Write ``text`` only if it differs, because other processes react when the file changes."""
     if not file.exists() or file.read_text().strip() != text:
         replace_file(file, text + "\n")
 
 
-def _keep_key(paths: RunPaths, user: str, key: str) -> None:
+def _store_bus_key(paths: DataPaths, user: str, key: str) -> None:
     """Store the bus key of ``user``. Reject a duplicate key, which would keep the server from starting."""
     file = paths.bus_member(user)
-    checked_bus_key(key, user)
+    validate_bus_key(key, user)
     others = (it for it in file.parent.glob(f"*{file.suffix}") if it != file)
     if any(it.read_text().strip() == key for it in others):
         raise Malformed(f"{user}: somebody else has this key to the bus; leave, and join anew")
-    _keep(file, key)
+    _write_if_changed(file, key)
 
 
-def _require_server(server: Server) -> None:
+def _require_server(server: RemoteBusServer) -> None:
     """Reject a bus server whose addresses or certificate other servers or clients could not parse."""
     for address in (server.callers, server.servers):
         if address_of(address) != address:
@@ -285,105 +301,109 @@ def _require_server(server: Server) -> None:
         raise Malformed(f"{server.callers}: more than one certificate")
 
 
-def _paper(file: Path) -> str:
-    return text_in(file, MAX_PAPER_BYTES, "start the engine anew") if file.exists() else ""
+def _read_config_file(file: Path) -> str:
+    return (
+        read_bounded_text(file, MAX_CONFIG_FILE_BYTES, "start the engine anew")
+        if file.exists()
+        else ""
+    )
 
 
 # --- Files shared with the CLI commands -----------------------------------------------------------
 
 
-def await_machine(paths: RunPaths, name: str, awaited: Awaited) -> None:
+def expect_node(paths: DataPaths, name: str, awaited: ExpectedNode) -> None:
     """Allow the node ``name`` to send requests to the engine with a one-time key."""
     paths.awaited.mkdir(mode=0o700, exist_ok=True)
-    _word(paths, name).unlink(missing_ok=True)
+    _request_path(paths, name).unlink(missing_ok=True)
     replace_file(_key(paths, name), msgspec.json.encode(awaited), mode=PRIVATE)
 
 
-def forget_machine(paths: RunPaths, name: str) -> None:
+def forget_expected_node(paths: DataPaths, name: str) -> None:
     """Remove the one-time key and the stored request of the node ``name``."""
     _key(paths, name).unlink(missing_ok=True)
-    _word(paths, name).unlink(missing_ok=True)
+    _request_path(paths, name).unlink(missing_ok=True)
 
 
-def awaited_key(paths: RunPaths, name: str, now_ms: int) -> bytes:
+def awaited_key(paths: DataPaths, name: str, now_ms: int) -> bytes:
     """Return the valid one-time public key for the node ``name``, or ``b""`` if there is none."""
     awaited = _awaited(paths, name)
     return awaited.public_key if awaited is not None and now_ms < awaited.until_ms else b""
 
 
-def awaited_nodes(paths: RunPaths, now_ms: int) -> dict[str, Awaited]:
+def awaited_nodes(paths: DataPaths, now_ms: int) -> dict[str, ExpectedNode]:
     """Return the one-time invitations that have not expired, by node name."""
     found = {it.stem: _awaited(paths, it.stem) for it in sorted(paths.awaited.glob("*.key"))}
     return {name: it for name, it in found.items() if it is not None and now_ms < it.until_ms}
 
 
-def _awaited(paths: RunPaths, name: str) -> Awaited | None:
+def _awaited(paths: DataPaths, name: str) -> ExpectedNode | None:
     if not is_name(name):
         return None
     try:
-        data = bytes_in(_key(paths, name), MAX_COMMAND_BYTES, _ANEW)
-        return msgspec.json.decode(data, type=Awaited)
+        data = read_bounded_bytes(_key(paths, name), MAX_COMMAND_BYTES, _RETRY_HINT)
+        return msgspec.json.decode(data, type=ExpectedNode)
     except (OSError, Malformed, msgspec.DecodeError):
         return None
 
 
-def request_of(paths: RunPaths, name: AuthorId) -> bytes:
+def request_of(paths: DataPaths, name: AuthorId) -> bytes:
     """Return the newest signed request from the node ``name``, or ``b""`` if there is none."""
     try:
-        return bytes_in(_word(paths, name), MAX_COMMAND_BYTES, _ANEW)
+        return read_bounded_bytes(_request_path(paths, name), MAX_COMMAND_BYTES, _RETRY_HINT)
     except (OSError, Malformed):
         return b""
 
 
-def host_at(paths: RunPaths, name: str, agents: Mapping[AgentId, int]) -> None:
+def set_hosted_agents(paths: DataPaths, name: str, agents: Mapping[AgentId, int]) -> None:
     """Assign ``agents`` to the node ``name``. The mapping gives each agent's generation number."""
     paths.awaited.mkdir(mode=0o700, exist_ok=True)
     replace_file(_hosts(paths, name), msgspec.json.encode(agents), mode=PRIVATE)
 
 
-def hosted_at(paths: RunPaths, name: str) -> dict[AgentId, int]:
+def hosted_at(paths: DataPaths, name: str) -> dict[AgentId, int]:
     """Return the agents that are assigned to the node ``name``, with their generation numbers."""
     try:
-        data = bytes_in(_hosts(paths, name), MAX_COMMAND_BYTES, _ANEW)
+        data = read_bounded_bytes(_hosts(paths, name), MAX_COMMAND_BYTES, _RETRY_HINT)
         return msgspec.json.decode(data, type=dict[AgentId, int])
     except (OSError, Malformed, msgspec.DecodeError):
         return {}
 
 
-def hosted_anywhere(paths: RunPaths) -> frozenset[tuple[AgentId, int]]:
+def hosted_anywhere(paths: DataPaths) -> frozenset[tuple[AgentId, int]]:
     """Return all agents that are assigned to any node, with their generation numbers."""
     names = [it.stem for it in paths.awaited.glob("*.hosts")]
     return frozenset(it for name in names for it in hosted_at(paths, name).items())
 
 
-def server_at(paths: RunPaths, name: str) -> Server | None:
+def server_at(paths: DataPaths, name: str) -> RemoteBusServer | None:
     """Return the bus server that the node ``name`` runs, if any."""
     return BusServers(paths).active(name)
 
 
-def reported_cpu_s(paths: RunPaths, agent: AgentId, generation: int) -> int:
+def reported_cpu_s(paths: DataPaths, agent: AgentId, generation: int) -> int:
     """Return the CPU seconds that a node last reported for this successor of ``agent``; 0 if none."""
     try:
-        data = bytes_in(_progress(paths, agent), MAX_COMMAND_BYTES, _ANEW)
+        data = read_bounded_bytes(_progress(paths, agent), MAX_COMMAND_BYTES, _RETRY_HINT)
         progress = msgspec.json.decode(data, type=AgentProgress)
     except (OSError, Malformed, msgspec.DecodeError):
         return 0
     return progress.cpu_s if progress.generation == generation else 0
 
 
-def _hosts(paths: RunPaths, name: str) -> Path:
+def _hosts(paths: DataPaths, name: str) -> Path:
     return paths.awaited / f"{name}.hosts"
 
 
-def _progress(paths: RunPaths, agent: AgentId) -> Path:
+def _progress(paths: DataPaths, agent: AgentId) -> Path:
     return paths.awaited / f"{agent}.progress"
 
 
-def _key(paths: RunPaths, name: str) -> Path:
+def _key(paths: DataPaths, name: str) -> Path:
     return paths.awaited / f"{name}.key"
 
 
-def _word(paths: RunPaths, name: str) -> Path:
+def _request_path(paths: DataPaths, name: str) -> Path:
     return paths.awaited / f"{name}.word"
 
 

@@ -11,20 +11,20 @@ from msgspec.structs import replace
 
 from engine.consensus.bus import server
 from engine.consensus.bus.nkey import BusKey
-from engine.consensus.bus.remote import Server, far_of, write_far
+from engine.consensus.bus.remote import RemoteBusServer, read_remote_bus, write_remote_bus
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
-from engine.core.io.bounded_files import bytes_in
-from engine.core.paths import RunPaths
+from engine.core.io.bounded_files import read_bounded_bytes
+from engine.core.paths import DataPaths
 from engine.core.process.cpu_time import cpu_seconds
 from engine.core.process.supervisor import Child, Supervisor
 from engine.core.signing import KeyFileError
 from engine.core.types import AgentId
-from engine.server.nodes.join_protocol import AgentProgress, Hosted, Welcome
-from engine.server.nodes.membership import Papers
-from engine.stream.link import NotFound
+from engine.server.nodes.join_protocol import AgentProgress, HostedAgent, NodeResponse
+from engine.server.nodes.membership import NodeCredentials
+from engine.stream.link import EngineUnavailable
 
-__all__ = ["Hosting"]
+__all__ = ["HostedProcesses"]
 
 MAIN = Path(__file__).resolve().parents[3] / "main.py"
 BUS = "nats"
@@ -35,10 +35,10 @@ PROGRESS_REPORTS = 360
 log = structlog.get_logger()
 
 
-class Hosting:
+class HostedProcesses:
     """Supervises the agent processes and the bus server on one node."""
 
-    def __init__(self, papers: Papers, clock: Clock) -> None:
+    def __init__(self, papers: NodeCredentials, clock: Clock) -> None:
         """Create the supervisor, with no processes yet."""
         self._papers = papers
         self._paths = papers.paths
@@ -48,27 +48,27 @@ class Hosting:
         self._bus_denied = False
 
     @property
-    def server(self) -> Server | None:
+    def server(self) -> RemoteBusServer | None:
         """This node's bus server with its public addresses, or None if it has none."""
         callers = self._papers.serves
         return server.own_server(self._paths, callers) if callers else None
 
     @property
-    def hosted(self) -> tuple[Hosted, ...]:
+    def hosted(self) -> tuple[HostedAgent, ...]:
         """The agents that run on this node, with their signed claims."""
         return tuple(
-            Hosted(agent, generation, _bus_key(self._paths, agent).public, self._claim(agent))
+            HostedAgent(agent, generation, _bus_key(self._paths, agent).public, self._claim(agent))
             for agent, generation in self._agents.items()
         )
 
     def _claim(self, agent: AgentId) -> bytes:
         file = self._paths.claim(agent, self._agents[agent])
         try:
-            return bytes_in(file, MAX_CLAIM_BYTES, "start the place anew")
+            return read_bounded_bytes(file, MAX_CLAIM_BYTES, "start the place anew")
         except (OSError, Malformed):
             return b""
 
-    async def follow(self, welcome: Welcome) -> None:
+    async def follow(self, welcome: NodeResponse) -> None:
         """Start and stop processes so that exactly those assigned in ``welcome`` are running."""
         if welcome.bus_denied and not self._bus_denied:
             fix = f"on the engine's host: main.py place bus {self._papers.known.person}"
@@ -101,7 +101,7 @@ class Hosting:
                 try:
                     node, cpu_s = self._papers.known.person, cpu_seconds(pids.get(agent, 0))
                     await self._papers.report(AgentProgress(node, agent, generation, cpu_s))
-                except (NotFound, Malformed, KeyFileError) as error:
+                except (EngineUnavailable, Malformed, KeyFileError) as error:
                     log.debug("progress_not_reported", why=str(error))
 
     async def _stop_reporting(self) -> None:
@@ -109,15 +109,15 @@ class Hosting:
             self._reporting.cancel()
             await asyncio.wait({self._reporting})
 
-    def _serve(self, welcome: Welcome) -> None:
-        before = far_of(self._paths)
+    def _serve(self, welcome: NodeResponse) -> None:
+        before = read_remote_bus(self._paths)
         runs = any(it.name == BUS for it in self._supervisor.states)
         own = self.server
         if own is None or own not in welcome.far.servers or (runs and welcome.far == before):
             return  # No bus server is needed here, or nothing has changed.
-        write_far(self._paths, welcome.far)
+        write_remote_bus(self._paths, welcome.far)
         agents = [str(it) for it, member in welcome.far.members.items() if member.post is None]
-        prepared = server.prepare_far(self._paths, agents, self._papers.known.person)
+        prepared = server.prepare_remote_server(self._paths, agents, self._papers.known.person)
         if not runs:
             log_file = self._paths.bus / "nats.err"
             self._supervisor.add(Child(BUS, list(prepared.argv), log_file))
@@ -138,5 +138,5 @@ class Hosting:
         await self._supervisor.stop()
 
 
-def _bus_key(paths: RunPaths, user: str) -> BusKey:
+def _bus_key(paths: DataPaths, user: str) -> BusKey:
     return BusKey(paths.bus_credential(user).with_suffix(".key"))

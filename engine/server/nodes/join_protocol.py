@@ -10,7 +10,7 @@ from typing import Annotated
 
 import msgspec
 
-from engine.consensus.bus.remote import Far, Server
+from engine.consensus.bus.remote import RemoteBusConfig, RemoteBusServer
 from engine.consensus.cluster.fleet_manifest import MAX_SERVICES, CallSpec, ServiceSpec
 from engine.core.codec import Malformed, decode, encode
 from engine.core.signing import Domain, Signer, Verifier
@@ -21,18 +21,18 @@ __all__ = [
     "ABOUT",
     "NOT_AWAITED",
     "AgentProgress",
-    "Awaited",
-    "Found",
-    "Hosted",
-    "Page",
-    "Request",
-    "Welcome",
+    "ExpectedNode",
+    "HostedAgent",
+    "NodeInventory",
+    "NodeRequest",
+    "NodeResponse",
+    "ProbeAddress",
+    "decode_unverified_request",
     "is_signed_by",
     "progress_in",
     "read_request",
     "signed_request",
     "token_refusal",
-    "unchecked",
 ]
 
 ABOUT = "place"
@@ -40,12 +40,12 @@ ABOUT = "place"
 NOT_AWAITED = "no machine is awaited as"
 """Prefix of the error for an unknown key. A one-time key also gets it once the node's own key takes effect."""
 FRESH_MS = 60_000
-MOST_HOSTED = 16
+MAX_HOSTED_AGENTS = 16
 MAX_FOUND_BYTES = 256 << 10
 """Maximum uncompressed size of a node's service list. 512 services with all their aliases take half of it."""
 
 
-class Found(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+class NodeInventory(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """The services on a node, and the calls between them."""
 
     service: Annotated[tuple[ServiceSpec, ...], msgspec.Meta(max_length=MAX_SERVICES)] = ()
@@ -56,7 +56,7 @@ class Found(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=
         return zlib.compress(encode(self), 9)
 
 
-class Hosted(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+class HostedAgent(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """An agent that runs on a node."""
 
     agent: AgentId
@@ -67,7 +67,7 @@ class Hosted(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields
     """The claim that ``engine.consensus.cluster.agent_generations`` publishes. Empty until the agent has made one."""
 
 
-class Request(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+class NodeRequest(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """A node's request to the engine, with its keys and its current state."""
 
     cluster: Digest
@@ -78,20 +78,20 @@ class Request(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_field
     """The epoch that ``claim`` is for: the newest one that the node knows."""
     public_key: bytes
     claim: bytes
-    """The node key's signature over the node's name, as ``Enrolled`` requires."""
+    """The node key's signature over the node's name, as ``MemberEnrolled`` requires."""
     bus_key: str
     """The node's public key for the bus."""
     found: bytes
-    """The node's services, as a compressed ``Found``."""
+    """The node's services, as a compressed ``NodeInventory``."""
     known: int = 0
     """The newest epoch whose configuration the node already has."""
-    hosted: Annotated[tuple[Hosted, ...], msgspec.Meta(max_length=MOST_HOSTED)] = ()
-    server: Server | None = None
+    hosted: Annotated[tuple[HostedAgent, ...], msgspec.Meta(max_length=MAX_HOSTED_AGENTS)] = ()
+    server: RemoteBusServer | None = None
     """The bus server that the node runs or asks to run."""
     outside: bool = False
     """Whether the node is an external monitor, which runs no services of the fleet."""
 
-    def what_runs(self) -> Found:
+    def what_runs(self) -> NodeInventory:
         """Decompress and return the node's services.
 
         Raises:
@@ -104,10 +104,10 @@ class Request(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_field
             raise Malformed(f"not what runs on a machine: {error}") from None
         if unpacking.unconsumed_tail:
             raise Malformed(f"more than {MAX_FOUND_BYTES} bytes about one machine")
-        return decode(data, Found)
+        return decode(data, NodeInventory)
 
 
-class Awaited(msgspec.Struct, frozen=True):
+class ExpectedNode(msgspec.Struct, frozen=True):
     """A node for which an operator has created a one-time invitation."""
 
     public_key: bytes
@@ -126,14 +126,14 @@ class AgentProgress(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag
     cpu_s: int
 
 
-class Page(msgspec.Struct, frozen=True, omit_defaults=True):
+class ProbeAddress(msgspec.Struct, frozen=True, omit_defaults=True):
     """The URL and host name of the user-facing probe. Empty if the engine has no probe."""
 
     url: str = ""
     host: str = ""
 
 
-class Welcome(msgspec.Struct, frozen=True, omit_defaults=True):
+class NodeResponse(msgspec.Struct, frozen=True, omit_defaults=True):
     """The engine's response to a node's request."""
 
     enrolled: bool = False
@@ -146,9 +146,9 @@ class Welcome(msgspec.Struct, frozen=True, omit_defaults=True):
     policy: str = ""
     fleet: str = ""
     charters: str = ""
-    far: Far = Far()
+    far: RemoteBusConfig = RemoteBusConfig()
     """The addresses of the bus, and the clients that may connect."""
-    promise: Page = Page()
+    promise: ProbeAddress = ProbeAddress()
     """The engine's user-facing probe."""
     hosts: dict[AgentId, int] = {}
     """The agents that the node must run, with their generation numbers."""
@@ -164,7 +164,7 @@ class Welcome(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether the node has asked to run a bus server and no operator has allowed it."""
 
 
-def signed_request(request: Request | AgentProgress, signer: Signer) -> bytes:
+def signed_request(request: NodeRequest | AgentProgress, signer: Signer) -> bytes:
     """Sign ``request`` and return the encoded ``Signed`` envelope."""
     payload = encode(request)
     return encode(Signed(payload, signer.sign(Domain.PLACE, payload)))
@@ -198,13 +198,13 @@ def progress_in(raw: bytes) -> AgentProgress | None:
 
 def read_request(
     raw: bytes, key: bytes, cluster: Digest, verifier: Verifier, now_ms: int
-) -> Request:
+) -> NodeRequest:
     """Decode the request in ``raw`` and check that ``key`` has recently signed it for this cluster.
 
     Raises:
         Malformed: The request is invalid, stale, or signed by another key or for another cluster.
     """
-    request = unchecked(raw)
+    request = decode_unverified_request(raw)
     if not is_signed_by(raw, key, verifier):
         raise Malformed(f"{NOT_AWAITED} {request.name[:MAX_TEXT]}")
     if request.cluster != cluster:
@@ -217,10 +217,10 @@ def read_request(
     return request
 
 
-def unchecked(raw: bytes) -> Request:
+def decode_unverified_request(raw: bytes) -> NodeRequest:
     """Decode the request in ``raw`` without checking its signature.
 
     Raises:
         Malformed: ``raw`` is not a node's request.
     """
-    return decode(decode(raw, Signed).payload, Request)
+    return decode(decode(raw, Signed).payload, NodeRequest)

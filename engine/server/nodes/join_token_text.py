@@ -4,7 +4,7 @@ import re
 
 from engine.core.codec import Malformed
 from engine.core.net.access import MAX_NAME
-from engine.stream.invitation import Invitation, read_invitation
+from engine.stream.invitation import OperatorInvitation, read_invitation
 from engine.stream.saved_engines import is_name
 
 __all__ = ["is_token", "node_name_of", "read_token", "token_text"]
@@ -14,7 +14,7 @@ PREFIX = "token:"
 _TOKEN = re.compile(rf"(?:^|\s){PREFIX}")
 
 
-def token_text(invitation: Invitation) -> str:
+def token_text(invitation: OperatorInvitation) -> str:
     """Encode the token whose name and key are in ``invitation`` as a string to paste."""
     return PREFIX + invitation.word
 
@@ -24,7 +24,7 @@ def is_token(text: str) -> bool:
     return _TOKEN.search(text) is not None
 
 
-def read_token(text: str) -> Invitation:
+def read_token(text: str) -> OperatorInvitation:
     """Return the name, key and engine of the token in ``text``.
 
     Raises:

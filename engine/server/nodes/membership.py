@@ -8,41 +8,41 @@ import msgspec
 
 from engine.consensus.bus.nats import BusCredential
 from engine.consensus.bus.nkey import BusKey
-from engine.consensus.bus.remote import Far, Server
+from engine.consensus.bus.remote import RemoteBusConfig, RemoteBusServer
 from engine.consensus.cluster import genesis as genesis_file
-from engine.consensus.cluster.epoch_config import claimed_from_afar
+from engine.consensus.cluster.epoch_config import sign_key_claim
 from engine.core.codec import Malformed
-from engine.core.io.bounded_files import bytes_in
+from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.io.files import PRIVATE, replace_file
 from engine.core.io.toml_files import toml_text
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, Signer
 from engine.core.types import AuthorId
 from engine.server.nodes.join_protocol import (
     ABOUT,
     AgentProgress,
-    Found,
-    Hosted,
-    Request,
-    Welcome,
+    HostedAgent,
+    NodeInventory,
+    NodeRequest,
+    NodeResponse,
     signed_request,
 )
-from engine.server.nodes.names import renamed
-from engine.stream.remote import Afar
-from engine.stream.saved_engines import Known
-from engine.stream.wire import Command
+from engine.server.nodes.names import resolve_name_conflicts
+from engine.stream.remote import RemoteEngine
+from engine.stream.saved_engines import SavedEngine
+from engine.stream.wire import SignedCommand
 
-__all__ = ["BUS_NEEDS_PERMISSION", "Papers"]
+__all__ = ["BUS_NEEDS_PERMISSION", "NodeCredentials"]
 
 BUS_NEEDS_PERMISSION = "the bus server starts once an operator has allowed it, on the engine's host: main.py place bus {}"
 MAX_BYTES = 64 << 10
-MAX_WELCOME_BYTES = 4 << 20
+MAX_RESPONSE_BYTES = 4 << 20
 
 
-class Papers:
+class NodeCredentials:
     """The keys and configuration files in a node's data directory, and the requests that update them."""
 
-    def __init__(self, paths: RunPaths) -> None:
+    def __init__(self, paths: DataPaths) -> None:
         """Use the data directory ``paths``, which need not exist yet."""
         self.paths = paths
         self._known = paths.root / "place.json"
@@ -51,7 +51,7 @@ class Papers:
         """Check whether this machine has joined the swarm or has started to."""
         return self._known.exists()
 
-    def begin(self, known: Known) -> None:
+    def begin(self, known: SavedEngine) -> None:
         """Store which engine this node belongs to, and create the node's keys."""
         genesis, root = self.paths.genesis, self.paths.root
         if genesis.exists() and (former := genesis_file.read(genesis).cluster) != known.cluster:
@@ -85,15 +85,15 @@ class Papers:
             file.unlink(missing_ok=True)
 
     @property
-    def known(self) -> Known:
+    def known(self) -> SavedEngine:
         """The engine's address and certificate, and this node's name.
 
         Raises:
             Malformed: This machine has not joined a swarm.
         """
         try:
-            data = bytes_in(self._known, MAX_BYTES, "join anew")
-            return msgspec.json.decode(data, type=Known)
+            data = read_bounded_bytes(self._known, MAX_BYTES, "join anew")
+            return msgspec.json.decode(data, type=SavedEngine)
         except (OSError, msgspec.DecodeError) as error:
             raise Malformed(
                 f"{self._known}: this machine is no place of a swarm: {error}"
@@ -112,7 +112,7 @@ class Papers:
     def _key(self) -> Path:
         return self.paths.actuator / "key"
 
-    def _bus_key(self, known: Known) -> Path:
+    def _bus_key(self, known: SavedEngine) -> Path:
         return self.paths.bus_credential(known.person).with_suffix(".key")
 
     @property
@@ -133,16 +133,16 @@ class Papers:
 
     async def ask(
         self,
-        found: Found,
+        found: NodeInventory,
         now_ms: int,
         once: Signer | None = None,
         *,
         known_epoch: int = -1,
-        hosted: tuple[Hosted, ...] = (),
-        server: Server | None = None,
+        hosted: tuple[HostedAgent, ...] = (),
+        server: RemoteBusServer | None = None,
         outside: bool = False,
         token: AuthorId | None = None,
-    ) -> Welcome:
+    ) -> NodeResponse:
         """Send a signed request to the engine and return its response.
 
         Args:
@@ -160,24 +160,28 @@ class Papers:
             Malformed: The engine rejects the request.
         """
         known, own = self.known, self.signer
-        afar = Afar(msgspec.structs.replace(known, person=token or known.person), once or own)
+        afar = RemoteEngine(
+            msgspec.structs.replace(known, person=token or known.person), once or own
+        )
         bus_key = BusKey(self._bus_key(known)).public
 
-        def make() -> Command:
+        def make() -> SignedCommand:
             epoch = afar.epoch or 0
-            claim = claimed_from_afar(known.person, known.cluster, epoch, own)
-            request = Request(
+            claim = sign_key_claim(known.person, known.cluster, epoch, own)
+            request = NodeRequest(
                 *(known.cluster, known.person, now_ms, epoch),
                 *(own.public_key, claim, bus_key, found.packed()),
                 *(known_epoch, hosted, server, outside),
             )
-            return Command(secrets.token_hex(8), signed_request(request, once or own), about=ABOUT)
+            return SignedCommand(
+                secrets.token_hex(8), signed_request(request, once or own), about=ABOUT
+            )
 
         reply = await afar.say(make)
         if not reply.accepted:
             raise Malformed(reply.reason.removeprefix("refused: "))
         try:
-            return msgspec.json.decode(reply.reason, type=Welcome)
+            return msgspec.json.decode(reply.reason, type=NodeResponse)
         except msgspec.DecodeError as error:
             raise Malformed(f"{known.url}: no answer for a place: {error}") from None
 
@@ -188,10 +192,10 @@ class Papers:
             NotFound: the engine does not answer, or does not know the key.
         """
         signed = signed_request(progress, self.signer)
-        command = Command(secrets.token_hex(8), signed, about=ABOUT)
-        await Afar(self.known, self.signer).say(lambda: command)
+        command = SignedCommand(secrets.token_hex(8), signed, about=ABOUT)
+        await RemoteEngine(self.known, self.signer).say(lambda: command)
 
-    def take(self, welcome: Welcome) -> None:
+    def take(self, welcome: NodeResponse) -> None:
         """Store the configuration from the engine's response.
 
         Raises:
@@ -212,7 +216,7 @@ class Papers:
         if welcome.charters:
             replace_file(paths.charters, welcome.charters)
         self.show_way(known.person, welcome.far)
-        kept = Welcome(
+        kept = NodeResponse(
             taken=welcome.taken,
             epoch=welcome.epoch,
             far=welcome.far,
@@ -221,31 +225,31 @@ class Papers:
         )
         replace_file(self._welcome, msgspec.json.encode(kept), mode=PRIVATE)
 
-    def follow_names(self, welcome: Welcome) -> bool:
+    def follow_names(self, welcome: NodeResponse) -> bool:
         """Rename local services to match the names in use in the fleet. Return whether any changed."""
         file = self.paths.settings
         if not file.exists():
             return False
         before = toml_text(file)
-        text = renamed(before, self.known.person, welcome.taken)
+        text = resolve_name_conflicts(before, self.known.person, welcome.taken)
         if text != before:
             replace_file(file, text, mode=PRIVATE)
         return text != before
 
     @property
-    def last_welcome(self) -> Welcome:
+    def last_welcome(self) -> NodeResponse:
         """The engine's last stored response. The node starts from it if the engine is unreachable."""
         try:
-            data = bytes_in(self._welcome, MAX_WELCOME_BYTES, "join anew")
-            return msgspec.json.decode(data, type=Welcome)
+            data = read_bounded_bytes(self._welcome, MAX_RESPONSE_BYTES, "join anew")
+            return msgspec.json.decode(data, type=NodeResponse)
         except (OSError, Malformed, msgspec.DecodeError):
-            return Welcome()
+            return NodeResponse()
 
     @property
     def _welcome(self) -> Path:
         return self.paths.bus / "welcome.json"
 
-    def show_way(self, user: str, far: Far) -> None:
+    def show_way(self, user: str, far: RemoteBusConfig) -> None:
         """Write the bus credential file for ``user``, listing this node's own bus server first."""
         if not far.servers:
             return

@@ -8,40 +8,46 @@ from pathlib import Path
 import msgspec
 import structlog
 
-from engine.consensus.bus.nats import NatsBus, reach_bus
+from engine.consensus.bus.nats import NatsBus, connect_to_bus
 from engine.consensus.client import Submitter
-from engine.consensus.cluster.bootstrap import constitution
+from engine.consensus.cluster.bootstrap import wait_for_genesis
 from engine.consensus.cluster.genesis import Genesis
-from engine.consensus.ledger.epoch_file import read_beginnings, read_charters
+from engine.consensus.ledger.epoch_file import read_epoch_configs, read_unverified_epoch_proofs
 from engine.core.clock import Clock, SystemClock
 from engine.core.codec import Malformed
-from engine.core.io.bounded_files import bytes_in
+from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.io.files import PRIVATE, replace_file
-from engine.core.paths import RunPaths
-from engine.core.process.instance_lock import stay_alone
+from engine.core.paths import DataPaths
+from engine.core.process.instance_lock import acquire_instance_lock
 from engine.core.process.logging_setup import log_to_stderr
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import AgentId, AuthorId, Operation
-from engine.server.external_monitor.notifier import read_ways
-from engine.server.external_monitor.process import check_watched, watch_from_outside
-from engine.server.external_monitor.target import Watched
-from engine.server.nodes.join_protocol import Found
-from engine.server.nodes.membership import Papers
+from engine.server.external_monitor.notifier import read_notify_settings
+from engine.server.external_monitor.process import check_monitor_target, run_external_monitor
+from engine.server.external_monitor.target import MonitorTarget
+from engine.server.nodes.join_protocol import NodeInventory
+from engine.server.nodes.membership import NodeCredentials
 from engine.server.nodes.node_info import publish_node_info
-from engine.server.nodes.permits import Heard
-from engine.stream.link import NotFound
+from engine.server.nodes.permits import AgentContacts
+from engine.stream.link import EngineUnavailable
 
-__all__ = ["Watching", "check_watching", "outpost_at", "run_outpost", "watch_there"]
+__all__ = [
+    "MonitorSettings",
+    "check_monitor_settings",
+    "read_monitor_settings",
+    "run_monitor_node",
+    "save_monitor_settings",
+]
 
 RENEW_EVERY_S = 60.0
-REACH_WITHIN_S = 20.0
-MOST_SAID = 64
+BUS_CONNECT_TIMEOUT_S = 20.0
+MAX_QUEUED_REPORTS = 64
 """Maximum number of reports queued while the swarm is unreachable. The oldest is dropped."""
 MAX_BYTES = 64 << 10
 log = structlog.get_logger()
 
 
-class Watching(msgspec.Struct, frozen=True):
+class MonitorSettings(msgspec.Struct, frozen=True):
     """The stored settings of an external monitor."""
 
     url: str
@@ -51,74 +57,74 @@ class Watching(msgspec.Struct, frozen=True):
     also: tuple[str, ...] = ()
 
 
-def watch_there(paths: RunPaths, watching: Watching) -> None:
+def save_monitor_settings(paths: DataPaths, watching: MonitorSettings) -> None:
     """Save ``watching``, which makes the node at ``paths`` an external monitor."""
     replace_file(_file(paths), msgspec.json.encode(watching), mode=PRIVATE)
 
 
-def check_watching(watching: Watching) -> None:
+def check_monitor_settings(watching: MonitorSettings) -> None:
     """Check that an external monitor could start with ``watching``, whose URL may still be empty.
 
     Raises:
         Malformed: An option is missing. The message names it.
     """
-    ways = read_ways(Path(watching.settings))
-    check_watched(Watched("", "", watching.url, Path(), ways, also=watching.also))
+    ways = read_notify_settings(Path(watching.settings))
+    check_monitor_target(MonitorTarget("", "", watching.url, Path(), ways, also=watching.also))
 
 
-def outpost_at(paths: RunPaths) -> Watching | None:
+def read_monitor_settings(paths: DataPaths) -> MonitorSettings | None:
     """Return the external monitor settings of the node at ``paths``, or None for an ordinary node.
 
     Raises:
         Malformed: The file is damaged.
     """
     try:
-        data = bytes_in(_file(paths), MAX_BYTES, "join anew")
-        return msgspec.json.decode(data, type=Watching)
+        data = read_bounded_bytes(_file(paths), MAX_BYTES, "join anew")
+        return msgspec.json.decode(data, type=MonitorSettings)
     except FileNotFoundError:
         return None
     except (OSError, msgspec.DecodeError) as error:
         raise Malformed(f"{_file(paths)}: {error}; join anew") from None
 
 
-def _file(paths: RunPaths) -> Path:
+def _file(paths: DataPaths) -> Path:
     return paths.root / "outside.json"
 
 
-async def run_outpost(paths: RunPaths, watching: Watching) -> None:
+async def run_monitor_node(paths: DataPaths, watching: MonitorSettings) -> None:
     """Run the external monitor until cancelled, whether or not the swarm is reachable.
 
     Raises:
         Malformed: A file is invalid, or no notification channel is configured.
     """
     log_to_stderr("outside")
-    await stay_alone(paths.actuator, "place", 0.0)
+    await acquire_instance_lock(paths.actuator, "place", 0.0)
     clock = SystemClock()
-    genesis, _, manifest = await constitution(paths)
-    ways = read_ways(Path(watching.settings))
-    watched = Watched(
+    genesis, _, manifest = await wait_for_genesis(paths)
+    ways = read_notify_settings(Path(watching.settings))
+    watched = MonitorTarget(
         *(manifest.name, manifest.objective.subject, watching.url, paths.root / "outside", ways),
         host=watching.host,
         also=watching.also,
     )
-    check_watched(watched)  # Check first: the engine takes any contact as proof of life.
-    line = _Line(Papers(paths), genesis, clock)
+    check_monitor_target(watched)  # Check first: the engine takes any contact as proof of life.
+    line = _MonitorSwarmLink(NodeCredentials(paths), genesis, clock)
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(line.hold())
-        tasks.create_task(watch_from_outside(watched, line, clock))
+        tasks.create_task(run_external_monitor(watched, line, clock))
 
 
-class _Line:
+class _MonitorSwarmLink:
     """The monitor's bus connection to the swarm. It implements ``engine.server.external_monitor.target.SwarmLink``."""
 
-    def __init__(self, papers: Papers, genesis: Genesis, clock: Clock) -> None:
+    def __init__(self, papers: NodeCredentials, genesis: Genesis, clock: Clock) -> None:
         self._papers = papers
         self._genesis = genesis
         self._clock = clock
-        self._heard = Heard(genesis.agent_keys(), genesis.quorum, 0)  # No contact yet.
+        self._heard = AgentContacts(genesis.agent_keys(), genesis.quorum, 0)  # No contact yet.
         self._is_telling: bool | None = None
         self._engine_ms = 0
-        self._said: asyncio.Queue[Operation] = asyncio.Queue(MOST_SAID)
+        self._said: asyncio.Queue[Operation] = asyncio.Queue(MAX_QUEUED_REPORTS)
 
     def heard_ms(self) -> int | None:
         """Return the older of the last contacts with a quorum of agents and with the engine."""
@@ -148,8 +154,8 @@ class _Line:
         while True:
             await self._renew()
             with suppress(TimeoutError):
-                async with asyncio.timeout(REACH_WITHIN_S):
-                    bus = await reach_bus(self._papers.paths, self._papers.known.person)
+                async with asyncio.timeout(BUS_CONNECT_TIMEOUT_S):
+                    bus = await connect_to_bus(self._papers.paths, self._papers.known.person)
                 break
         try:
             await self._follow(bus)
@@ -162,8 +168,8 @@ class _Line:
         papers, verifier = self._papers, Ed25519Verifier()
         name, charters = papers.known.person, papers.paths.charters
         submitter = Submitter(bus, papers.signer, name, self._genesis, verifier, self._clock)
-        submitter.charters = partial(read_beginnings, charters)
-        for charter in read_charters(charters, self._genesis, verifier)[1:]:
+        submitter.charters = partial(read_unverified_epoch_proofs, charters)
+        for charter in read_epoch_configs(charters, self._genesis, verifier)[1:]:
             submitter.speak_in(charter)
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(submitter.run())
@@ -174,7 +180,7 @@ class _Line:
             while True:
                 await asyncio.sleep(RENEW_EVERY_S)
                 await self._renew()
-                for began in read_beginnings(charters):
+                for began in read_unverified_epoch_proofs(charters):
                     submitter.follow(began)
 
     async def _speak(self, submitter: Submitter) -> None:
@@ -183,11 +189,11 @@ class _Line:
 
     async def _renew(self) -> None:
         """Fetch new epochs and the current bus address from the engine."""
-        known = len(read_beginnings(self._papers.paths.charters))
+        known = len(read_unverified_epoch_proofs(self._papers.paths.charters))
         try:
             welcome = await self._papers.ask(
-                Found(), self._clock.unix_ms(), known_epoch=known, outside=True
+                NodeInventory(), self._clock.unix_ms(), known_epoch=known, outside=True
             )
             self._papers.take(welcome)
-        except (NotFound, Malformed, OSError) as error:
+        except (EngineUnavailable, Malformed, OSError) as error:
             log.info("engine_not_asked", why=str(error))

@@ -10,21 +10,21 @@ from engine.config.services import internal_name
 from engine.core.io.toml_editing import EditableToml, Row, rename_key, string_like
 from engine.core.types import ServiceName
 
-__all__ = ["renamed", "told_apart"]
+__all__ = ["resolve_name_conflicts", "unique_service_name"]
 
 _NAMES_SERVICE = ("caller", "callee", "service")
 _BY_SERVICE = ("calls", "health", "host", "resources")
 """The settings tables whose keys are service names."""
 
 
-def told_apart(name: str, place: str, taken: Mapping[ServiceName, str]) -> str:
+def unique_service_name(name: str, place: str, taken: Mapping[ServiceName, str]) -> str:
     """Return ``name``, with ``-PLACE`` appended if ``taken`` assigns that name to another node."""
     return (
         name if taken.get(ServiceName(internal_name(name)), place) == place else f"{name}-{place}"
     )
 
 
-def renamed(text: str, place: str, taken: Mapping[ServiceName, str]) -> str:
+def resolve_name_conflicts(text: str, place: str, taken: Mapping[ServiceName, str]) -> str:
     """Return the settings ``text`` of node ``place``, with services renamed to fit the current fleet."""
     written = [str(it.get("name", "")) for it in EditableToml(text).rows("service")]
     inside = {internal_name(name) for name in written}
@@ -32,13 +32,13 @@ def renamed(text: str, place: str, taken: Mapping[ServiceName, str]) -> str:
         first = name.removesuffix(f"-{place}")
         has_moved_here = taken.get(ServiceName(internal_name(first))) == place
         if first != name and has_moved_here and internal_name(first) not in inside:
-            text = _with(text, name, first)
-        elif (other := told_apart(name, place, taken)) != name:
-            text = _with(text, name, other)
+            text = _rename_service(text, name, first)
+        elif (other := unique_service_name(name, place, taken)) != name:
+            text = _rename_service(text, name, other)
     return text
 
 
-def _with(text: str, old: str, new: str) -> str:
+def _rename_service(text: str, old: str, new: str) -> str:
     """Return ``text`` with the service ``old`` and all references to it renamed to ``new``."""
     document = EditableToml(text)
     for row in document.rows("service"):

@@ -11,11 +11,11 @@ from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
 from engine.consensus.cluster.genesis import ACTUATOR, Genesis
 from engine.consensus.cluster.node_status import FreezeStatus, NodeInfo, actuator_keys, node_name
 from engine.core.codec import Malformed
-from engine.core.types import AuthorId, Post, ServiceName
-from engine.notify.engine_status import Alarm, Stage, Trouble
+from engine.core.types import AuthorId, EnrolledRole, ServiceName
+from engine.notify.engine_status import EscalationAlarm, NotificationStage, OpenProblem
 from engine.remediation.resources.bindings import Binding, Kubernetes, LocalBinding
-from engine.server.nodes.duplicates import Duplicates
-from engine.server.nodes.permits import CUT_MS
+from engine.server.nodes.duplicates import DuplicateServiceDetector
+from engine.server.nodes.permits import PARTITION_AFTER_MS
 from engine.server.nodes.reports import ENGINE
 from engine.stream.state import NodeRole, NodeRow
 
@@ -39,7 +39,7 @@ class NodeRegistry:
         self._founding = self._fleet = founding
         self._version = version
         self._epochs = 0
-        self._posts: dict[AuthorId, Post] = {}
+        self._posts: dict[AuthorId, EnrolledRole] = {}
         self._places: Mapping[AuthorId, str] = {}
         self._actuators: Collection[AuthorId] = ()
         self._contact_ms: dict[AuthorId, int] = {}
@@ -48,7 +48,7 @@ class NodeRegistry:
         self._bindings: dict[str, Mapping[str, Binding]] = {}
         """Resource bindings by node. The empty name is the engine's host."""
         self._agreed_ms: dict[str, int] = {}
-        self._duplicates = Duplicates(founding)
+        self._duplicates = DuplicateServiceDetector(founding)
 
     def follow(self, constitutions: Sequence[Genesis]) -> None:
         """Apply the configurations of new epochs, and forget nodes that were removed."""
@@ -123,7 +123,11 @@ class NodeRegistry:
 
         The engine's actuator adopts every valid freeze, so its state decides while it is known.
         """
-        fresh = {name: it for name, (it, ms) in self._freezes.items() if now_ms - ms <= CUT_MS}
+        fresh = {
+            name: it
+            for name, (it, ms) in self._freezes.items()
+            if now_ms - ms <= PARTITION_AFTER_MS
+        }
         newest = fresh.get(ACTUATOR) or max(
             fresh.values(), key=lambda it: (it.counter, not it.frozen), default=None
         )
@@ -152,8 +156,8 @@ class NodeRegistry:
         if self._contact_ms.get(author, 0) > now_ms:  # The clock was set back.
             self._contact_ms[author] = now_ms
         info, contact_ms = self._infos.get(author), self._contact_ms.get(author, 0)
-        is_monitor, node = self._posts[author] is Post.WATCHER, self._place(author)
-        timeout_ms = OLD_MONITOR_TIMEOUT_MS if is_monitor and info is None else CUT_MS
+        is_monitor, node = self._posts[author] is EnrolledRole.WATCHER, self._place(author)
+        timeout_ms = OLD_MONITOR_TIMEOUT_MS if is_monitor and info is None else PARTITION_AFTER_MS
         return NodeRow(
             author,
             NodeRole.MONITOR if is_monitor else NodeRole.NODE,
@@ -187,27 +191,29 @@ class NodeRegistry:
                 found.append(f"{row.name} is {state}, unlike the fleet; see main.py doctor")
         return [*found, *(f"{it.title}; {it.do}" for it in self._duplicate_troubles())]
 
-    def troubles(self, now_ms: int) -> tuple[Trouble, ...]:
+    def troubles(self, now_ms: int) -> tuple[OpenProblem, ...]:
         """Return the duplicate services that have run long enough to be notified."""
         found = self._duplicate_troubles()
         return tuple(it for it in found if now_ms - it.since_ms >= NOTIFY_AFTER_MS)
 
-    def alarms(self, now_ms: int) -> tuple[Alarm, ...]:
+    def alarms(self, now_ms: int) -> tuple[EscalationAlarm, ...]:
         """Return the duplicate services that are due for notification, as ``[handover]`` alerts."""
         return tuple(
-            Alarm(it.key, "handed-over", it.title, service=ServiceName(it.fault), remedy=it.do)
+            EscalationAlarm(
+                it.key, "handed-over", it.title, service=ServiceName(it.fault), remedy=it.do
+            )
             for it in self.troubles(now_ms)
         )
 
-    def _duplicate_troubles(self) -> Iterator[Trouble]:
+    def _duplicate_troubles(self) -> Iterator[OpenProblem]:
         for node in ("", *map(self._place, sorted(self._posts))):
             for it in self._duplicates.on(node):
                 old, new = it.node or ENGINE, it.moved_to or ENGINE
-                yield Trouble(
+                yield OpenProblem(
                     f"duplicate-{it.service}-{old}-{it.since_ms}",
                     f"duplicate {it.service} {old}",
                     f"{it.service} was moved to {new}, but a second copy runs on {old}",
-                    Stage.PEOPLE,
+                    NotificationStage.PEOPLE,
                     since_ms=it.since_ms,
                     is_own=True,
                     do=f"stop and disable it on {old}",

@@ -11,25 +11,25 @@ from engine.consensus.cluster.action_catalogue import tag_of
 from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, digest_of
-from engine.core.interfaces import ActionKey, Executor, Report
-from engine.core.io.bounded_files import bytes_in
+from engine.core.interfaces import ActionKey, Executor, ExecutorReport
+from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.io.files import PRIVATE, replace_file
-from engine.core.types import ActedAlone, OutcomeKind, Repair, RestartService
+from engine.core.types import ActedWhilePartitioned, OutcomeKind, Repair, RestartService
 from engine.remediation.actuator.actuator import Reporter
-from engine.server.nodes.permits import Heard, due
+from engine.server.nodes.permits import AgentContacts, permitted_restarts
 
-__all__ = ["Alone", "OneAfterAnother"]
+__all__ = ["PartitionedResponder", "SerializedExecutor"]
 
-LOOK_EVERY_S = 1.0
+POLL_INTERVAL_S = 1.0
 MAX_BYTES = 1 << 20
-MOST_KEPT = 1_000
+MAX_STORED_ACTIONS = 1_000
 """Maximum number of past actions to store. A permit allows at most 100."""
-MOST_TOLD = 16
+MAX_REPORTED_ACTIONS = 16
 """Maximum number of actions per report. Older ones were already reported or no longer matter."""
 log = structlog.get_logger()
 
 
-class OneAfterAnother:
+class SerializedExecutor:
     """An executor that runs one action at a time, shared by certified actions and actions under a permit.
 
     If both target the same service, the second finds a different process instance and does nothing.
@@ -40,21 +40,21 @@ class OneAfterAnother:
         self._executor = executor
         self._busy = asyncio.Lock()
 
-    async def perform(self, key: ActionKey, action: Repair) -> Report:
+    async def perform(self, key: ActionKey, action: Repair) -> ExecutorReport:
         """Perform the action after any running action has finished."""
         async with self._busy:
             return await self._executor.perform(key, action)
 
-    async def observe(self, key: ActionKey, action: Repair) -> Report:
+    async def observe(self, key: ActionKey, action: Repair) -> ExecutorReport:
         """Check the outcome of the action, without waiting for running actions."""
         return await self._executor.observe(key, action)
 
 
-class Alone:
+class PartitionedResponder:
     """Restarts dead services under their permits while this node is cut off from the swarm."""
 
     def __init__(
-        self, file: Path, place: str, heard: Heard, executor: Executor, reporter: Reporter
+        self, file: Path, place: str, heard: AgentContacts, executor: Executor, reporter: Reporter
     ) -> None:
         """Store the actions taken in ``file``, so that they can be reported to the swarm later."""
         self._file = file
@@ -79,7 +79,7 @@ class Alone:
         told = asyncio.create_task(self._tell())
         try:
             while True:
-                await asyncio.sleep(LOOK_EVERY_S)
+                await asyncio.sleep(POLL_INTERVAL_S)
                 now_ms = clock.unix_ms()
                 alive = {it.name for it in self.status.services if it.alive}
                 names = (str(it.name) for it in self.status.services if it.name not in alive)
@@ -87,7 +87,7 @@ class Alone:
                 if self.is_dismissed or is_frozen():
                     continue
                 if self._heard.is_cut_off(now_ms):
-                    for action in due(
+                    for action in permitted_restarts(
                         *(now_ms, fleet(), self._place, self.status, self._gone, self._done)
                     ):
                         await self._act(action, now_ms)
@@ -98,7 +98,7 @@ class Alone:
     async def _act(self, action: RestartService, now_ms: int) -> None:
         key = ActionKey(digest_of("alone", action.service.encode(), str(now_ms).encode()), 0)
         log.warning("acts_alone", service=action.service, why="cut off, and permitted by the fleet")
-        deed = ActedAlone(action.service, tag_of(action), now_ms, OutcomeKind.UNKNOWN)
+        deed = ActedWhilePartitioned(action.service, tag_of(action), now_ms, OutcomeKind.UNKNOWN)
         # Record the action first, so that it counts against the permit even if this process dies.
         self._keep([*self._done, deed])
         try:
@@ -111,8 +111,8 @@ class Alone:
         self._gone.pop(action.service, None)
         self._untold.set()
 
-    def _keep(self, done: list[ActedAlone]) -> None:
-        self._done = done[-MOST_KEPT:]
+    def _keep(self, done: list[ActedWhilePartitioned]) -> None:
+        self._done = done[-MAX_STORED_ACTIONS:]
         replace_file(self._file, msgspec.json.encode(self._done), mode=PRIVATE)
 
     async def _tell(self) -> None:
@@ -120,13 +120,13 @@ class Alone:
         while True:
             await self._untold.wait()
             self._untold.clear()
-            await self._reporter.submit(self._done[-MOST_TOLD:])
+            await self._reporter.submit(self._done[-MAX_REPORTED_ACTIONS:])
 
 
-def _read(file: Path) -> Sequence[ActedAlone]:
+def _read(file: Path) -> Sequence[ActedWhilePartitioned]:
     try:
         return msgspec.json.decode(
-            bytes_in(file, MAX_BYTES, "remove it"), type=tuple[ActedAlone, ...]
+            read_bounded_bytes(file, MAX_BYTES, "remove it"), type=tuple[ActedWhilePartitioned, ...]
         )
     except (OSError, Malformed, msgspec.DecodeError):
         return ()

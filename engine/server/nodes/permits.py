@@ -7,18 +7,18 @@ expiry. No agent is reachable, so the node checks the permit itself.
 from collections.abc import Collection, Mapping, Sequence
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest, Permit, ServiceStatus
-from engine.core.lifecycle import CLEAN, State
-from engine.core.types import ActedAlone, AgentId, RestartService
+from engine.core.lifecycle import CLEAN_EXIT, ProcessLifecycleState
+from engine.core.types import ActedWhilePartitioned, AgentId, RestartService
 
-__all__ = ["CUT_MS", "Heard", "due"]
+__all__ = ["PARTITION_AFTER_MS", "AgentContacts", "permitted_restarts"]
 
-CUT_MS = 15_000
+PARTITION_AFTER_MS = 15_000
 """Time without enough agents after which a node is cut off. A bus server restart takes a tenth of this."""
-GONE_MS = 5_000
+DEAD_AFTER_MS = 5_000
 """Time that a service must be dead before it is restarted, since its orchestrator may be restarting it."""
 
 
-class Heard:
+class AgentContacts:
     """The time of the last message from each agent, used to detect a network partition."""
 
     def __init__(self, agents: Collection[AgentId], enough: int, now_ms: int) -> None:
@@ -37,17 +37,17 @@ class Heard:
         return sorted(self._heard.values(), reverse=True)[self._enough - 1]
 
     def is_cut_off(self, now_ms: int) -> bool:
-        """Check whether too few agents have been in contact for longer than ``CUT_MS``."""
-        return now_ms - self.enough_ms > CUT_MS
+        """Check whether too few agents have been in contact for longer than ``PARTITION_AFTER_MS``."""
+        return now_ms - self.enough_ms > PARTITION_AFTER_MS
 
 
-def due(
+def permitted_restarts(
     now_ms: int,
     fleet: Manifest,
     place: str,
     status: FleetStatus,
     gone: Mapping[str, int],
-    done: Sequence[ActedAlone],
+    done: Sequence[ActedWhilePartitioned],
 ) -> list[RestartService]:
     """Return the restarts that are needed and permitted on the node ``place`` while it is cut off.
 
@@ -60,21 +60,21 @@ def due(
         permit, spec = permits.get(it.name), fleet.spec(it.name)
         if permit is None or spec is None or spec.place != place or it.generation is None:
             continue
-        is_gone = now_ms - gone.get(it.name, now_ms) >= GONE_MS
-        if is_gone and _is_missed(it) and _is_left(permit, now_ms, done):
+        is_gone = now_ms - gone.get(it.name, now_ms) >= DEAD_AFTER_MS
+        if is_gone and _needs_restart(it) and _has_uses_left(permit, now_ms, done):
             found.append(RestartService(it.name, it.generation))
     return found
 
 
-def _is_missed(status: ServiceStatus) -> bool:
+def _needs_restart(status: ServiceStatus) -> bool:
     """Check whether a service exited unexpectedly and its orchestrator will not restart it."""
     life = status.life
     if life is None:
-        return not status.alive and status.exit != CLEAN
-    return life.state is State.DEAD and not life.again and not life.hold
+        return not status.alive and status.exit != CLEAN_EXIT
+    return life.state is ProcessLifecycleState.DEAD and not life.again and not life.hold
 
 
-def _is_left(permit: Permit, now_ms: int, done: Sequence[ActedAlone]) -> bool:
+def _has_uses_left(permit: Permit, now_ms: int, done: Sequence[ActedWhilePartitioned]) -> bool:
     since_ms = now_ms - permit.within_ms
     times = sum(
         (it.service, it.repair) == (permit.service, permit.repair) and it.at_ms > since_ms

@@ -8,54 +8,54 @@ from functools import partial
 
 import structlog
 
-from engine.config.loader import bound_in, settings_of
-from engine.consensus.bus.nats import NatsBus, reach_bus
+from engine.config.loader import binding_digests, settings_of
+from engine.consensus.bus.nats import NatsBus, connect_to_bus
 from engine.consensus.client import Submitter
-from engine.consensus.cluster.bootstrap import constitution
+from engine.consensus.cluster.bootstrap import wait_for_genesis
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.policy import Rules
-from engine.consensus.ledger.epoch_file import read_beginnings, read_charters
+from engine.consensus.ledger.epoch_file import read_epoch_configs, read_unverified_epoch_proofs
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
-from engine.core.process.instance_lock import stay_alone
+from engine.core.paths import DataPaths
+from engine.core.process.instance_lock import acquire_instance_lock
 from engine.core.process.logging_setup import log_to_stderr
 from engine.core.process.release import release_running
-from engine.core.process.until import until
+from engine.core.process.until import run_until_event
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import AgentId, AuthorId
 from engine.remediation.actuator.actuator import Actuator
 from engine.remediation.actuator.freeze_sync import FreezeSync
-from engine.remediation.actuator.journal import Journal
-from engine.remediation.actuator.socket_reply import read_answer
+from engine.remediation.actuator.journal import ActionJournal
+from engine.remediation.actuator.socket_reply import parse_reply
 from engine.remediation.resources.bindings import Kubernetes, on_this_machine
-from engine.server.actuator_process import LogOnceReached, obey_orders
-from engine.server.executors import open_hands
-from engine.server.live_telemetry import Sources
-from engine.server.nodes.hosting import Hosting
-from engine.server.nodes.join_protocol import Found, Hosted
-from engine.server.nodes.membership import Papers
+from engine.server.actuator_process import DeferredReporter, execute_requests
+from engine.server.executors import open_executor
+from engine.server.live_telemetry import LiveTelemetrySources
+from engine.server.nodes.hosting import HostedProcesses
+from engine.server.nodes.join_protocol import HostedAgent, NodeInventory
+from engine.server.nodes.membership import NodeCredentials
 from engine.server.nodes.node_info import publish_node_info
-from engine.server.nodes.partitioned import Alone, OneAfterAnother
-from engine.server.nodes.permits import Heard
-from engine.server.nodes.reporter import Eyes
-from engine.stream.link import NotFound
+from engine.server.nodes.partitioned import PartitionedResponder, SerializedExecutor
+from engine.server.nodes.permits import AgentContacts
+from engine.server.nodes.reporter import NodeTelemetryReporter
+from engine.stream.link import EngineUnavailable
 from engine.stream.remote import NotAdmitted
-from engine.telemetry.samples import Observation, StatusSeen
+from engine.telemetry.samples import Observation, StatusObservation
 
-__all__ = ["run_place"]
+__all__ = ["run_node"]
 
 RENEW_EVERY_S = 30.0
 """Interval for checking whether an epoch was missed. Announcements on the bus are not repeated."""
-REACH_WITHIN_S = 10.0
-SOON_S = 0.5
+BUS_CONNECT_TIMEOUT_S = 10.0
+CLAIM_POLL_INTERVAL_S = 0.5
 """Interval for checking whether a hosted agent has made a new claim."""
 log = structlog.get_logger()
 
 
-async def run_place(paths: RunPaths) -> None:
+async def run_node(paths: DataPaths) -> None:
     """Run the node whose data directory is ``paths`` until cancelled.
 
     Raises:
@@ -64,78 +64,84 @@ async def run_place(paths: RunPaths) -> None:
     """
     log_to_stderr("place")
     release_running()  # Cached now, before an upgrade can replace the files.
-    await stay_alone(paths.actuator, "place", 0.0)
-    papers, founding = Papers(paths), await constitution(paths)
-    charters: Sequence[Genesis] = read_charters(paths.charters, founding[0], Ed25519Verifier())[1:]
-    hosting = Hosting(papers, SystemClock())
+    await acquire_instance_lock(paths.actuator, "place", 0.0)
+    papers, founding = NodeCredentials(paths), await wait_for_genesis(paths)
+    charters: Sequence[Genesis] = read_epoch_configs(
+        paths.charters, founding[0], Ed25519Verifier()
+    )[1:]
+    hosting = HostedProcesses(papers, SystemClock())
     try:
         while True:
             # Start over after each fleet change, since the local services may need other executors.
-            charters = await _look_after(papers, hosting, founding, charters)
+            charters = await _run_until_fleet_changes(papers, hosting, founding, charters)
     finally:
         await hosting.stop()
 
 
-async def _look_after(
-    papers: Papers,
-    hosting: Hosting,
+async def _run_until_fleet_changes(
+    papers: NodeCredentials,
+    hosting: HostedProcesses,
     founding: tuple[Genesis, Rules, Manifest],
     charters: Sequence[Genesis],
 ) -> Sequence[Genesis]:
     """Monitor and fix the local services until the fleet changes. Return all epoch configurations."""
-    paths, clock, ordered = papers.paths, SystemClock(), LogOnceReached()
-    place = _place_of(charters[-1] if charters else founding[0], papers.known.person)
-    async with open_hands(paths, clock) as hands:
-        executor = OneAfterAnother(hands)
-        with closing(Journal(paths.actuator / "journal.sqlite")) as journal:
+    paths, clock, ordered = papers.paths, SystemClock(), DeferredReporter()
+    place = _node_name_in(charters[-1] if charters else founding[0], papers.known.person)
+    async with open_executor(paths, clock) as hands:
+        executor = SerializedExecutor(hands)
+        with closing(ActionJournal(paths.actuator / "journal.sqlite")) as journal:
             actuator = Actuator(
                 *(*founding, Ed25519Verifier(), journal, executor, ordered, clock), place=place
             )
             for charter in charters:
                 actuator.begin(charter)
             actuator.another_fleet.clear()
-            bus = await _reach(papers, hosting)
+            bus = await _connect_bus(papers, hosting)
             try:
-                heard = Heard(founding[0].agent_keys(), founding[0].f + 1, clock.unix_ms())
+                heard = AgentContacts(founding[0].agent_keys(), founding[0].f + 1, clock.unix_ms())
                 await bus.subscribe(
                     "head.*",
                     lambda subject, _: heard.hear(_agent_in(subject), clock.unix_ms()),
                 )
-                alone = Alone(paths.actuator / "alone.json", place, heard, executor, ordered)
+                alone = PartitionedResponder(
+                    paths.actuator / "alone.json", place, heard, executor, ordered
+                )
                 await _work(papers, hosting, actuator, ordered, bus, alone)
             finally:
                 await bus.close()
     return actuator.constitutions[1:]
 
 
-async def _reach(papers: Papers, hosting: Hosting) -> NatsBus:
+async def _connect_bus(papers: NodeCredentials, hosting: HostedProcesses) -> NatsBus:
     """Connect to the bus, first asking the engine for its address, which may have changed."""
     await hosting.follow(papers.last_welcome)
     while True:
         try:
-            await _ask(papers, hosting)
-        except (NotFound, Malformed, OSError) as error:
+            await _fetch_config(papers, hosting)
+        except (EngineUnavailable, Malformed, OSError) as error:
             log.info("engine_not_asked", why=str(error))
         try:
-            async with asyncio.timeout(REACH_WITHIN_S):
-                return await reach_bus(papers.paths, papers.known.person)
+            async with asyncio.timeout(BUS_CONNECT_TIMEOUT_S):
+                return await connect_to_bus(papers.paths, papers.known.person)
         except TimeoutError:
             log.warning("bus_not_reached", at=papers.last_welcome.far.urls)
 
 
-async def _ask(papers: Papers, hosting: Hosting) -> tuple[Hosted, ...]:
+async def _fetch_config(
+    papers: NodeCredentials, hosting: HostedProcesses
+) -> tuple[HostedAgent, ...]:
     """Fetch and apply the node's configuration. Return the hosted agents that were reported.
 
     Raises:
-        NotFound: The engine does not respond, or no longer knows this node.
+        EngineUnavailable: The engine does not respond, or no longer knows this node.
         Malformed: The engine's response cannot be used.
     """
     hosted = hosting.hosted
     # Count the epochs in the file. One learnt over the bus is only in memory, and both ``freeze``
     # and a restart without the engine depend on the file.
-    epoch = len(read_beginnings(papers.paths.charters))
+    epoch = len(read_unverified_epoch_proofs(papers.paths.charters))
     welcome = await papers.ask(
-        *(Found(), SystemClock().unix_ms()),
+        *(NodeInventory(), SystemClock().unix_ms()),
         known_epoch=epoch,
         hosted=hosted,
         server=hosting.server,
@@ -145,7 +151,7 @@ async def _ask(papers: Papers, hosting: Hosting) -> tuple[Hosted, ...]:
     return hosted
 
 
-def _place_of(charter: Genesis, name: AuthorId) -> str:
+def _node_name_in(charter: Genesis, name: AuthorId) -> str:
     return amendments_of(charter).places.get(name, name)
 
 
@@ -154,25 +160,25 @@ def _agent_in(subject: str) -> AgentId:
 
 
 async def _work(
-    papers: Papers,
-    hosting: Hosting,
+    papers: NodeCredentials,
+    hosting: HostedProcesses,
     actuator: Actuator,
-    ordered: LogOnceReached,
+    ordered: DeferredReporter,
     bus: NatsBus,
-    alone: Alone,
+    alone: PartitionedResponder,
 ) -> None:
     """Publish local telemetry, and execute the certificates that arrive over the bus."""
     paths, name, signer, clock = papers.paths, papers.known.person, papers.signer, SystemClock()
     settings, genesis = settings_of(paths), actuator.constitutions[0]
-    actuator.bound = bound_in(settings)
+    actuator.bound = binding_digests(settings)
     submitter = Submitter(bus, signer, name, genesis, Ed25519Verifier(), clock)
-    submitter.charters = partial(read_beginnings, paths.charters)
+    submitter.charters = partial(read_unverified_epoch_proofs, paths.charters)
     for charter in actuator.constitutions[1:]:
         submitter.speak_in(charter)
     submitter.on_charter = lambda began: actuator.begin(began.charter)
     ordered.reached_by(submitter)
-    news, eyes = asyncio.Event(), Eyes(genesis.cluster, name, signer, clock)
-    await bus.subscribe("freeze.*", lambda _, raw: _hear(actuator, raw))
+    news, eyes = asyncio.Event(), NodeTelemetryReporter(genesis.cluster, name, signer, clock)
+    await bus.subscribe("freeze.*", lambda _, raw: _on_freeze_command(actuator, raw))
     await bus.subscribe("news.*", lambda _, __: news.set())
     sync = FreezeSync(actuator, name, signer, Ed25519Verifier(), bus)
     sync.on_missed_unfreeze = news.set
@@ -186,7 +192,7 @@ async def _work(
 
         def see(seen: Observation) -> None:
             eyes.see(seen)
-            if isinstance(seen, StatusSeen):
+            if isinstance(seen, StatusObservation):
                 stay = (it for it in seen.status.services if it.name in staying)
                 alone.status = FleetStatus(tuple(stay))
 
@@ -194,7 +200,7 @@ async def _work(
         here = on_this_machine(settings.resources).items()
         staying = {name for name, bound in here if not isinstance(bound, Kubernetes)}
         work.append(alone.run(clock, lambda: actuator.fleet, lambda: actuator.is_frozen))
-        sources = Sources(
+        sources = LiveTelemetrySources(
             *(settings, paths, 0, "place", see, clock),
             manifest=actuator.fleet,
             remember=eyes.remember,
@@ -204,23 +210,23 @@ async def _work(
         work.append(sources.run())
     async with asyncio.TaskGroup() as tasks:
         working = [tasks.create_task(it) for it in work]
-        await until(actuator.retired, obey_orders(actuator, bus, submitter, sync))
+        await run_until_event(actuator.retired, execute_requests(actuator, bus, submitter, sync))
         for task in working:
             task.cancel()
 
 
-def _hear(actuator: Actuator, raw: bytes) -> None:
+def _on_freeze_command(actuator: Actuator, raw: bytes) -> None:
     """Pass a freeze or unfreeze command to the actuator, which logs whether it is valid."""
     actuator.freeze_or_thaw(raw)
 
 
 async def _renew(
-    papers: Papers,
-    hosting: Hosting,
+    papers: NodeCredentials,
+    hosting: HostedProcesses,
     actuator: Actuator,
     submitter: Submitter,
     news: asyncio.Event,
-    alone: Alone,
+    alone: PartitionedResponder,
 ) -> None:
     """Fetch the node's configuration periodically, and whenever the engine announces a change.
 
@@ -229,17 +235,17 @@ async def _renew(
     obeyed = b""
     while True:
         try:
-            told = await _ask(papers, hosting)
+            told = await _fetch_config(papers, hosting)
             alone.is_dismissed = False
             if papers.follow_names(papers.last_welcome):
                 actuator.another_fleet.set()
-            for began in read_beginnings(papers.paths.charters):
+            for began in read_unverified_epoch_proofs(papers.paths.charters):
                 submitter.follow(began)
             word = papers.last_welcome.word
             # A refused command is tried again: a clock or a missing epoch may be the reason.
-            if word not in (b"", obeyed) and not read_answer(actuator.catch_up(word)).refused:
+            if word not in (b"", obeyed) and not parse_reply(actuator.catch_up(word)).refused:
                 obeyed = word
-        except (NotFound, Malformed, OSError) as error:
+        except (EngineUnavailable, Malformed, OSError) as error:
             # A removed node also gets no messages from agents, but its permits must not apply.
             alone.is_dismissed = isinstance(error, NotAdmitted) or alone.is_dismissed
             log.info("engine_not_asked", why=str(error))
@@ -248,6 +254,8 @@ async def _renew(
         # A hosted agent signs a new claim in each epoch, and the engine needs it at once.
         while time.monotonic() < due_s and hosting.hosted == told and not news.is_set():
             with suppress(TimeoutError):
-                async with asyncio.timeout(SOON_S if told or hosting.hosted else RENEW_EVERY_S):
+                async with asyncio.timeout(
+                    CLAIM_POLL_INTERVAL_S if told or hosting.hosted else RENEW_EVERY_S
+                ):
                     await news.wait()
         news.clear()

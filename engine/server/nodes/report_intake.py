@@ -12,16 +12,22 @@ from engine.core.codec import Malformed
 from engine.core.interfaces import Bus
 from engine.core.signing import Verifier
 from engine.core.types import AuthorId
-from engine.notify.engine_status import Away
-from engine.server.nodes.absences import Absences
-from engine.server.nodes.reports import ENGINE, Clocks, read_report, statuses_in, told
-from engine.telemetry.records import Point, Span
-from engine.telemetry.samples import Observation, StatusSeen
-from engine.telemetry.source_register import Source, SourceRegister
+from engine.notify.engine_status import UnreachableNode
+from engine.server.nodes.absences import NodeAbsenceTracker
+from engine.server.nodes.reports import (
+    ENGINE,
+    NodeClockOffsets,
+    read_report,
+    statuses_in,
+    unpack_report,
+)
+from engine.telemetry.records import MetricPoint, TraceSpan
+from engine.telemetry.samples import Observation, StatusObservation
+from engine.telemetry.source_register import SourceRegister, SourceTracker
 
 __all__ = ["ReportIntake"]
 
-EVERY_MS = 1_000
+REPORT_INTERVAL_MS = 1_000
 """A healthy node sends a report at this interval."""
 log = structlog.get_logger()
 
@@ -35,7 +41,7 @@ class ReportIntake:
         verifier: Verifier,
         clock: Clock,
         see: Callable[[Observation], None],
-        remember: Callable[[Point | Span], None],
+        remember: Callable[[MetricPoint | TraceSpan], None],
         register: SourceRegister | None = None,
         listener: AuthorId = ENGINE,
     ) -> None:
@@ -50,11 +56,11 @@ class ReportIntake:
         self._remember = remember
         self._register = register
         self._listener = listener
-        self._sources: dict[AuthorId, Source] = {}
+        self._sources: dict[AuthorId, SourceTracker] = {}
         self._dropped: dict[AuthorId, int] = {}
-        self._clocks = Clocks()
-        self.absences = Absences()
-        self.on_report: Callable[[AuthorId, Sequence[StatusSeen]], None] | None = None
+        self._clocks = NodeClockOffsets()
+        self.absences = NodeAbsenceTracker()
+        self.on_report: Callable[[AuthorId, Sequence[StatusObservation]], None] | None = None
         """Called for each valid report with its unfiltered service states."""
         self._refused = ""
 
@@ -69,9 +75,9 @@ class ReportIntake:
         amendments = amendments_of(self._law()[0])
         # Skip the engine's own reporting key, which belongs to no node.
         for name in amendments.places.keys() & amendments.posts.keys() - self._sources.keys():
-            self._sources[name] = self._register.add(f"place {name}", EVERY_MS)
+            self._sources[name] = self._register.add(f"place {name}", REPORT_INTERVAL_MS)
 
-    def silent(self) -> tuple[Away, ...]:
+    def silent(self) -> tuple[UnreachableNode, ...]:
         """Return the nodes that have been silent for long enough to notify people."""
         constitution, fleet = self._law()
         amendments = amendments_of(constitution)
@@ -92,7 +98,7 @@ class ReportIntake:
             if report.author == ENGINE and self._listener not in amendments_of(constitution).places:
                 return  # Processes on the engine's host observe it directly.
             behind_ms = self._clocks.behind_ms(report, now_ms)
-            seen, records = told(report, constitution, fleet, behind_ms)
+            seen, records = unpack_report(report, constitution, fleet, behind_ms)
         except Malformed as error:
             if str(error) != self._refused:
                 self._refused = str(error)

@@ -9,18 +9,23 @@ from engine.core.codec import MAX_FRAME_BYTES
 from engine.core.interfaces import Bus
 from engine.core.signing import Signer
 from engine.core.types import AuthorId, Digest
-from engine.server.nodes.reports import MOST_SEEN, Report, in_frames, signed_report
-from engine.telemetry.records import Point, Span
+from engine.server.nodes.reports import (
+    MAX_REPORT_ITEMS,
+    NodeTelemetryReport,
+    encode_observations,
+    signed_report,
+)
+from engine.telemetry.records import MetricPoint, TraceSpan
 from engine.telemetry.samples import Observation
 
-__all__ = ["Eyes"]
+__all__ = ["NodeTelemetryReporter"]
 
-EVERY_S = 1.0
-TOGETHER_S = 0.05
+REPORT_INTERVAL_S = 1.0
+BATCH_DELAY_S = 0.05
 """Observations that arrive within this time are sent in the same report."""
 
 
-class Eyes:
+class NodeTelemetryReporter:
     """Buffers and publishes a node's telemetry. On overflow the oldest items are dropped and counted."""
 
     def __init__(self, cluster: Digest, author: AuthorId, signer: Signer, clock: Clock) -> None:
@@ -29,30 +34,30 @@ class Eyes:
         self._author = author
         self._signer = signer
         self._clock = clock
-        self._seen: deque[Observation] = deque(maxlen=MOST_SEEN)
-        self._records: deque[Point | Span] = deque(maxlen=MOST_SEEN)
+        self._seen: deque[Observation] = deque(maxlen=MAX_REPORT_ITEMS)
+        self._records: deque[MetricPoint | TraceSpan] = deque(maxlen=MAX_REPORT_ITEMS)
         self._dropped = 0
         self._said_ms = 0
         self._news = asyncio.Event()
 
     def see(self, seen: Observation) -> None:
         """Queue one observation and trigger a report."""
-        self._dropped += len(self._seen) == MOST_SEEN
+        self._dropped += len(self._seen) == MAX_REPORT_ITEMS
         self._seen.append(seen)
         self._news.set()
 
-    def remember(self, record: Point | Span) -> None:
+    def remember(self, record: MetricPoint | TraceSpan) -> None:
         """Queue one metric sample or span for the next report."""
-        self._dropped += len(self._records) == MOST_SEEN
+        self._dropped += len(self._records) == MAX_REPORT_ITEMS
         self._records.append(record)
 
     async def run(self, bus: Bus) -> None:
         """Publish reports until cancelled, including empty ones as a heartbeat."""
         while True:
             try:
-                async with asyncio.timeout(EVERY_S):
+                async with asyncio.timeout(REPORT_INTERVAL_S):
                     await self._news.wait()
-                await asyncio.sleep(TOGETHER_S)
+                await asyncio.sleep(BATCH_DELAY_S)
             except TimeoutError:
                 pass
             self._news.clear()
@@ -62,17 +67,19 @@ class Eyes:
             for report in self._reports(seen, records):
                 await bus.publish(f"seen.{self._author}", report)
 
-    def _reports(self, seen: list[Observation], records: list[Point | Span]) -> Iterator[bytes]:
+    def _reports(
+        self, seen: list[Observation], records: list[MetricPoint | TraceSpan]
+    ) -> Iterator[bytes]:
         """Yield the signed reports for the data, split so that each fits the frame size limit."""
         # Keep report times increasing, even if the clock was set back.
         self._said_ms = max(self._said_ms + 1, self._clock.unix_ms())
-        report = Report(
+        report = NodeTelemetryReport(
             self._cluster,
             self._author,
             self._said_ms,
-            in_frames(seen),
-            tuple(it for it in records if isinstance(it, Point)),
-            tuple(it for it in records if isinstance(it, Span)),
+            encode_observations(seen),
+            tuple(it for it in records if isinstance(it, MetricPoint)),
+            tuple(it for it in records if isinstance(it, TraceSpan)),
             self._dropped,
         )
         raw = signed_report(report, self._signer)

@@ -15,25 +15,25 @@ from engine.consensus.cluster.genesis import Genesis
 from engine.core.codec import MAX_FRAME_BYTES, Malformed, decode, encode
 from engine.core.signing import Domain, Signer, Verifier
 from engine.core.types import AuthorId, Digest, Signed
-from engine.telemetry.records import Point, Span
+from engine.telemetry.records import MetricPoint, TraceSpan
 from engine.telemetry.samples import (
-    AlertSeen,
-    HealthSeen,
-    LevelSeen,
-    LinkSeen,
-    LogSeen,
+    AlertObservation,
+    HealthObservation,
+    LinkObservation,
+    LogObservation,
     Observation,
-    Relayed,
-    ServiceSeen,
-    StatusSeen,
+    RelayMarker,
+    ServiceMetricsObservation,
+    StatusObservation,
+    UsageObservation,
 )
 
 __all__ = [
     "ENGINE",
-    "MOST_SEEN",
-    "Clocks",
-    "Report",
-    "in_frames",
+    "MAX_REPORT_ITEMS",
+    "NodeClockOffsets",
+    "NodeTelemetryReport",
+    "encode_observations",
     "read_report",
     "signed_report",
     "statuses_in",
@@ -43,17 +43,17 @@ __all__ = [
 ENGINE = AuthorId("engine")
 """The author ID under which the engine signs reports about its own host, which is not a node."""
 KINDS: tuple[type[Observation], ...] = (
-    LinkSeen,
-    ServiceSeen,
-    HealthSeen,
-    StatusSeen,
-    LogSeen,
-    AlertSeen,
-    LevelSeen,
-    Relayed,
+    LinkObservation,
+    ServiceMetricsObservation,
+    HealthObservation,
+    StatusObservation,
+    LogObservation,
+    AlertObservation,
+    UsageObservation,
+    RelayMarker,
 )
 """The observation types, indexed by their number on the wire. Only append to this tuple."""
-MOST_SEEN = 4_096
+MAX_REPORT_ITEMS = 4_096
 """Maximum number of observations, of samples, and of spans in one report."""
 JUMP_MS = 2_000
 """If a node's clock offset grows by more than this, its clock is assumed to have been set."""
@@ -63,32 +63,32 @@ _readers: tuple[Callable[[bytes], Observation], ...] = tuple(
 )
 
 
-class Report(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+class NodeTelemetryReport(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
     """The telemetry that a node has collected since its last report."""
 
     cluster: Digest
     author: AuthorId
     said_ms: int
     """The time of the report by the node's clock. It increases strictly."""
-    seen: Annotated[tuple[tuple[int, bytes], ...], msgspec.Meta(max_length=MOST_SEEN)] = ()
-    points: Annotated[tuple[Point, ...], msgspec.Meta(max_length=MOST_SEEN)] = ()
-    spans: Annotated[tuple[Span, ...], msgspec.Meta(max_length=MOST_SEEN)] = ()
+    seen: Annotated[tuple[tuple[int, bytes], ...], msgspec.Meta(max_length=MAX_REPORT_ITEMS)] = ()
+    points: Annotated[tuple[MetricPoint, ...], msgspec.Meta(max_length=MAX_REPORT_ITEMS)] = ()
+    spans: Annotated[tuple[TraceSpan, ...], msgspec.Meta(max_length=MAX_REPORT_ITEMS)] = ()
     dropped: int = 0
     """Number of items dropped because of overflow since the node started."""
 
 
-def in_frames(seen: Iterable[Observation]) -> tuple[tuple[int, bytes], ...]:
+def encode_observations(seen: Iterable[Observation]) -> tuple[tuple[int, bytes], ...]:
     """Encode observations for a report, leaving out types that are only of local use."""
     return tuple((_NUMBER[type(it)], encode(it)) for it in seen if type(it) in _NUMBER)
 
 
-def signed_report(report: Report, signer: Signer) -> bytes:
+def signed_report(report: NodeTelemetryReport, signer: Signer) -> bytes:
     """Sign ``report`` and return the encoded ``Signed`` envelope."""
     payload = encode(report)
     return encode(Signed(payload, signer.sign(Domain.REPORT, payload)))
 
 
-def read_report(raw: bytes, constitution: Genesis, verifier: Verifier) -> Report:
+def read_report(raw: bytes, constitution: Genesis, verifier: Verifier) -> NodeTelemetryReport:
     """Decode the report in ``raw`` and check that a node of this cluster has signed it.
 
     Raises:
@@ -98,7 +98,7 @@ def read_report(raw: bytes, constitution: Genesis, verifier: Verifier) -> Report
         raise Malformed(f"a report of {len(raw)} bytes")
     signed = decode(raw, Signed)
     try:
-        report = msgspec.msgpack.decode(signed.payload, type=Report)
+        report = msgspec.msgpack.decode(signed.payload, type=NodeTelemetryReport)
     except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:
         raise Malformed(f"no report: {error}") from None
     post = amendments_of(constitution).posts.get(report.author)
@@ -109,21 +109,21 @@ def read_report(raw: bytes, constitution: Genesis, verifier: Verifier) -> Report
     return report
 
 
-class Clocks:
+class NodeClockOffsets:
     """Estimates how far each node's clock is behind the receiver's, and rejects replayed reports."""
 
     def __init__(self) -> None:
         self._behind: dict[AuthorId, int] = {}
         self._said: dict[AuthorId, int] = {}
 
-    def is_new(self, report: Report) -> bool:
+    def is_new(self, report: NodeTelemetryReport) -> bool:
         """Check whether ``report`` is later than its author's previous one, and record its time if so."""
         if report.said_ms <= self._said.get(report.author, 0):
             return False
         self._said[report.author] = report.said_ms
         return True
 
-    def behind_ms(self, report: Report, now_ms: int) -> int:
+    def behind_ms(self, report: NodeTelemetryReport, now_ms: int) -> int:
         """Return the offset to add to the times in ``report``, which arrived at ``now_ms``.
 
         The smallest observed difference is the best estimate, because network delay only adds to it.
@@ -136,9 +136,9 @@ class Clocks:
         return known
 
 
-def told(
-    report: Report, constitution: Genesis, fleet: Manifest, behind_ms: int
-) -> tuple[list[Observation], list[Point | Span]]:
+def unpack_report(
+    report: NodeTelemetryReport, constitution: Genesis, fleet: Manifest, behind_ms: int
+) -> tuple[list[Observation], list[MetricPoint | TraceSpan]]:
     """Return the observations, samples and spans in ``report`` for the services on its author's node.
 
     Raises:
@@ -152,35 +152,35 @@ def told(
     seen = [
         moved
         for it in reported
-        if (moved := _of_here(it, here, min(it.at_ms, report.said_ms) + behind_ms)) is not None
+        if (moved := _if_local(it, here, min(it.at_ms, report.said_ms) + behind_ms)) is not None
     ]
     # A caller's data about a remote callee reaches all agents from one source, so mark it as
     # relayed.
     seen += [
-        Relayed(it.at_ms, it.caller, it.callee)
+        RelayMarker(it.at_ms, it.caller, it.callee)
         for it in seen
-        if isinstance(it, LinkSeen) and it.callee not in here
+        if isinstance(it, LinkObservation) and it.callee not in here
     ]
     if report.author == ENGINE:
         # This mark names no service. Without it, the engine's metrics and spans would count as
         # first-hand even if they were sent with the shared token.
         seen += [
-            Relayed(min(it.at_ms, report.said_ms) + behind_ms, "", "")
+            RelayMarker(min(it.at_ms, report.said_ms) + behind_ms, "", "")
             for it in reported
-            if isinstance(it, Relayed) and not it.callee
+            if isinstance(it, RelayMarker) and not it.callee
         ]
-    records: tuple[Point | Span, ...] = (*report.points, *report.spans)
+    records: tuple[MetricPoint | TraceSpan, ...] = (*report.points, *report.spans)
     return seen, [*_records(records, here, report.said_ms / 1_000, behind_ms / 1_000)]
 
 
-def statuses_in(report: Report) -> list[StatusSeen]:
+def statuses_in(report: NodeTelemetryReport) -> list[StatusObservation]:
     """Return the service states in ``report``, including those of services that belong to other nodes.
 
     Raises:
         Malformed: one of them cannot be read.
     """
-    frames = [frame for frame in report.seen if frame[0] == _NUMBER[StatusSeen]]
-    return [it for it in _observations(frames) if isinstance(it, StatusSeen)]
+    frames = [frame for frame in report.seen if frame[0] == _NUMBER[StatusObservation]]
+    return [it for it in _observations(frames) if isinstance(it, StatusObservation)]
 
 
 def without_moved(seen: Observation, fleet: Manifest, place: str) -> Observation:
@@ -188,13 +188,13 @@ def without_moved(seen: Observation, fleet: Manifest, place: str) -> Observation
 
     The stopped old copy of a moved service would otherwise make the service look dead.
     """
-    if not isinstance(seen, StatusSeen):
+    if not isinstance(seen, StatusObservation):
         return seen
     away = {it.name for it in fleet.service if it.place != place}
     if not away:
         return seen
     left = tuple(it for it in seen.status.services if it.name not in away)
-    return StatusSeen(seen.at_ms, FleetStatus(left))
+    return StatusObservation(seen.at_ms, FleetStatus(left))
 
 
 def _observations(frames: Sequence[tuple[int, bytes]]) -> Iterator[Observation]:
@@ -206,14 +206,20 @@ def _observations(frames: Sequence[tuple[int, bytes]]) -> Iterator[Observation]:
                 raise Malformed(f"no observation: {error}") from None
 
 
-def _of_here(seen: Observation, here: set[str], at_ms: int) -> Observation | None:
+def _if_local(seen: Observation, here: set[str], at_ms: int) -> Observation | None:
     match seen:
-        case StatusSeen():
+        case StatusObservation():
             services = tuple(it for it in seen.status.services if it.name in here)
-            return StatusSeen(at_ms, FleetStatus(services)) if services else None
-        case LinkSeen() | Relayed():
+            return StatusObservation(at_ms, FleetStatus(services)) if services else None
+        case LinkObservation() | RelayMarker():
             is_here = seen.callee in here or seen.caller in here
-        case ServiceSeen() | HealthSeen() | LogSeen() | AlertSeen() | LevelSeen():
+        case (
+            ServiceMetricsObservation()
+            | HealthObservation()
+            | LogObservation()
+            | AlertObservation()
+            | UsageObservation()
+        ):
             is_here = seen.service in here
         case _:
             is_here = False
@@ -221,8 +227,8 @@ def _of_here(seen: Observation, here: set[str], at_ms: int) -> Observation | Non
 
 
 def _records(
-    records: Iterable[Point | Span], here: set[str], said_s: float, behind_s: float
-) -> Iterator[Point | Span]:
+    records: Iterable[MetricPoint | TraceSpan], here: set[str], said_s: float, behind_s: float
+) -> Iterator[MetricPoint | TraceSpan]:
     for it in records:
         if it.service in here:
             yield msgspec.structs.replace(it, t=min(it.t, said_s) + behind_s)

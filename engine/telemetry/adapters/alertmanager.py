@@ -14,11 +14,11 @@ import msgspec
 
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
-from engine.core.io.bounded_json import TooMuch
+from engine.core.io.bounded_json import JsonLimitExceeded
 from engine.core.net.host_names import is_address
 from engine.telemetry.levels import LEVEL_WORDS
 from engine.telemetry.namespaces import namespace_of
-from engine.telemetry.records import MAX_NAME, Alert, Batch
+from engine.telemetry.records import MAX_NAME, AlertRecord, Batch
 from engine.telemetry.redaction import redact
 from engine.telemetry.service_names import ServiceNames
 
@@ -44,8 +44,8 @@ failing service.
 OWN_HOSTS = frozenset({"host", "hostname", "servername"})
 """Labels that name one of the user's own hosts, unlike probe or call targets, which may be external."""
 URGENCY_LABELS = ("severity", "level")
-NO_TROUBLE = frozenset({"debug", "info"})
-UNJUDGED = {
+INFORMATIONAL_LEVELS = frozenset({"debug", "info"})
+DATASOURCE_ALERTS = {
     "DatasourceNoData": "finds no data",
     "DatasourceError": "cannot be evaluated",
 }
@@ -57,13 +57,13 @@ VERSIONS = frozenset({"4", "1"})
 """Supported message versions: Alertmanager's and Grafana's."""
 MAX_VALUES = 100_000
 """Maximum number of JSON values per message: enough for 4,000 typical Kubernetes alerts."""
-MOST_NAMING = 16
+MAX_SERVICE_LABELS = 16
 """Maximum number of labels per alert that are checked for a service name."""
-MOST_SHOWN = 6
+MAX_SHOWN_LABELS = 6
 """Maximum number of labels quoted in a rejection message."""
-MOST_CHARACTERS = 60
+MAX_CHARACTERS = 60
 """Maximum length of each quoted label value."""
-_SIGNS = re.compile(r"[^a-z0-9]")
+_NON_ALPHANUMERIC = re.compile(r"[^a-z0-9]")
 
 FORM = "the webhook of Alertmanager, or of Grafana's unified alerting"
 
@@ -90,27 +90,29 @@ def read(body: bytes, names: ServiceNames | None = None) -> Batch:
     without a match is rejected, with a reason that lists its labels and the known services.
 
     Raises:
-        TooMuch: The message has more than ``MAX_VALUES`` values.
+        JsonLimitExceeded: The message has more than ``MAX_VALUES`` values.
         Malformed: ``body`` is not a message of a supported version.
     """
     try:
         message = bounded_json.read(body, _Message, MAX_VALUES)
-    except TooMuch as error:
-        raise TooMuch(f"Alertmanager: {error}; set max_alerts, or group by more labels") from None
+    except JsonLimitExceeded as error:
+        raise JsonLimitExceeded(
+            f"Alertmanager: {error}; set max_alerts, or group by more labels"
+        ) from None
     except Malformed as error:
         raise Malformed(f"Alertmanager: {error}; send {FORM}") from None
     if message.version not in VERSIONS:
         raise Malformed(f"Alertmanager: version {message.version[:8]!r} instead of '4'")
     alerts, rejected, why = [], message.truncatedAlerts, ""
-    strangers: list[Alert] = []
+    strangers: list[AlertRecord] = []
     warning = ""
     for found in message.alerts:
         labels = {key: str(value) for key, value in found.labels.items() if value is not None}
-        if _tells_of_no_trouble(labels):
+        if _is_informational(labels):
             continue
-        if (trouble := UNJUDGED.get(labels.get("alertname", ""))) is not None:
+        if (trouble := DATASOURCE_ALERTS.get(labels.get("alertname", ""))) is not None:
             if found.status == "firing":
-                rejected, why = rejected + 1, why or _unjudged(labels, trouble)
+                rejected, why = rejected + 1, why or _datasource_error(labels, trouble)
             continue
         service, subject = _service(labels, names)
         if names is not None:
@@ -121,7 +123,7 @@ def read(body: bytes, names: ServiceNames | None = None) -> Batch:
         alert = _alert(found, labels, service)
         if alert is None:
             rejected += 1
-            why = why or _objection(labels, service, names)
+            why = why or _rejection_reason(labels, service, names)
             stranger = None if service else _alert(found, labels, _service(labels, None)[0])
             strangers += [stranger] if stranger is not None and stranger.firing else []
         else:
@@ -141,44 +143,44 @@ def _from_elsewhere(
     return names.environments.objection(labels)
 
 
-def _tells_of_no_trouble(labels: Mapping[str, str]) -> bool:
+def _is_informational(labels: Mapping[str, str]) -> bool:
     """Check whether the alert's severity means that no action is needed.
 
     Watchdog and InfoInhibitor alerts have the severity ``none``. Info and debug alerts only provide context.
     """
     urgency = next((labels[key] for key in URGENCY_LABELS if labels.get(key)), "")
-    return urgency.lower() == "none" or LEVEL_WORDS.get(urgency.lower()) in NO_TROUBLE
+    return urgency.lower() == "none" or LEVEL_WORDS.get(urgency.lower()) in INFORMATIONAL_LEVELS
 
 
 def _service(labels: Mapping[str, str], names: ServiceNames | None) -> tuple[str, str]:
     """Return the service that ``labels`` name and the label value that names it, or empty strings."""
     if names is None:
         return next((labels[key] for key in SERVICE_LABELS if labels.get(key)), ""), ""
-    for label, value in _naming(labels).items():
+    for label, value in _service_labels(labels).items():
         found = names.match_place(value)
-        if found is None and _plain(label) in OWN_HOSTS and not is_address(value):
+        if found is None and _normalize_label(label) in OWN_HOSTS and not is_address(value):
             found = names.match_place(value.partition(".")[0])
         if found is not None:
             return found, value
     return "", ""
 
 
-def _naming(labels: Mapping[str, str]) -> dict[str, str]:
+def _service_labels(labels: Mapping[str, str]) -> dict[str, str]:
     """Return the labels that may name a service, in any spelling, most reliable first."""
-    spelled = {_plain(label): label for label, value in labels.items() if value}
+    spelled = {_normalize_label(label): label for label, value in labels.items() if value}
     found = [spelled[label] for label in _NAMING if label in spelled]
-    return {label: labels[label] for label in found[:MOST_NAMING]}
+    return {label: labels[label] for label in found[:MAX_SERVICE_LABELS]}
 
 
-def _plain(label: str) -> str:
+def _normalize_label(label: str) -> str:
     """Normalize a label so that ``ServiceName``, ``service.name`` and ``service_name`` are equal."""
-    return _SIGNS.sub("", label.lower())
+    return _NON_ALPHANUMERIC.sub("", label.lower())
 
 
-_NAMING = tuple(dict.fromkeys(_plain(label) for label in (*SERVICE_LABELS, *MORE_LABELS)))
+_NAMING = tuple(dict.fromkeys(_normalize_label(label) for label in (*SERVICE_LABELS, *MORE_LABELS)))
 
 
-def _alert(found: _Alert, labels: Mapping[str, str], service: str) -> Alert | None:
+def _alert(found: _Alert, labels: Mapping[str, str], service: str) -> AlertRecord | None:
     name, began = labels.get("alertname", ""), found.startsAt
     if began is None or began.tzinfo is None:
         return None
@@ -190,7 +192,7 @@ def _alert(found: _Alert, labels: Mapping[str, str], service: str) -> Alert | No
     is_over = not firing and ended is not None and ended >= began
     at = ended if is_over and ended is not None else began
     fingerprint = (found.fingerprint or "")[:MAX_NAME] or _fingerprint(labels)
-    return Alert(at.timestamp(), service, name, firing, fingerprint)
+    return AlertRecord(at.timestamp(), service, name, firing, fingerprint)
 
 
 def _fingerprint(labels: Mapping[str, str]) -> str:
@@ -198,18 +200,18 @@ def _fingerprint(labels: Mapping[str, str]) -> str:
     return blake2b(msgspec.json.encode(sorted(labels.items())), digest_size=8).hexdigest()
 
 
-def _unjudged(labels: Mapping[str, str], trouble: str) -> str:
-    rule = redact(labels.get("rulename", ""))[:MOST_CHARACTERS]
+def _datasource_error(labels: Mapping[str, str], trouble: str) -> str:
+    rule = redact(labels.get("rulename", ""))[:MAX_CHARACTERS]
     return f"Grafana's rule {rule!r} {trouble}; look at its query and data source"
 
 
-def _objection(found: Mapping[str, str], service: str, names: ServiceNames | None) -> str:
+def _rejection_reason(found: Mapping[str, str], service: str, names: ServiceNames | None) -> str:
     if service:
         return "an alert without alertname, startsAt or time zone, or with a name that is too long"
     if names is None:
         return f"an alert without a label {' or '.join(SERVICE_LABELS)}"
-    labels = list(_naming(found).items())[:MOST_SHOWN]
-    said = ", ".join(f"{label}={redact(value)[:MOST_CHARACTERS]!r}" for label, value in labels)
+    labels = list(_service_labels(found).items())[:MAX_SHOWN_LABELS]
+    said = ", ".join(f"{label}={redact(value)[:MAX_CHARACTERS]!r}" for label, value in labels)
     return (
         f"an alert about no service of the manifest: it has {said or 'no label that names one'}; "
         f"the manifest has {names}"

@@ -7,14 +7,14 @@ from collections.abc import Callable, Mapping
 import structlog
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus
-from engine.core.aws.circuit import Circuit
-from engine.core.aws.clients import Client, code_of
-from engine.core.aws.daemon_thread import aside
-from engine.core.aws.instances import Fleet, Runs
+from engine.core.aws.circuit import CircuitBreaker
+from engine.core.aws.clients import Client, error_code
+from engine.core.aws.daemon_thread import run_in_daemon_thread
+from engine.core.aws.instances import AwsFleetStatus, AwsInstanceReader
 from engine.core.clock import Clock
 from engine.remediation.resources.bindings import Binding, on_aws
-from engine.remediation.resources.releases import Releases
-from engine.telemetry.samples import Missed, Observation, StatusSeen
+from engine.remediation.resources.releases import ReleaseHistory
+from engine.telemetry.samples import MissedScrape, Observation, StatusObservation
 from engine.telemetry.source_register import SourceRegister
 
 POLL_S = 1.8
@@ -23,7 +23,7 @@ POLL_S = 1.8
 See ``engine.telemetry.sliding_window``. Eleven processes then make six requests per second, of the
 account's limit of twenty.
 """
-ANSWERS_WITHIN_S = 3
+TIMEOUT_S = 3
 """Request timeout. A later response would be stale, so a new request is more useful."""
 
 log = structlog.get_logger()
@@ -42,13 +42,13 @@ class AwsStatus:
         register: SourceRegister | None = None,
     ) -> None:
         self._source = (register or SourceRegister()).add("status on AWS", round(1_000 * POLL_S))
-        self.circuit = Circuit()
+        self.circuit = CircuitBreaker()
         self._bindings = on_aws(bindings)
-        self._runs = Runs(client)
+        self._runs = AwsInstanceReader(client)
         self._see = see
         self._clock = clock
         self._rng = rng
-        self._releases = Releases()
+        self._releases = ReleaseHistory()
         self._refused: dict[str, str] = {}
 
     async def run(self) -> None:
@@ -61,23 +61,23 @@ class AwsStatus:
 
     async def ask(self) -> None:
         """Poll all services once. An error for one service does not affect the others."""
-        fleet = await aside(self._runs.fleet, self._bindings)
+        fleet = await run_in_daemon_thread(self._runs.fleet, self._bindings)
         self._tell_refused(fleet)
         now_ms = self._clock.unix_ms()
         if not fleet.runs:
             now_s = self._clock.monotonic_ns() / 1e9
             self.circuit.failed(now_s, self._rng.random(), "; ".join(set(self._refused.values())))
             self._source.fail("; ".join(sorted(set(self._refused.values()))))
-            self._see(Missed(now_ms, "status"))
+            self._see(MissedScrape(now_ms, "status"))
             return
         self.circuit.answered()
         self._source.spoke(now_ms, len(fleet.runs))
         found = [self._releases.status(name, run, now_ms) for name, run in fleet.runs.items()]
-        self._see(StatusSeen(now_ms, FleetStatus(tuple(found))))
+        self._see(StatusObservation(now_ms, FleetStatus(tuple(found))))
 
-    def _tell_refused(self, fleet: Fleet) -> None:
+    def _tell_refused(self, fleet: AwsFleetStatus) -> None:
         """Log a warning, once, for each service whose status AWS refuses to return."""
-        refused = {name: f"{code_of(error)}: {error}" for name, error in fleet.refused.items()}
+        refused = {name: f"{error_code(error)}: {error}" for name, error in fleet.refused.items()}
         for name in refused.keys() - self._refused.keys():
             log.warning("state_unreadable", service=name, why=refused[name])
         self._refused = refused

@@ -14,9 +14,9 @@ import msgspec
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
 from engine.telemetry.adapters import log_lines
-from engine.telemetry.adapters.cloudwatch_settings import LogGroup, Metric
+from engine.telemetry.adapters.cloudwatch_settings import CloudWatchMetric, LogGroup
 from engine.telemetry.logs import mask
-from engine.telemetry.records import MAX_NAME, Alert, Batch, LogRecord, Point
+from engine.telemetry.records import MAX_NAME, AlertRecord, Batch, LogRecord, MetricPoint
 
 MAX_QUERIES = 500
 """Maximum number of queries per GetMetricData request (service quota)."""
@@ -29,7 +29,7 @@ NO_DATA = "INSUFFICIENT_DATA"
 """State of an alarm without data. It does not resolve the alarm; only OK does."""
 
 
-def queries(metrics: Sequence[Metric], period_s: int) -> list[dict[str, Any]]:
+def queries(metrics: Sequence[CloudWatchMetric], period_s: int) -> list[dict[str, Any]]:
     """Return the ``MetricDataQueries`` for ``metrics``. Query ``m3`` is the metric at index 3."""
     return [
         {
@@ -51,9 +51,9 @@ def queries(metrics: Sequence[Metric], period_s: int) -> list[dict[str, Any]]:
     ]
 
 
-def points_in(results: Iterable[Mapping[str, Any]], metrics: Sequence[Metric]) -> Batch:
+def points_in(results: Iterable[Mapping[str, Any]], metrics: Sequence[CloudWatchMetric]) -> Batch:
     """Convert ``MetricDataResults`` to points, sorted by time."""
-    points: list[Point] = []
+    points: list[MetricPoint] = []
     rejected, why = 0, ""
     for result in results:
         place = str(result.get("Id", ""))[1:]
@@ -64,12 +64,14 @@ def points_in(results: Iterable[Mapping[str, Any]], metrics: Sequence[Metric]) -
         for at, value in zip(result.get("Timestamps", ()), result.get("Values", ()), strict=False):
             if math.isfinite(value):
                 points.append(
-                    Point(at.timestamp(), metric.service, metric.name, float(value), metric.kind)
+                    MetricPoint(
+                        at.timestamp(), metric.service, metric.name, float(value), metric.kind
+                    )
                 )
     return Batch(tuple(sorted(points, key=lambda point: point.t)), rejected, why)
 
 
-class ToldValues:
+class MetricDeduplicator:
     """Remembers the values received from CloudWatch, to remove duplicates from later responses.
 
     A period's value takes minutes to appear and may be corrected afterwards.
@@ -104,7 +106,7 @@ class _State(msgspec.Struct, frozen=True):
     timestamp: str
 
 
-class _Changed(msgspec.Struct, frozen=True):
+class _AlarmStateChange(msgspec.Struct, frozen=True):
     """An EventBridge alarm state change ("Alarm events and EventBridge")."""
 
     alarmName: str  # noqa: N815 - as it stands on the wire
@@ -125,7 +127,7 @@ class _Alarm(msgspec.Struct, frozen=True):
     """Stable identifier of an alarm from another system."""
 
 
-def alarm_in(body: str, services: Mapping[str, str], dimension: str) -> Alert | None:
+def alarm_in(body: str, services: Mapping[str, str], dimension: str) -> AlertRecord | None:
     """Parse an SQS message as an alert. Return None if it names no service or has no data.
 
     The message comes from SNS, with or without its envelope ("Amazon SNS raw message delivery"), or
@@ -137,7 +139,7 @@ def alarm_in(body: str, services: Mapping[str, str], dimension: str) -> Alert | 
         Malformed: The body is not an alarm notification.
     """
     try:
-        alarm = _opened(body)
+        alarm = _parse_alarm(body)
         at = datetime.fromisoformat(alarm.StateChangeTime)
     except (msgspec.DecodeError, ValueError, RecursionError) as error:
         raise Malformed(f"CloudWatch: no alarm: {str(error)[:200]}") from None
@@ -150,26 +152,26 @@ def alarm_in(body: str, services: Mapping[str, str], dimension: str) -> Alert | 
     if max(len(service), len(alarm.AlarmName), len(fingerprint)) > MAX_NAME:
         return None
     firing = alarm.NewStateValue == "ALARM"
-    return Alert(at.timestamp(), service, alarm.AlarmName, firing, fingerprint)
+    return AlertRecord(at.timestamp(), service, alarm.AlarmName, firing, fingerprint)
 
 
 def is_without_data(body: str) -> bool:
     """Check whether a message that ``alarm_in`` accepts has the state INSUFFICIENT_DATA."""
-    return _opened(body).NewStateValue == NO_DATA
+    return _parse_alarm(body).NewStateValue == NO_DATA
 
 
 def name_in(body: str) -> str:
     """Return the alarm name from a message that ``alarm_in`` accepts."""
-    return _opened(body).AlarmName[:MAX_NAME]
+    return _parse_alarm(body).AlarmName[:MAX_NAME]
 
 
-def _opened(body: str) -> _Alarm:
+def _parse_alarm(body: str) -> _Alarm:
     found = _object(body)
     if isinstance(found.get("Message"), str):
         found = _object(str(found["Message"]))
     if "detail" not in found:
         return msgspec.convert(found, _Alarm)
-    told = msgspec.convert(found["detail"], _Changed)
+    told = msgspec.convert(found["detail"], _AlarmStateChange)
     return _Alarm(told.alarmName, told.state.value, told.state.timestamp, told.configuration)
 
 
@@ -214,7 +216,7 @@ def alerts_in(
     alarms: Iterable[Mapping[str, Any]], services: Mapping[str, str], dimension: str
 ) -> Batch:
     """Convert DescribeAlarms results to firing or resolved alerts, skipping alarms without a service."""
-    found: list[Alert] = []
+    found: list[AlertRecord] = []
     for alarm in alarms:
         name = str(alarm.get("AlarmName", ""))
         service = services.get(name) or _named_by(alarm, dimension)
@@ -222,7 +224,7 @@ def alerts_in(
         state = alarm.get("StateValue")
         if service and name and isinstance(at, datetime) and state != NO_DATA:
             firing = state == "ALARM"
-            found.append(Alert(at.timestamp(), service, name, firing, name))
+            found.append(AlertRecord(at.timestamp(), service, name, firing, name))
     return Batch(tuple(sorted(found, key=lambda alert: alert.t)))
 
 

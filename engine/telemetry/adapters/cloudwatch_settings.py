@@ -2,11 +2,11 @@
 
 import msgspec
 
-from engine.telemetry.adapters.log_lines import Format
-from engine.telemetry.records import Kind
+from engine.telemetry.adapters.log_lines import LogFormat
+from engine.telemetry.records import MetricKind
 
 
-class Metric(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class CloudWatchMetric(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """One CloudWatch metric to query."""
 
     service: str
@@ -18,7 +18,7 @@ class Metric(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The metric's name in CloudWatch."""
     dimensions: dict[str, str] = {}
     stat: str = "Average"
-    kind: Kind = Kind.GAUGE
+    kind: MetricKind = MetricKind.GAUGE
 
 
 class LogGroup(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -26,13 +26,13 @@ class LogGroup(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     service: str
     group: str
-    format: Format = Format.JSON
+    format: LogFormat = LogFormat.JSON
 
 
-class Settings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class CloudWatchConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The metrics, log groups and alarms to read from CloudWatch."""
 
-    metric: tuple[Metric, ...] = ()
+    metric: tuple[CloudWatchMetric, ...] = ()
     log: tuple[LogGroup, ...] = ()
     period_s: int = 60
     poll_s: float = 10.0

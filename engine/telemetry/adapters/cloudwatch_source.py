@@ -13,15 +13,15 @@ from typing import Any
 
 import structlog
 
-from engine.core.aws.circuit import Circuit
-from engine.core.aws.clients import AWS_ERRORS, Client, code_of
-from engine.core.aws.daemon_thread import aside
-from engine.core.aws.log_cursor import LogReading
+from engine.core.aws.circuit import CircuitBreaker
+from engine.core.aws.clients import AWS_ERRORS, Client, error_code
+from engine.core.aws.daemon_thread import run_in_daemon_thread
+from engine.core.aws.log_cursor import LogGroupCursor
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.telemetry.adapters.cloudwatch import (
     MAX_QUERIES,
-    ToldValues,
+    MetricDeduplicator,
     alarm_in,
     alerts_in,
     is_without_data,
@@ -30,9 +30,13 @@ from engine.telemetry.adapters.cloudwatch import (
     points_in,
     queries,
 )
-from engine.telemetry.adapters.cloudwatch_settings import LogGroup, Metric, Settings
+from engine.telemetry.adapters.cloudwatch_settings import (
+    CloudWatchConfig,
+    CloudWatchMetric,
+    LogGroup,
+)
 from engine.telemetry.adapters.intake import Intake
-from engine.telemetry.records import Alert, Batch
+from engine.telemetry.records import AlertRecord, Batch
 from engine.telemetry.source_register import SourceRegister
 
 LATE_METRICS_S = 900.0
@@ -44,7 +48,7 @@ ALARM_ROWS = ("MetricAlarms", "CompositeAlarms")
 MAX_ALARMS = 100
 """Maximum number of alarms per DescribeAlarms page (API reference)."""
 LONG_POLL_S = 5
-TAKEN_S = 10
+VISIBILITY_TIMEOUT_S = 10
 """SQS visibility timeout, after which an alarm is redelivered if its reader exited or timed out.
 
 It is short because an agent that has not seen an alarm votes against the remediation.
@@ -59,7 +63,7 @@ class CloudWatch:
 
     def __init__(
         self,
-        settings: Settings,
+        settings: CloudWatchConfig,
         client: Callable[[str], Client],
         intake: Intake,
         clock: Clock,
@@ -69,7 +73,7 @@ class CloudWatch:
     ) -> None:
         """Create the source. ``process`` replaces ``{process}`` in the alarm queue's URL."""
         self._register = register or SourceRegister()
-        self.circuits = {name: Circuit() for name in ("metrics", "logs", "alarms", "states")}
+        self.circuits = {name: CircuitBreaker() for name in ("metrics", "logs", "alarms", "states")}
         self.malformed = 0
         """Number of queue messages that were not alarms. They are deleted to stop redelivery."""
         self.unmeant = 0
@@ -81,8 +85,8 @@ class CloudWatch:
         self._clock = clock
         self._rng = rng
         self._metrics_to_s = 0.0
-        self._told = ToldValues()
-        self._readings = [(group, LogReading(group.group)) for group in settings.log]
+        self._told = MetricDeduplicator()
+        self._readings = [(group, LogGroupCursor(group.group)) for group in settings.log]
         self._states_page: dict[str, str] = {}
         """Pagination token at which the next poll of alarm states continues."""
 
@@ -107,7 +111,7 @@ class CloudWatch:
     ) -> None:
         """Call ``ask`` repeatedly, as often as the circuit breaker allows."""
         circuit = self.circuits[what]
-        client = await aside(self._client, service)
+        client = await run_in_daemon_thread(self._client, service)
         pause_s = self._settings.poll_s if pause_s is None else pause_s
         source = self._register.add(f"CloudWatch {what}")
         while True:
@@ -119,7 +123,7 @@ class CloudWatch:
                 circuit.answered()
                 source.spoke(self._clock.unix_ms())
             except AWS_ERRORS as error:
-                why = f"{code_of(error)}: {error}"
+                why = f"{error_code(error)}: {error}"
                 circuit.failed(self._now_s(), self._rng.random(), why)
                 source.fail(why)
                 continue
@@ -136,12 +140,12 @@ class CloudWatch:
         whole = self._settings.metric
         for first in range(0, len(whole), MAX_QUERIES):
             part = whole[first : first + MAX_QUERIES]
-            results = await aside(self._results, client, part, begin, end)
+            results = await run_in_daemon_thread(self._results, client, part, begin, end)
             await self._offer(points_in(self._told.news_in(results, first), part))
         self._metrics_to_s = end
 
     def _results(
-        self, client: Client, part: tuple[Metric, ...], begin: float, end: float
+        self, client: Client, part: tuple[CloudWatchMetric, ...], begin: float, end: float
     ) -> list[dict[str, Any]]:
         asked = {
             "MetricDataQueries": queries(part, self._settings.period_s),
@@ -166,16 +170,16 @@ class CloudWatch:
             try:
                 await self._read(client, group, reading)
             except AWS_ERRORS as error:
-                if code_of(error) == "InvalidParameterException":
+                if error_code(error) == "InvalidParameterException":
                     reading.forget_page()
                 failure = error
         if failure is not None:
             raise failure
 
-    async def _read(self, client: Client, group: LogGroup, reading: LogReading) -> None:
+    async def _read(self, client: Client, group: LogGroup, reading: LogGroupCursor) -> None:
         for _ in range(MAX_PAGES):
             asked = reading.question(self._clock.unix_ms())
-            page = await aside(client.filter_log_events, **asked)
+            page = await run_in_daemon_thread(client.filter_log_events, **asked)
             await self._offer(lines_in(reading.news_in(page), group))
             if not reading.has_more:
                 return
@@ -186,7 +190,7 @@ class CloudWatch:
         for _ in range(MAX_PAGES):
             # If this request fails, restart from the first page: the token may have expired.
             begin, self._states_page = self._states_page, {}
-            page = await aside(
+            page = await run_in_daemon_thread(
                 client.describe_alarms,
                 AlarmTypes=[rows.removesuffix("s") for rows in ALARM_ROWS],
                 MaxRecords=MAX_ALARMS,
@@ -202,12 +206,12 @@ class CloudWatch:
     async def alarms(self, client: Client) -> None:
         """Receive the next alarms from the queue by long polling, then delete them."""
         queue = self._queue
-        found = await aside(
+        found = await run_in_daemon_thread(
             client.receive_message,
             QueueUrl=queue,
             MaxNumberOfMessages=MAX_MESSAGES,
             WaitTimeSeconds=LONG_POLL_S,
-            VisibilityTimeout=TAKEN_S,
+            VisibilityTimeout=VISIBILITY_TIMEOUT_S,
         )
         for message in found.get("Messages", ()):
             alert = self._alert(str(message.get("Body", "")))
@@ -217,7 +221,7 @@ class CloudWatch:
                 client.delete_message, QueueUrl=queue, ReceiptHandle=message["ReceiptHandle"]
             )
 
-    def _alert(self, body: str) -> Alert | None:
+    def _alert(self, body: str) -> AlertRecord | None:
         settings = self._settings
         try:
             alert = alarm_in(body, settings.alarm_services, settings.alarm_dimension)

@@ -6,7 +6,7 @@ the final part.
 
 import re
 
-MAX_WHOLE_BYTES = 65_536
+MAX_JOINED_BYTES = 65_536
 """Maximum length of a reassembled line. Longer lines are truncated."""
 _LINE = re.compile(
     rb"(?P<head>\S+ (?P<stream>stdout|stderr) )(?P<tag>[PF]) (?P<content>.*)\Z", re.DOTALL
@@ -33,7 +33,7 @@ class ContainerLines:
             begun = self._begun.pop(part["stream"], b"")
             joined = begun + part["content"] if begun else part["head"] + b"F " + part["content"]
             if part["tag"] == b"P":
-                self._begun[part["stream"]] = joined[:MAX_WHOLE_BYTES]
+                self._begun[part["stream"]] = joined[:MAX_JOINED_BYTES]
             else:
                 found.append(joined)
         return found

@@ -13,42 +13,42 @@ import structlog
 from engine.core.clock import Clock
 from engine.core.net.url_passwords import mask_url_passwords
 from engine.telemetry.adapters.health_probe import (
-    REDIRECTED,
+    MIN_ERROR_STATUS,
     TCP,
-    InTurn,
-    Question,
-    Said,
-    accepts,
-    answer_of,
+    CheckResponse,
+    CheckRunner,
+    UrlCheck,
+    accepts_connections,
+    run_health_check,
 )
-from engine.telemetry.healthy_once import AnsweredBefore
-from engine.telemetry.probe_schedule import Heard, Place
+from engine.telemetry.healthy_once import HealthyOnceUrls
+from engine.telemetry.probe_schedule import RequestOutcome, RotationSlot
 from engine.telemetry.samples import (
-    HealthAnswer,
-    HealthSeen,
-    Missed,
+    HealthCheckResult,
+    HealthObservation,
+    MissedScrape,
     Observation,
-    unanswered,
+    health_source_name,
 )
 from engine.telemetry.source_register import SourceRegister
 
-__all__ = ["TCP", "HealthQuestions", "accepts"]
+__all__ = ["TCP", "HealthChecker", "accepts_connections"]
 
-UNTIL_TOLD = 5
+WARN_AFTER_FAILURES = 5
 """Number of initial failed checks before a warning is logged. Services take time to start."""
-SERVER_FAILS = 500
+MIN_SERVER_ERROR_STATUS = 500
 """A lower error status indicates a wrong URL or missing credentials, not an unhealthy service."""
 
-NEVER = {
-    HealthAnswer.UNWELL: "its status is 400 or more; is the path right?",
-    HealthAnswer.REFUSED: "nobody listens there, or the name is not known",
-    HealthAnswer.SILENT: "no answer in time",
+NEVER_HEALTHY_REASONS = {
+    HealthCheckResult.UNWELL: "its status is 400 or more; is the path right?",
+    HealthCheckResult.REFUSED: "nobody listens there, or the name is not known",
+    HealthCheckResult.SILENT: "no answer in time",
 }
 
 log = structlog.get_logger()
 
 
-class HealthQuestions:
+class HealthChecker:
     """Runs the services' health checks and passes the results to ``see``."""
 
     def __init__(
@@ -59,7 +59,7 @@ class HealthQuestions:
         phase_ms: int = 0,
         register: SourceRegister | None = None,
         hosts: Mapping[str, str] | None = None,
-        before: AnsweredBefore | None = None,
+        before: HealthyOnceUrls | None = None,
     ) -> None:
         """Create checks for the ``urls`` of the services, with the Host headers in ``hosts``.
 
@@ -73,20 +73,20 @@ class HealthQuestions:
         self._see = see
         self._clock = clock
         self._phase_ms = phase_ms
-        self._once_well = before or AnsweredBefore()
+        self._once_well = before or HealthyOnceUrls()
         self._never_well: dict[str, int] = {}
 
-    def questions(self) -> list[Question]:
+    def questions(self) -> list[UrlCheck]:
         """Return one check per URL, for the rotation scheduler."""
         return [
-            Question(url, {service}, partial(self._hear, service), self._hosts.get(service, ""))
+            UrlCheck(url, {service}, partial(self._hear, service), self._hosts.get(service, ""))
             for service, url in self._urls.items()
         ]
 
     async def run(self) -> None:
         """Run all checks without sharing them with other agents, until cancelled."""
         await asyncio.sleep(self._phase_ms / 1_000)
-        await InTurn(self.questions(), Place(), self._clock).run()
+        await CheckRunner(self.questions(), RotationSlot(), self._clock).run()
 
     async def ask_all(self, session: aiohttp.ClientSession) -> None:
         """Check every URL once, concurrently."""
@@ -95,12 +95,12 @@ class HealthQuestions:
                 tasks.create_task(self._ask(session, service, url))
 
     async def _ask(self, session: aiohttp.ClientSession, service: str, url: str) -> None:
-        said = await answer_of(session, url, self._hosts.get(service, ""))
-        self._hear(service, (Heard(said.answer, 0, reason=said.reason),), said)
+        said = await run_health_check(session, url, self._hosts.get(service, ""))
+        self._hear(service, (RequestOutcome(said.answer, 0, reason=said.reason),), said)
 
-    def _hear(self, service: str, heard: tuple[Heard, ...], said: Said) -> None:
+    def _hear(self, service: str, heard: tuple[RequestOutcome, ...], said: CheckResponse) -> None:
         now_ms = self._clock.unix_ms()
-        if any(it.answer is HealthAnswer.WELL for it in heard):
+        if any(it.answer is HealthCheckResult.WELL for it in heard):
             self._once_well.add(self._urls[service])
         elif self._urls[service] not in self._once_well:
             self._doubt(service, said, now_ms)
@@ -109,20 +109,22 @@ class HealthQuestions:
         if said.warning:
             self._sources[service].fail(said.warning)
         for it in heard:
-            self._see(HealthSeen(now_ms - it.ago_ms, service, it.answer, reason=it.reason))
+            self._see(HealthObservation(now_ms - it.ago_ms, service, it.answer, reason=it.reason))
 
-    def _doubt(self, service: str, said: Said, now_ms: int) -> None:
+    def _doubt(self, service: str, said: CheckResponse, now_ms: int) -> None:
         url = self._urls[service]
         self._never_well[service] = self._never_well.get(service, 0) + 1
-        is_general = said.status >= REDIRECTED or not said.why
-        why = NEVER[said.answer] if is_general else said.why.removeprefix(f"{url}: ")
+        is_general = said.status >= MIN_ERROR_STATUS or not said.why
+        why = (
+            NEVER_HEALTHY_REASONS[said.answer] if is_general else said.why.removeprefix(f"{url}: ")
+        )
         self._sources[service].fail(f"{url} has never answered well since we ask: {why}")
-        if self._never_well[service] == UNTIL_TOLD:
+        if self._never_well[service] == WARN_AFTER_FAILURES:
             log.warning(
                 "health_never_well",
                 service=service,
                 url=mask_url_passwords(url),
                 answer=str(said.answer),
             )
-        if not REDIRECTED <= said.status < SERVER_FAILS:
-            self._see(Missed(now_ms, unanswered(service)))
+        if not MIN_ERROR_STATUS <= said.status < MIN_SERVER_ERROR_STATUS:
+            self._see(MissedScrape(now_ms, health_source_name(service)))

@@ -11,7 +11,7 @@ import aiohttp
 
 from engine.telemetry import probe_failures
 from engine.telemetry.adapters.health_tls import SYSTEM, Trust, context_for, tls_reason
-from engine.telemetry.redirects import Target
+from engine.telemetry.redirects import RequestTarget
 
 MAX_HEADER_BYTES = 256 << 10
 """Maximum size of one header line.
@@ -32,7 +32,7 @@ REDIRECTS = frozenset(
 
 def get(
     session: aiohttp.ClientSession,
-    target: Target,
+    target: RequestTarget,
     trust: Trust | None = SYSTEM,
     cookies: Mapping[str, str] | None = None,
 ) -> AbstractAsyncContextManager[aiohttp.ClientResponse]:

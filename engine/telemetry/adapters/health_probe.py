@@ -24,52 +24,52 @@ from engine.telemetry.adapters.health_tls import DATES_ONLY, SYSTEM, Trust, cont
 from engine.telemetry.health_body import MAX_BODY_BYTES, may_report_health, reports_down
 from engine.telemetry.known_causes import cause_in
 from engine.telemetry.probe_schedule import (
-    Ask,
-    Drop,
+    CancelCheckRequest,
+    CheckCompletion,
+    CheckScheduler,
     Effect,
-    Heard,
-    Place,
-    Told,
-    Visits,
+    RequestOutcome,
+    RotationSlot,
+    SendCheckRequest,
     address_of,
 )
-from engine.telemetry.redirects import MAX_REDIRECTS, Target, redirect_target, shown_url
-from engine.telemetry.samples import HealthAnswer
+from engine.telemetry.redirects import MAX_REDIRECTS, RequestTarget, redirect_target, shown_url
+from engine.telemetry.samples import HealthCheckResult
 
 __all__ = [
+    "CONNECT_TIMEOUT_S",
     "TCP",
-    "WITHIN_S",
-    "InTurn",
-    "Question",
-    "Said",
-    "accepts",
-    "answer_of",
-    "asked_about",
+    "CheckResponse",
+    "CheckRunner",
+    "UrlCheck",
+    "accepts_connections",
     "probe",
+    "run_health_check",
+    "urls_under_investigation",
 ]
 
-LOOK_EVERY_S = 0.25
-WITHIN_S = 1.9
+TICK_S = 0.25
+CONNECT_TIMEOUT_S = 1.9
 """TCP connect timeout. A listening port accepts connections immediately."""
-GREETS_WITHIN_S = 0.2
-MOST_OF_GREETING = 512
+GREETING_TIMEOUT_S = 0.2
+MAX_GREETING_BYTES = 512
 """Maximum size of a server greeting.
 
 MySQL, Redis and mail servers can send data first, and report there that they have no free connections.
 """
-FULL = "connections-used-up"
+CONNECTIONS_EXHAUSTED = "connections-used-up"
 TCP = "tcp://"
-REDIRECTED = 400
+MIN_ERROR_STATUS = 400
 """HTTP statuses below this value count as healthy."""
 BODY_TIMEOUT_S = 1.0
 """Timeout for reading a health check's body. A slower body is a stream and is not evaluated."""
 MAX_COOKIES = 32
 
 
-class Said(msgspec.Struct, frozen=True):
+class CheckResponse(msgspec.Struct, frozen=True):
     """The detailed result of one health check or probe request."""
 
-    answer: HealthAnswer
+    answer: HealthCheckResult
     why: str = ""
     """The error message if the check failed."""
     status: int = 0
@@ -82,18 +82,18 @@ class Said(msgspec.Struct, frozen=True):
     """A warning, with its fix, if the successful check may not reflect the service's health."""
 
 
-Hear = Callable[[tuple[Heard, ...], Said], None]
+ResultCallback = Callable[[tuple[RequestOutcome, ...], CheckResponse], None]
 """Callback that receives a check's results and the details of the latest response."""
 
 
-class Question:
+class UrlCheck:
     """A URL to check, with the callback that receives the results."""
 
     def __init__(
         self,
         url: str,
         about: Collection[str],
-        hear: Hear,
+        hear: ResultCallback,
         host: str = "",
         promise: str = "",
         trust: Trust = SYSTEM,
@@ -111,27 +111,27 @@ class Question:
         self.trust = trust
 
 
-class InTurn:
+class CheckRunner:
     """Runs all checks of one process, with a separate schedule for each host and port."""
 
     def __init__(
         self,
-        questions: Sequence[Question],
-        place: Place,
+        questions: Sequence[UrlCheck],
+        place: RotationSlot,
         clock: Clock,
         in_question: Callable[[], Collection[str]] = frozenset,
     ) -> None:
         """Create the runner. ``in_question`` returns the services and probes in open incidents."""
-        at: defaultdict[str, dict[str, list[Question]]] = defaultdict(dict)
+        at: defaultdict[str, dict[str, list[UrlCheck]]] = defaultdict(dict)
         pages = {address_of(it.url): it.url for it in reversed(questions) if not _is_port(it.url)}
         for it in questions:
             address = address_of(it.url)
             if _is_port(it.url) and address in pages:
                 # An HTTP check of the same address also shows whether the port is open.
                 host = next(other.host for other in questions if other.url == pages[address])
-                it = Question(pages[address], it.about, partial(_tell_of_port, it.hear), host)
+                it = UrlCheck(pages[address], it.about, partial(_report_port_result, it.hear), host)
             at[address].setdefault(it.url, []).append(it)
-        self._addresses = [_Address(address, urls, place) for address, urls in at.items()]
+        self._addresses = [_AddressChecks(address, urls, place) for address, urls in at.items()]
         self._clock = clock
         self._in_question = in_question
 
@@ -151,10 +151,12 @@ class InTurn:
                 named = frozenset(self._in_question())
                 for address in self._addresses:
                     effects = address.visits.step(
-                        self._clock.unix_ms(), self._now_ms(), asked_about(address.questions, named)
+                        self._clock.unix_ms(),
+                        self._now_ms(),
+                        urls_under_investigation(address.questions, named),
                     )
                     self._carry_out(effects, address, session, tasks)
-                await asyncio.sleep(LOOK_EVERY_S)
+                await asyncio.sleep(TICK_S)
 
     def _now_ms(self) -> int:
         return self._clock.monotonic_ns() // 1_000_000
@@ -162,18 +164,18 @@ class InTurn:
     def _carry_out(
         self,
         effects: Collection[Effect],
-        address: "_Address",
+        address: "_AddressChecks",
         session: aiohttp.ClientSession,
         tasks: asyncio.TaskGroup,
     ) -> None:
         for effect in effects:
             match effect:
-                case Ask(number, url):
+                case SendCheckRequest(number, url):
                     asking = self._ask(number, url, address, session, tasks)
                     address.open[number] = tasks.create_task(asking)
-                case Drop(number):
+                case CancelCheckRequest(number):
                     address.open.pop(number).cancel()
-                case Told(url, heard):
+                case CheckCompletion(url, heard):
                     for question in address.questions[url]:
                         question.hear(heard, _newest(address.said, heard[-1], url))
 
@@ -181,31 +183,35 @@ class InTurn:
         self,
         number: int,
         url: str,
-        address: "_Address",
+        address: "_AddressChecks",
         session: aiohttp.ClientSession,
         tasks: asyncio.TaskGroup,
     ) -> None:
         question = address.questions[url][0]
-        ask = probe if question.promise else answer_of
+        ask = probe if question.promise else run_health_check
         said = address.said = await ask(session, url, question.host, question.trust)
         del address.open[number]
         effects = address.visits.answered(number, said.answer, self._now_ms(), said.reason)
         self._carry_out(effects, address, session, tasks)
 
 
-class _Address:
+class _AddressChecks:
     """The checks and their schedule for one host and port."""
 
-    def __init__(self, address: str, questions: Mapping[str, list[Question]], place: Place) -> None:
+    def __init__(
+        self, address: str, questions: Mapping[str, list[UrlCheck]], place: RotationSlot
+    ) -> None:
         of_users = any(it.promise for them in questions.values() for it in them)
-        self.visits = Visits(address, list(questions), place, of_users=of_users)
+        self.visits = CheckScheduler(address, list(questions), place, of_users=of_users)
         self.questions = questions
         self.open: dict[int, asyncio.Task[None]] = {}
-        self.said = Said(HealthAnswer.WELL)
+        self.said = CheckResponse(HealthCheckResult.WELL)
         """The latest response."""
 
 
-def asked_about(questions: Mapping[str, Sequence[Question]], names: Collection[str]) -> list[str]:
+def urls_under_investigation(
+    questions: Mapping[str, Sequence[UrlCheck]], names: Collection[str]
+) -> list[str]:
     """Return the URLs at one address that check the services or probes in ``names``.
 
     The probe's URL is included only if no other URL matches. It runs often enough anyway, and would
@@ -219,33 +225,39 @@ def asked_about(questions: Mapping[str, Sequence[Question]], names: Collection[s
     ]
 
 
-def _newest(said: Said, heard: Heard, url: str) -> Said:
+def _newest(said: CheckResponse, heard: RequestOutcome, url: str) -> CheckResponse:
     """Return the details of the latest result: ``said``, or a timeout if there was no response."""
-    is_silent = heard.answer is HealthAnswer.SILENT
+    is_silent = heard.answer is HealthCheckResult.SILENT
     return _timed_out(url) if is_silent else said
 
 
-def _timed_out(url: str) -> Said:
-    return Said(HealthAnswer.SILENT, f"{url}: no answer in time", reason=probe_failures.TIMEOUT)
+def _timed_out(url: str) -> CheckResponse:
+    return CheckResponse(
+        HealthCheckResult.SILENT, f"{url}: no answer in time", reason=probe_failures.TIMEOUT
+    )
 
 
 def _is_port(url: str) -> bool:
     return url.startswith(TCP)
 
 
-def _tell_of_port(hear: Hear, heard: tuple[Heard, ...], said: Said) -> None:
+def _report_port_result(
+    hear: ResultCallback, heard: tuple[RequestOutcome, ...], said: CheckResponse
+) -> None:
     """Derive a port's results from an HTTP check. Timeouts are skipped: they may be the page's alone."""
-    refused = HealthAnswer.REFUSED
+    refused = HealthCheckResult.REFUSED
     answers = tuple(
-        it if it.answer is refused else Heard(HealthAnswer.WELL, it.took_ms, it.ago_ms)
+        it
+        if it.answer is refused
+        else RequestOutcome(HealthCheckResult.WELL, it.took_ms, it.ago_ms)
         for it in heard
-        if it.answer is not HealthAnswer.SILENT
+        if it.answer is not HealthCheckResult.SILENT
     )
     if answers:
-        hear(answers, said if said.answer is refused else Said(answers[-1].answer))
+        hear(answers, said if said.answer is refused else CheckResponse(answers[-1].answer))
 
 
-async def accepts(address: str) -> bool:
+async def accepts_connections(address: str) -> bool:
     """Connect to ``host:port``, the only check that a database allows without credentials.
 
     Return False if the server's greeting reports that it has no free connections.
@@ -254,36 +266,36 @@ async def accepts(address: str) -> bool:
         OSError: The connection failed, or timed out (``TimeoutError``).
     """
     host, _, port = address.rpartition(":")
-    async with asyncio.timeout(WITHIN_S):
+    async with asyncio.timeout(CONNECT_TIMEOUT_S):
         reader, writer = await asyncio.open_connection(host.strip("[]"), int(port))
     greeting = b""
     with suppress(TimeoutError, OSError):
-        async with asyncio.timeout(GREETS_WITHIN_S):
-            greeting = await reader.read(MOST_OF_GREETING)
+        async with asyncio.timeout(GREETING_TIMEOUT_S):
+            greeting = await reader.read(MAX_GREETING_BYTES)
     writer.transport.abort()
-    return cause_in(greeting.decode(errors="replace")) != FULL
+    return cause_in(greeting.decode(errors="replace")) != CONNECTIONS_EXHAUSTED
 
 
-async def answer_of(
+async def run_health_check(
     session: aiohttp.ClientSession, url: str, host: str = "", trust: Trust = SYSTEM
-) -> Said:
+) -> CheckResponse:
     """Run one health check of ``url``, with an optional Host header. The session sets the timeout.
 
     A redirect and status 429 pass: the service is running, and a rate limit does not mean that it
     is unhealthy.
     """
-    said, _ = await _request(session, Target(url, host), trust, {}, is_health_check=True)
+    said, _ = await _request(session, RequestTarget(url, host), trust, {}, is_health_check=True)
     if said.status == HTTPStatus.TOO_MANY_REQUESTS:
         warning = f"{url} is rate-limited (status 429) and only shows that the service runs. Exempt it from the limit."
-        return Said(HealthAnswer.WELL, status=said.status, warning=warning)
+        return CheckResponse(HealthCheckResult.WELL, status=said.status, warning=warning)
     return said
 
 
 async def probe(
     session: aiohttp.ClientSession, url: str, host: str = "", trust: Trust = SYSTEM
-) -> Said:
+) -> CheckResponse:
     """Request ``url`` as a visitor would, following redirects within the site and no others."""
-    target, cookies, warning = Target(url, host), dict[str, str](), ""
+    target, cookies, warning = RequestTarget(url, host), dict[str, str](), ""
     parts = urlsplit(url)
     if trust == SYSTEM and parts.scheme == "http" and not host and _is_unnamed(parts.hostname):
         # After a redirect to HTTPS there is no name to verify the certificate for.
@@ -305,7 +317,9 @@ async def probe(
             return msgspec.structs.replace(said, redirected_to=final, warning=warning)
         target = following
     reason, final = probe_failures.REDIRECT_LOOP, shown_url(target.public_url)
-    return Said(HealthAnswer.UNWELL, f"{url}: {reason}", reason=reason, redirected_to=final)
+    return CheckResponse(
+        HealthCheckResult.UNWELL, f"{url}: {reason}", reason=reason, redirected_to=final
+    )
 
 
 def _is_unnamed(host: str | None) -> bool:
@@ -314,38 +328,46 @@ def _is_unnamed(host: str | None) -> bool:
 
 async def _request(
     session: aiohttp.ClientSession,
-    target: Target,
+    target: RequestTarget,
     trust: Trust,
     cookies: dict[str, str],
     *,
     is_health_check: bool = False,
-) -> tuple[Said, str]:
+) -> tuple[CheckResponse, str]:
     """Return the result of one request and where it redirects to. Adds the response's cookies to ``cookies``."""
     url = target.url
     try:
         if url.startswith(TCP):
-            if await accepts(url.removeprefix(TCP)):
-                return Said(HealthAnswer.WELL), ""
+            if await accepts_connections(url.removeprefix(TCP)):
+                return CheckResponse(HealthCheckResult.WELL), ""
             why = f"{url}: all its connections are in use"
-            return Said(HealthAnswer.UNWELL, why, reason=probe_failures.NO_CONNECTIONS), ""
+            return CheckResponse(
+                HealthCheckResult.UNWELL, why, reason=probe_failures.NO_CONNECTIONS
+            ), ""
         async with get(session, target, trust, cookies) as response:
             status = response.status
-            if status >= REDIRECTED:
+            if status >= MIN_ERROR_STATUS:
                 reason = probe_failures.status_reason(status)
-                return Said(HealthAnswer.UNWELL, f"{url}: status {status}", status, reason), ""
+                return CheckResponse(
+                    HealthCheckResult.UNWELL, f"{url}: status {status}", status, reason
+                ), ""
             if location := location_of(response):
                 received = islice(response.cookies.items(), MAX_COOKIES)
                 cookies.update((name, it.coded_value) for name, it in received)
             elif await _reports_down(response, is_health_check=is_health_check):
                 reason = probe_failures.REPORTS_DOWN
-                return Said(HealthAnswer.UNWELL, f"{url}: {reason}", status, reason), ""
-            return Said(HealthAnswer.WELL, status=status), location
+                return CheckResponse(
+                    HealthCheckResult.UNWELL, f"{url}: {reason}", status, reason
+                ), ""
+            return CheckResponse(HealthCheckResult.WELL, status=status), location
     except TimeoutError:
         return _timed_out(url), ""
     except (aiohttp.ClientError, OSError, CookieError) as error:
         reason, has_responded = classify(error)
-        answer = HealthAnswer.UNWELL if has_responded else HealthAnswer.REFUSED
-        return Said(answer, f"{url}: {reason if has_responded else error}", reason=reason), ""
+        answer = HealthCheckResult.UNWELL if has_responded else HealthCheckResult.REFUSED
+        return CheckResponse(
+            answer, f"{url}: {reason if has_responded else error}", reason=reason
+        ), ""
 
 
 async def _reports_down(response: aiohttp.ClientResponse, *, is_health_check: bool) -> bool:

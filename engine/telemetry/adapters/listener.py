@@ -19,7 +19,7 @@ from aiohttp import web
 from aiohttp.http import HttpProcessingError
 
 from engine.core.clock import Clock
-from engine.core.net.access import Listen
+from engine.core.net.access import ListenConfig
 from engine.telemetry.adapters import otlp
 from engine.telemetry.adapters.intake import Intake
 from engine.telemetry.adapters.raw_request import GZIP_WINDOW as GZIP_WINDOW
@@ -28,19 +28,19 @@ from engine.telemetry.adapters.raw_request import (
     PATHS,
     SIGNALS,
     WINDOWS,
-    SentRequest,
-    TurnedAway,
+    IngestRejection,
+    RawIngestRequest,
     read,
 )
 from engine.telemetry.adapters.raw_request import MAX_UNPACKED_BYTES as MAX_UNPACKED_BYTES
-from engine.telemetry.adapters.raw_request import unpacked as unpacked
+from engine.telemetry.adapters.raw_request import decompress_body as decompress_body
 from engine.telemetry.records import Batch
 from engine.telemetry.service_names import ServiceNames
-from engine.telemetry.shedding import TOO_MUCH, Budget
+from engine.telemetry.shedding import OVERLOAD_MESSAGE, Budget
 from engine.telemetry.source_register import SourceRegister
 
 MAX_CONNECTIONS = 64
-MAX_OF_ALL = 1_000
+MAX_SHARED_CONNECTIONS = 1_000
 """Connection limit of the endpoint that feeds all agents: three exporters each for 300 services."""
 IDLE_S = 15.0
 """A connection without a complete request for this long is closed."""
@@ -70,18 +70,18 @@ _PROTOCOLS = {
 log = structlog.get_logger()
 
 
-class Listener:
+class IngestServer:
     """HTTP server that parses telemetry requests and adds their records to ``intake``."""
 
     def __init__(
         self,
         intake: Intake,
         token: str,
-        listen: Listen,
+        listen: ListenConfig,
         clock: Clock,
         names: ServiceNames | None = None,
         register: SourceRegister | None = None,
-        copy: Callable[[SentRequest], None] | None = None,
+        copy: Callable[[RawIngestRequest], None] | None = None,
         budget: Budget | None = None,
         trusted: tuple[str, Intake] | None = None,
     ) -> None:
@@ -119,10 +119,10 @@ class Listener:
 
     def protocol(self) -> asyncio.Protocol:
         """Return the protocol for a new connection. Connections over the limit are closed at once."""
-        most = MAX_CONNECTIONS if self._copy is None else MAX_OF_ALL
+        most = MAX_CONNECTIONS if self._copy is None else MAX_SHARED_CONNECTIONS
         if self.connections >= most:
             self.connections_refused += 1
-            return _Closed()
+            return _RejectedConnection()
         handler = _Handler(self._server, self._report_wrong_protocol)
         self._heard[handler] = self._now_s()
         return handler
@@ -154,14 +154,16 @@ class Listener:
     async def _serve(self, request: web.BaseRequest) -> web.StreamResponse:
         try:
             return await self._respond(request)
-        except TurnedAway as reason:
+        except IngestRejection as reason:
             self.turned_away += 1
-            response = _refused(reason, in_protobuf=request.content_type == PROTOBUF)
+            response = _error_response(reason, in_protobuf=request.content_type == PROTOBUF)
             if reason.status == web.HTTPUnauthorized.status_code:
                 response.headers["WWW-Authenticate"] = "Bearer"
             if reason.status == web.HTTPServiceUnavailable.status_code:
                 response.headers["Retry-After"] = RETRY_AFTER_S
-            if reason.status != web.HTTPServiceUnavailable.status_code or not _is_whole(request):
+            if reason.status != web.HTTPServiceUnavailable.status_code or not _is_body_consumed(
+                request
+            ):
                 # The unread rest of the body must not be parsed as the next request.
                 response.force_close()
             return response
@@ -182,8 +184,8 @@ class Listener:
                 if self._budget is not None:
                     self._budget.spend(max(batch.weight, len(batch.records)))
             if not intake.offer(batch, urgent=sent.is_alert):
-                raise TurnedAway(503, "too much is waiting; send it again")
-        except TurnedAway as reason:
+                raise IngestRejection(503, "too much is waiting; send it again")
+        except IngestRejection as reason:
             if self._budget is not None and reason.status == TOO_LARGE:
                 self._budget.spend(TOO_LARGE_WEIGHT)
             if path in self._sources:
@@ -195,37 +197,37 @@ class Listener:
         if self._copy is not None and batch.records:
             self._copy(sent)
         self._tell(batch, path)
-        return _taken(SIGNALS.get(path), batch, json=sent.json)
+        return _success_response(SIGNALS.get(path), batch, json=sent.json)
 
     def _authorize(self, request: web.BaseRequest) -> Intake:
-        """Return the intake for the token that ``request`` presents, or raise ``TurnedAway``."""
+        """Return the intake for the token that ``request`` presents, or raise ``IngestRejection``."""
         if not self._listen.answers_to(request.headers.get("Host", "")):
-            raise TurnedAway(403, "this host name is not ours; add it to names in [doors]")
+            raise IngestRejection(403, "this host name is not ours; add it to names in [doors]")
         scheme, _, shown = request.headers.get("Authorization", "").partition(" ")
         for token, intake in self._intakes:
             matches = hmac.compare_digest(shown.strip().encode(errors="replace"), token.encode())
             if matches and scheme.lower() == "bearer":
                 return intake
-        raise TurnedAway(401, "show the token of this door: Authorization: Bearer TOKEN")
+        raise IngestRejection(401, "show the token of this door: Authorization: Bearer TOKEN")
 
-    async def _received(self, request: web.BaseRequest, packed: bytearray) -> SentRequest:
+    async def _received(self, request: web.BaseRequest, packed: bytearray) -> RawIngestRequest:
         """Validate the request, read its body into ``packed``, and return it unparsed."""
         if request.path not in PATHS:
             last = request.path.rpartition("/")[2]
-            raise TurnedAway(404, f"no door {last[:40]!r}; there are {', '.join(PATHS)}")
+            raise IngestRejection(404, f"no door {last[:40]!r}; there are {', '.join(PATHS)}")
         if request.method != "POST":
-            raise TurnedAway(405, "POST it")
+            raise IngestRejection(405, "POST it")
         media = request.content_type
         if media != JSON and (request.path not in SIGNALS or media != PROTOBUF):
-            raise TurnedAway(415, f"send {PROTOBUF} or {JSON}")
+            raise IngestRejection(415, f"send {PROTOBUF} or {JSON}")
         encoding = request.headers.get("Content-Encoding", "identity").lower()
         await self._fill(packed, request)
         if encoding not in WINDOWS:
-            raise TurnedAway(415, "pack with gzip, deflate or not at all")
-        return SentRequest(request.path, media == JSON, encoding, bytes(packed))
+            raise IngestRejection(415, "pack with gzip, deflate or not at all")
+        return RawIngestRequest(request.path, media == JSON, encoding, bytes(packed))
 
     async def _fill(self, packed: bytearray, request: web.BaseRequest) -> None:
-        """Read the body into ``packed``. Raise ``TurnedAway`` if it is too large, too slow or corrupt."""
+        """Read the body into ``packed``. Raise ``IngestRejection`` if it is too large, too slow or corrupt."""
         try:
             async with asyncio.timeout(READ_S):
                 async for chunk in request.content.iter_any():
@@ -233,21 +235,21 @@ class Listener:
                     self._held_bytes += len(chunk)
                     if len(packed) > MAX_BODY_BYTES:
                         why = f"more than {MAX_BODY_BYTES} bytes; send smaller batches"
-                        raise TurnedAway(413, why)
+                        raise IngestRejection(413, why)
                     if self._held_bytes > MAX_HELD_BYTES:
-                        raise TurnedAway(503, "too much is waiting; send it again")
+                        raise IngestRejection(503, "too much is waiting; send it again")
         except TimeoutError:
             # Use 503, because senders do not retry after 408 (OTLP/HTTP, "Retryable Response
             # Codes").
             why = f"the body took longer than {READ_S:.0f} s; send it again"
-            raise TurnedAway(503, why) from None
+            raise IngestRejection(503, why) from None
         except web.RequestPayloadError:
-            raise TurnedAway(400, "the body is damaged") from None
+            raise IngestRejection(400, "the body is damaged") from None
 
     def _refuse_what_is_too_much(self, path: str) -> None:
         if self._budget is not None and not self._budget.allows(path, self._now_s()):
             self.shed += 1
-            raise TurnedAway(503, f"{TOO_MUCH}; send it again later")
+            raise IngestRejection(503, f"{OVERLOAD_MESSAGE}; send it again later")
 
     def _tell(self, batch: Batch, door: str) -> None:
         """Record the batch and log why records were rejected, since few senders show the response."""
@@ -269,24 +271,24 @@ class Listener:
         return self._clock.monotonic_ns() / 1e9
 
 
-def _is_whole(request: web.BaseRequest) -> bool:
+def _is_body_consumed(request: web.BaseRequest) -> bool:
     """Check whether the request's body has been read completely."""
     return request.content.at_eof()
 
 
-def _refused(reason: TurnedAway, *, in_protobuf: bool) -> web.Response:
+def _error_response(reason: IngestRejection, *, in_protobuf: bool) -> web.Response:
     """Return an error response in the request's own encoding, so that the sender can display it."""
     if not in_protobuf:
         return web.json_response({"message": reason.why}, status=reason.status)
-    body = otlp.refusal(reason.why)
+    body = otlp.encode_error(reason.why)
     return web.Response(body=body, content_type=PROTOBUF, status=reason.status)
 
 
-def _taken(signal: otlp.Signal | None, batch: Batch, *, json: bool) -> web.Response:
+def _success_response(signal: otlp.OtlpSignal | None, batch: Batch, *, json: bool) -> web.Response:
     if signal is None:
         answer: dict[str, int | str] = {"taken": len(batch.records), "rejected": batch.rejected}
         return web.json_response(answer | ({"why": batch.why} if batch.why else {}))
-    body = otlp.answer(signal, batch, json=json)
+    body = otlp.encode_response(signal, batch, json=json)
     return web.Response(body=body, content_type=JSON if json else PROTOBUF)
 
 
@@ -321,7 +323,7 @@ class _Handler(web.RequestHandler):
         return response
 
 
-class _Closed(asyncio.Protocol):
+class _RejectedConnection(asyncio.Protocol):
     """Protocol that immediately closes a connection over the limit."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -329,20 +331,20 @@ class _Closed(asyncio.Protocol):
 
 
 @asynccontextmanager
-async def open_doors(
+async def serve_ingest(
     intake: Intake,
     token: str,
-    listen: Listen,
+    listen: ListenConfig,
     clock: Clock,
     names: ServiceNames | None = None,
     register: SourceRegister | None = None,
-    copy: Callable[[SentRequest], None] | None = None,
+    copy: Callable[[RawIngestRequest], None] | None = None,
     budget: Budget | None = None,
     trusted: tuple[str, Intake] | None = None,
-) -> AsyncGenerator[tuple[Listener, int]]:
+) -> AsyncGenerator[tuple[IngestServer, int]]:
     """Start the ingest endpoint, and yield the server and its port.
 
-    The arguments are those of ``Listener``.
+    The arguments are those of ``IngestServer``.
 
     Raises:
         Malformed: ``listen`` would expose the token on the network without TLS.
@@ -353,7 +355,7 @@ async def open_doors(
     if listen.certificate is not None:
         context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
         context.load_cert_chain(listen.certificate, listen.key)
-    doors = Listener(intake, token, listen, clock, names, register, copy, budget, trusted)
+    doors = IngestServer(intake, token, listen, clock, names, register, copy, budget, trusted)
     loop = asyncio.get_running_loop()
     server = await loop.create_server(doors.protocol, listen.host, listen.port, ssl=context)
     watch = asyncio.create_task(doors.watch())
@@ -367,5 +369,5 @@ async def open_doors(
         await doors.close()
 
 
-Doors = Listener
+Doors = IngestServer
 """Its former name."""

@@ -6,17 +6,17 @@ from pathlib import Path
 
 import msgspec
 
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ToldStatus
+from engine.consensus.cluster.fleet_manifest import FleetStatus, ReportedFleetStatus
 from engine.core.clock import Clock
 from engine.core.paths import socket_name
-from engine.telemetry.samples import Missed, Observation, StatusSeen
+from engine.telemetry.samples import MissedScrape, Observation, StatusObservation
 from engine.telemetry.source_register import SourceRegister
 
-__all__ = ["LocalStatus", "ask_status"]
+__all__ = ["LocalStatus", "fetch_status"]
 
-ASK_EVERY_S = 1.0
-ANSWER_WITHIN_S = 2.0
-MOST_NAMED = 3
+POLL_S = 1.0
+TIMEOUT_S = 2.0
+MAX_NAMED = 3
 MAX_STATUS_BYTES = 4 << 20
 """Maximum size of a status response. 512 services with 16 releases each need less than half."""
 
@@ -33,7 +33,7 @@ class LocalStatus:
         register: SourceRegister | None = None,
     ) -> None:
         """Create a poller for ``socket``. ``phase_ms`` staggers the processes within each second."""
-        every_ms = round(1_000 * ASK_EVERY_S)
+        every_ms = round(1_000 * POLL_S)
         self._source = (register or SourceRegister()).add("status of processes", every_ms)
         self._socket = socket
         self._see = see
@@ -47,7 +47,7 @@ class LocalStatus:
             await self.ask()
 
     def _until_next_s(self) -> float:
-        period_ms = round(ASK_EVERY_S * 1_000)
+        period_ms = round(POLL_S * 1_000)
         now_ms = self._clock.monotonic_ns() // 1_000_000
         return (period_ms - (now_ms - self._phase_ms) % period_ms) / 1_000
 
@@ -57,29 +57,29 @@ class LocalStatus:
             status = await _ask(self._socket)
         except (OSError, TimeoutError) as error:
             self._source.fail(f"the actuator does not answer: {str(error) or 'no answer in time'}")
-            self._see(Missed(self._clock.unix_ms(), "status"))
+            self._see(MissedScrape(self._clock.unix_ms(), "status"))
             return
         now_ms = self._clock.unix_ms()
         if status.services or not status.unread:
             self._source.spoke(now_ms, len(status.services))
             if status.unread:
-                self._source.drop(now_ms, len(status.unread), _in_words(status.unread))
+                self._source.drop(now_ms, len(status.unread), _describe_errors(status.unread))
             elif status.partly:
                 self._source.drop(now_ms, 0, status.partly)
         else:
-            self._source.fail(_in_words(status.unread))
-        self._see(StatusSeen(now_ms, FleetStatus(status.services)))
+            self._source.fail(_describe_errors(status.unread))
+        self._see(StatusObservation(now_ms, FleetStatus(status.services)))
 
 
-def _in_words(unread: Mapping[str, str]) -> str:
+def _describe_errors(unread: Mapping[str, str]) -> str:
     """Describe the first status error, and list the services that have the same error."""
     first = next(iter(unread.values()))
     names = [name for name, why in unread.items() if why == first]
-    more = f" and {len(names) - MOST_NAMED} more" if len(names) > MOST_NAMED else ""
-    return f"{', '.join(names[:MOST_NAMED])}{more}: {first}"
+    more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
+    return f"{', '.join(names[:MAX_NAMED])}{more}: {first}"
 
 
-async def ask_status(socket: Path) -> FleetStatus:
+async def fetch_status(socket: Path) -> FleetStatus:
     """Return the current fleet status from the actuator at ``socket``.
 
     Raises:
@@ -88,13 +88,13 @@ async def ask_status(socket: Path) -> FleetStatus:
     return FleetStatus((await _ask(socket)).services)
 
 
-async def _ask(socket: Path) -> ToldStatus:
-    async with asyncio.timeout(ANSWER_WITHIN_S):
+async def _ask(socket: Path) -> ReportedFleetStatus:
+    async with asyncio.timeout(TIMEOUT_S):
         with socket_name(socket) as name:
             reader, writer = await asyncio.open_unix_connection(name, limit=MAX_STATUS_BYTES)
         try:
             line = await reader.readline()
-            return msgspec.json.decode(line, type=ToldStatus)
+            return msgspec.json.decode(line, type=ReportedFleetStatus)
         except ValueError as error:  # The line is too long or is not a status.
             raise ConnectionError(f"{socket}: no status: {error}") from None
         finally:

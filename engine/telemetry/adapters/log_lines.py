@@ -13,41 +13,41 @@ from typing import NamedTuple
 
 import msgspec
 
-from engine.telemetry.adapters.log_prefixes import graded, opened, seconds_of
-from engine.telemetry.known_causes import cause_in, is_told_in
-from engine.telemetry.levels import severity_of, stated_in, without_harmless
+from engine.telemetry.adapters.log_prefixes import seconds_of, split_level_prefix, unwrap_line
+from engine.telemetry.known_causes import cause_in, reports_known_cause
+from engine.telemetry.levels import find_level, severity_of, without_harmless
 from engine.telemetry.records import MAX_BODY, LogRecord
-from engine.telemetry.severity import has_form_of_failure
-from engine.telemetry.stacks import Part, Stack, stack_within_limit, without_frames
+from engine.telemetry.severity import looks_like_failure
+from engine.telemetry.stacks import Stack, StackLineKind, stack_within_limit, without_frames
 from engine.telemetry.structured import (
     MESSAGES,
     SYSLOG_SEVERITIES,
+    exception_in,
     fields_in,
     first_text,
     level_in,
     pairs_in,
     stack_in,
-    thrown_in,
 )
-from engine.telemetry.templates import typed
-from engine.telemetry.writers import Writers
+from engine.telemetry.templates import mask_variables
+from engine.telemetry.writers import LogWriterResolver
 
 MAX_LINE_BYTES = 65_536
 """Maximum number of bytes parsed per line, from any source."""
 MAX_SEARCHED = 1_024
 """Maximum number of characters per line that the user's level pattern is matched against."""
-MAX_BEFORE = 256
+MAX_PREFIX_CHARACTERS = 256
 """Maximum length of a prefix, such as a pod or stream name, before a line's JSON object."""
 TOO_LONG = "a message of more than 4,096 bytes, which journalctl shows with --all"
 _TIMES = ("ts", "time", "timestamp", "t", "@timestamp", "t.$date", "@t", "asctime")
-_UNEASY = frozenset(("warning", "error", "critical"))
-MOST_BELOW = 32
+_PROBLEM_LEVELS = frozenset(("warning", "error", "critical"))
+MAX_LINES_PER_HEADER = 32
 """Maximum number of lines that inherit the level of a header line."""
-_IN_VAIN = re.compile(
+_FAILURE_PHRASE = re.compile(
     r"(?i)(?:^|: )(?:failed (?:to|with)|cannot|can't|could not|couldn't|unable to) "
 )
 """Phrases that indicate a failure in a line without a level."""
-_BEGUN = re.compile(
+_EXCEPTION_HEADER = re.compile(
     r"(?:\w{1,80}\.){0,20}[A-Z]\w{0,80}(?:Exception|Error|Throwable):(?:.{0,256}:)?$"
 )
 """An exception line whose message starts on the next line."""
@@ -57,13 +57,13 @@ _EMPTY_RUBY_LINE = re.compile(
 )
 """Ruby's Logger with no message. Rails starts an exception with a newline, so its text follows."""
 _ONLY_TAGS = re.compile(_TAGS)
-_ENDS_IN_VAIN = frozenset(
+_ERROR_SUFFIXES = frozenset(
     (*(os.strerror(it).lower() for it in errno.errorcode), "not found", "command not found")
 )
 """System error messages from C libraries, Go and shells, which appear after a colon."""
 
 
-class Format(StrEnum):
+class LogFormat(StrEnum):
     """The format of a log file."""
 
     JSON = "json"
@@ -74,7 +74,7 @@ class Format(StrEnum):
     """Plain text with a timestamp, a level and a message."""
 
 
-class _Said(NamedTuple):
+class _ParsedLine(NamedTuple):
     """The parsed fields of one log line."""
 
     at_s: float
@@ -98,10 +98,10 @@ class LogReader:
 
     def __init__(
         self,
-        form: Format,
+        form: LogFormat,
         service: str,
         level: str = "",
-        writers: Writers | None = None,
+        writers: LogWriterResolver | None = None,
     ) -> None:
         """Create a parser for the log of ``service``.
 
@@ -127,7 +127,7 @@ class LogReader:
         self._stack = Stack()
         self._begun = ""
         """An exception line whose message is expected on the next line."""
-        self._announced: _Said | None = None
+        self._announced: _ParsedLine | None = None
         """An error line without a message, whose level belongs to the next line."""
 
     def read(self, line: bytes, now_s: float) -> LogRecord | None:
@@ -135,14 +135,14 @@ class LogReader:
         self.is_unclear = self.is_of_others = self.is_head = False
         text = line[:MAX_LINE_BYTES].decode(errors="replace")
         said = _READERS[self._form](text, now_s)
-        is_past_logger = said is None and self._form is Format.JSON
+        is_past_logger = said is None and self._form is LogFormat.JSON
         if is_past_logger and not text.lstrip().startswith("{"):
             said = _plain(text, now_s)
         if said is None:
             self._below = 0
             self._stack.end()
             return None
-        if said.severity in _UNEASY and _EMPTY_RUBY_LINE.fullmatch(said.body):
+        if said.severity in _PROBLEM_LEVELS and _EMPTY_RUBY_LINE.fullmatch(said.body):
             self._announced, self.is_head = said, True
             return None
         said = self._with_announced_level(said)
@@ -152,66 +152,70 @@ class LogReader:
             return None
         if not said.body:
             # Header lines of Erlang and Db2: ``=ERROR REPORT==== 22-Dec-2026::03:20:01 ===``.
-            self._before, self._is_stated, self._below = said.severity, True, MOST_BELOW
+            self._before, self._is_stated, self._below = said.severity, True, MAX_LINES_PER_HEADER
             self.is_head = True
             return None
         service = self._service
         if self._writers is not None:
-            goes_on = said.is_inner or part in (Part.FRAME, Part.THROWN)
+            goes_on = said.is_inner or part in (StackLineKind.FRAME, StackLineKind.THROWN)
             service = self._writers.of(said.by, goes_on=goes_on)
             if not service:
                 self.is_of_others = True
                 return None
         severity = said.severity
-        if part is Part.BESIDE:
+        if part is StackLineKind.BESIDE:
             return LogRecord(said.at_s, service, "info", said.body[:MAX_BODY], said.trace_id)
         if self._level is not None:
             severity = _found_by(self._level, text) or severity
-        if self._begun and not severity and part is not Part.FRAME:
+        if self._begun and not severity and part is not StackLineKind.FRAME:
             said = said._replace(body=f"{self._begun} {said.body}")
         body = without_frames(said.body)[:MAX_BODY]
-        self._begun = body if body.endswith(":") and _BEGUN.match(body) is not None else ""
+        self._begun = (
+            body if body.endswith(":") and _EXCEPTION_HEADER.match(body) is not None else ""
+        )
         if severity:
             self._before, self._is_stated, self._below = severity, True, 0
         else:
             severity = self._unstated(said, part)
-        stack = (said.stack or stack_within_limit(said.body)) if severity in _UNEASY else ""
+        stack = (said.stack or stack_within_limit(said.body)) if severity in _PROBLEM_LEVELS else ""
         return LogRecord(said.at_s, service, severity, body, said.trace_id, stack)
 
-    def _with_announced_level(self, said: _Said) -> _Said:
+    def _with_announced_level(self, said: _ParsedLine) -> _ParsedLine:
         """Give the level of an empty error line to the next line of the same process."""
         head = self._announced
         if head is None or head.by != said.by or _ONLY_TAGS.fullmatch(said.body):
             return said
         self._announced = None
-        is_own_entry = said.severity and said.severity not in _UNEASY
+        is_own_entry = said.severity and said.severity not in _PROBLEM_LEVELS
         return said if is_own_entry else said._replace(severity=head.severity)
 
-    def _tells(self, said: _Said, part: Part) -> bool:
+    def _tells(self, said: _ParsedLine, part: StackLineKind) -> bool:
         """Check whether a non-JSON line in a JSON log reports a problem, such as a runtime's crash."""
-        goes_on = self._before in _UNEASY and (said.is_inner or part is not Part.NONE)
+        goes_on = self._before in _PROBLEM_LEVELS and (
+            said.is_inner or part is not StackLineKind.NONE
+        )
         return (
             goes_on
             or self._begun != ""
-            or said.severity in _UNEASY
-            or _tells_of_failure(said.body[:MAX_BODY])
+            or said.severity in _PROBLEM_LEVELS
+            or _indicates_failure(said.body[:MAX_BODY])
         )
 
-    def _unstated(self, said: _Said, part: Part) -> str:
+    def _unstated(self, said: _ParsedLine, part: StackLineKind) -> str:
         """Infer the severity of a line without a level, from the preceding entry or from its text."""
-        if part is Part.FRAME:
+        if part is StackLineKind.FRAME:
             return self._before or "info"
-        if part is Part.THROWN:
+        if part is StackLineKind.THROWN:
             self._before, self._is_stated = "error", False
             return "error"
         self._below -= self._below > 0
-        if (said.is_inner or self._below) and self._is_stated and self._before in _UNEASY:
+        if (said.is_inner or self._below) and self._is_stated and self._before in _PROBLEM_LEVELS:
             return self._before
-        is_failure = _tells_of_failure(said.body[:MAX_BODY])
+        is_failure = _indicates_failure(said.body[:MAX_BODY])
         self.is_unclear = not is_failure
         is_in_vain = (
-            _IN_VAIN.search(said.body, 0, MAX_BEFORE) is not None
-            or said.body.rpartition(": ")[2].lower() in _ENDS_IN_VAIN
+            _FAILURE_PHRASE.search(said.body, 0, MAX_PREFIX_CHARACTERS) is not None
+            or said.body.rpartition(": ")[2].lower() in _ERROR_SUFFIXES
         )
         severity = "error" if is_failure else "warning" if is_in_vain else "info"
         if not said.is_inner or is_failure:
@@ -219,22 +223,22 @@ class LogReader:
         return severity
 
 
-def _tells_of_failure(body: str) -> bool:
+def _indicates_failure(body: str) -> bool:
     """Check whether a line without a level looks like a failure or names a known cause."""
-    line = typed(body)
-    if has_form_of_failure(line):
+    line = mask_variables(body)
+    if looks_like_failure(line):
         rest = without_harmless(body)
-        return rest == body or has_form_of_failure(typed(rest))
+        return rest == body or looks_like_failure(mask_variables(rest))
     # Match the unmasked text, because a value can matter, as in "retry in 20 s".
-    return is_told_in(line) and bool(cause_in(body))
+    return reports_known_cause(line) and bool(cause_in(body))
 
 
-def read(line: bytes, form: Format, service: str, now_s: float) -> LogRecord | None:
+def read(line: bytes, form: LogFormat, service: str, now_s: float) -> LogRecord | None:
     """Parse a single line without context, or return None. ``now_s`` is the default timestamp."""
     return LogReader(form, service).read(line, now_s)
 
 
-def objection_to_level(pattern: str) -> str:
+def level_pattern_error(pattern: str) -> str:
     """Return why ``pattern`` is not a valid level pattern, or an empty string if it is valid."""
     try:
         groups = re.compile(pattern).groups
@@ -252,16 +256,16 @@ def _found_by(level: re.Pattern[str], text: str) -> str:
     return severity_of(named) or severity_of(found[1] or "")
 
 
-def _json(line: str, now_s: float) -> _Said | None:
-    held = opened(line, now_s)
+def _json(line: str, now_s: float) -> _ParsedLine | None:
+    held = unwrap_line(line, now_s)
     said = _object(held.text, held.at_s)
     return said._replace(by=held.by) if said is not None and held.by else said
 
 
-def _object(text: str, now_s: float) -> _Said | None:
+def _object(text: str, now_s: float) -> _ParsedLine | None:
     """Parse a JSON log line, unwrapping a container runtime's envelope."""
     found = fields_in(text)
-    body, thrown = first_text(found, MESSAGES), thrown_in(found)
+    body, thrown = first_text(found, MESSAGES), exception_in(found)
     at = seconds_of(next((found[key] for key in _TIMES if key in found), None))
     at_s = now_s if at is None else at
     if body and "stream" in found and found.get("log") == body:
@@ -272,10 +276,10 @@ def _object(text: str, now_s: float) -> _Said | None:
     body = f"{body} [{thrown}]" if thrown else body
     trace = found.get("trace_id", found.get("traceid"))
     trace_id = trace[:64] if isinstance(trace, str) else ""
-    return _Said(at_s, severity_of(level_in(found)), body, trace_id, stack=stack_in(found))
+    return _ParsedLine(at_s, severity_of(level_in(found)), body, trace_id, stack=stack_in(found))
 
 
-def _journald(line: str, now_s: float) -> _Said | None:
+def _journald(line: str, now_s: float) -> _ParsedLine | None:
     found = _fields(line)
     message = found.get("MESSAGE")
     if isinstance(message, list):
@@ -295,7 +299,7 @@ def _journald(line: str, now_s: float) -> _Said | None:
     # systemd labels all of a service's output as info, so parse the level from the text.
     said = _plain(message, at_s) if severity == "info" and message != TOO_LONG else None
     if said is None:
-        return _Said(at_s, severity, message, is_inner=message[:1] in (" ", "\t"))
+        return _ParsedLine(at_s, severity, message, is_inner=message[:1] in (" ", "\t"))
     # A program that logs to the journal directly sets the priority on purpose.
     is_meant = found.get("_TRANSPORT", "stdout") != "stdout"
     return said._replace(
@@ -312,48 +316,48 @@ def _listed(message: list[object]) -> str:
     return bytes(numbers).decode(errors="replace") if len(numbers) == len(message) else ""
 
 
-def _plain(line: str, now_s: float) -> _Said | None:
+def _plain(line: str, now_s: float) -> _ParsedLine | None:
     """Parse a plain line: a JSON object, key=value pairs, or a timestamp, level and message."""
-    text, at_s, is_inner, by, is_dated = opened(line, now_s)
+    text, at_s, is_inner, by, is_dated = unwrap_line(line, now_s)
     said = _object(text, at_s) if text.startswith("{") else None
     if said is not None:
         return said._replace(by=by) if by else said
-    given, text = graded(text, is_dated=is_dated)
+    given, text = split_level_prefix(text, is_dated=is_dated)
     if given and not is_dated:
         # The syslog priority is followed by the usual syslog prefix.
-        text, at_s, is_inner, by, _ = opened(text, at_s)
+        text, at_s, is_inner, by, _ = unwrap_line(text, at_s)
     if not given and "=" in text and " " in text:
         given = level_in(pairs_in(text))
     severity = severity_of(given) if given else ""
     if not severity:
-        stated = stated_in(text)
-        if stated is not None and stated.severity in _UNEASY:
+        stated = find_level(text)
+        if stated is not None and stated.severity in _PROBLEM_LEVELS:
             begun = text[:MAX_SEARCHED]
             rest = without_harmless(begun)
-            calm = stated if rest == begun else stated_in(rest)
-            stated = stated if calm is not None and calm.severity in _UNEASY else None
+            calm = stated if rest == begun else find_level(rest)
+            stated = stated if calm is not None and calm.severity in _PROBLEM_LEVELS else None
         if stated is not None:
             severity, text = stated
     if not severity and text.endswith("}"):
-        held = _held(text, at_s)
+        held = _embedded_json(text, at_s)
         if held is not None:
             return held._replace(by=held.by or by)
-    return _Said(at_s, severity, text, "", is_inner, by) if text or severity else None
+    return _ParsedLine(at_s, severity, text, "", is_inner, by) if text or severity else None
 
 
-def _held(text: str, at_s: float) -> _Said | None:
+def _embedded_json(text: str, at_s: float) -> _ParsedLine | None:
     """Parse a JSON object after an unknown prefix. Return None unless it has a level."""
-    start = text.find('{"', 0, MAX_BEFORE)
+    start = text.find('{"', 0, MAX_PREFIX_CHARACTERS)
     said = _object(text[start:], at_s) if start > 0 else None
     if said is None or not said.severity:
         return None
     return said._replace(by=text[:start].partition(" ")[0].rstrip("|:"))
 
 
-_READERS: dict[Format, Callable[[str, float], _Said | None]] = {
-    Format.JSON: _json,
-    Format.JOURNALD: _journald,
-    Format.PLAIN: _plain,
+_READERS: dict[LogFormat, Callable[[str, float], _ParsedLine | None]] = {
+    LogFormat.JSON: _json,
+    LogFormat.JOURNALD: _journald,
+    LogFormat.PLAIN: _plain,
 }
 
 

@@ -7,11 +7,11 @@ from typing import NamedTuple
 from engine.telemetry.levels import is_level
 from engine.telemetry.structured import SYSLOG_SEVERITIES
 
-__all__ = ["Opened", "dated", "graded", "opened", "seconds_of"]
+__all__ = ["UnwrappedLine", "seconds_of", "split_level_prefix", "split_timestamp", "unwrap_line"]
 
 MILLIS_FROM = 1e11
 """Timestamps above this are Unix milliseconds; each further factor of 1,000 is a finer unit."""
-MOST_HEADS = 3
+MAX_PREFIXES = 3
 """Maximum number of nested collector prefixes on one line."""
 _ZONES = (
     "UTC|GMT|WES?T|CES?T|EES?T|MSK|BST|TRT|IST|PKT|ICT|WIB|SGT|HKT|PHT|CST|JST|KST|A[CEW][SD]T|NZ[SD]T"
@@ -28,7 +28,7 @@ _ZONE_S, _ZONES_S, _LATE_S = 900, 14 * 3_600, 60
 _INDENTS = frozenset(" \t")
 _CONTROLS = re.compile(r"\x1b\[[0-?]*[ -/]*[@-~]")
 """ANSI colour codes, and the erase-line code that Compose puts before each line (ECMA-48, 5.4)."""
-_COLLECTED = re.compile(
+_COLLECTOR_PREFIX = re.compile(
     # Kubernetes container runtimes, after the timestamp (CRI logging).
     r"(?:stdout|stderr) [FP] "
     # The Java Service Wrapper, which labels all JVM output as INFO.
@@ -44,7 +44,7 @@ _COLLECTED = re.compile(
 )
 _PRIORITY = re.compile(r"<(?P<priority>\d{1,3})>(?:1 (?=\S))?")
 """The syslog priority prefix, which encodes facility and severity in one number (RFC 5424, 3164)."""
-_GRADED = re.compile(
+_LEVEL_PREFIX = re.compile(
     # glog and klog; CockroachDB writes the year, too.
     r"(?P<glog>[IWEF])\d{4}(?:\d\d)? \d\d:\d\d:\d\d[.\d]*\s+\d+ [^\]\s]+\]? "
     r"|\d+:[XCSM] \d\d \w{3} \d{4} [\d:.]+ (?P<redis>[.*#-]) "
@@ -71,15 +71,15 @@ _LETTER = re.compile(r"(?P<letter>[DIWEF])(?:!| \|)? {1,2}(?=\S)")
 
 Used by MongoDB before 4.4, TensorFlow, Ray, GlusterFS, Telegraf (``E!``) and etcd (``E | ``).
 """
-_OF_REDIS = {"#": "warning", "*": "info", "-": "info", ".": "debug"}
-_OF_SIGNS = {"⨯": "error", "✖": "error", "✘": "error", "❌": "error", "⚠": "warning"}
-_OF_SAMBA = ("error", "warning", *["info"] * 8)
+_REDIS_LEVELS = {"#": "warning", "*": "info", "-": "info", ".": "debug"}
+_SYMBOL_LEVELS = {"⨯": "error", "✖": "error", "✘": "error", "❌": "error", "⚠": "warning"}
+_SAMBA_LEVELS = ("error", "warning", *["info"] * 8)
 """Severity by Samba debug level, as in its ``debug_level_to_priority``. Ten and above is debug."""
-_OF_NPM = {"silly": "debug", "verb": "debug", "timing": "debug", "http": "info"}
-_OF_ERLANG = {"CRASH": "error", "SUPERVISOR": "error", "PROGRESS": "info"}
+_NPM_LEVELS = {"silly": "debug", "verb": "debug", "timing": "debug", "http": "info"}
+_ERLANG_LEVELS = {"CRASH": "error", "SUPERVISOR": "error", "PROGRESS": "info"}
 
 
-class Opened(NamedTuple):
+class UnwrappedLine(NamedTuple):
     """A log line with its collector prefixes and timestamp removed."""
 
     text: str
@@ -95,16 +95,16 @@ class Opened(NamedTuple):
     """Whether the line had its own timestamp, which was parsed and removed."""
 
 
-def opened(line: str, now_s: float) -> Opened:
+def unwrap_line(line: str, now_s: float) -> UnwrappedLine:
     """Strip the collector prefixes and timestamp from ``line``. ``now_s`` is the default time."""
     is_inner, by, is_dated = line[:1] in _INDENTS, "", False
     text, at_s = _clean(line), now_s
-    for _ in range(MOST_HEADS):
+    for _ in range(MAX_PREFIXES):
         if text.startswith("{"):
             break
-        rest, at_s = dated(text, at_s)
+        rest, at_s = split_timestamp(text, at_s)
         is_dated = rest is not text
-        head = _COLLECTED.match(rest)
+        head = _COLLECTOR_PREFIX.match(rest)
         if head is None or any(
             is_level(it.partition("[")[0])
             for it in (head["run"], head["host"], head["program"])
@@ -116,7 +116,7 @@ def opened(line: str, now_s: float) -> Opened:
         by = head["run"] or pod or head["program"] or by
         rest = rest[head.end() :]
         is_inner, text = rest[:1] in _INDENTS, rest.strip()
-    return Opened(text, at_s, is_inner, by, is_dated)
+    return UnwrappedLine(text, at_s, is_inner, by, is_dated)
 
 
 def _clean(line: str) -> str:
@@ -125,7 +125,7 @@ def _clean(line: str) -> str:
     return _CONTROLS.sub("", text).strip() if "\x1b" in text else text
 
 
-def graded(text: str, *, is_dated: bool = False) -> tuple[str, str]:
+def split_level_prefix(text: str, *, is_dated: bool = False) -> tuple[str, str]:
     """Return the level from a logger-specific prefix, if any, and the text without that prefix."""
     if text.startswith("<"):
         priority = _PRIORITY.match(text)
@@ -134,19 +134,19 @@ def graded(text: str, *, is_dated: bool = False) -> tuple[str, str]:
     head = _LETTER.match(text) if is_dated else None
     if head is not None:
         return head["letter"], text[head.end() :]
-    head = _GRADED.match(text)
+    head = _LEVEL_PREFIX.match(text)
     if head is None:
         return "", text
     word = head[head.lastgroup or 0]
     if head["samba"]:
-        return dict(enumerate(_OF_SAMBA)).get(int(word), "debug"), text[head.end() :]
+        return dict(enumerate(_SAMBA_LEVELS)).get(int(word), "debug"), text[head.end() :]
     if head["ceph"] or head["npm"]:
-        return "error" if head["ceph"] else _OF_NPM.get(word, word), text[head.end() :]
-    named = _OF_REDIS.get(word) or _OF_SIGNS.get(word) or _OF_ERLANG.get(word, word)
+        return "error" if head["ceph"] else _NPM_LEVELS.get(word, word), text[head.end() :]
+    named = _REDIS_LEVELS.get(word) or _SYMBOL_LEVELS.get(word) or _ERLANG_LEVELS.get(word, word)
     return named, text[head.end() :]
 
 
-def dated(text: str, now_s: float) -> tuple[str, float]:
+def split_timestamp(text: str, now_s: float) -> tuple[str, float]:
     """Return the text after a leading timestamp and its time, or ``text`` and ``now_s`` if it has none."""
     found = _TIME.match(text)
     if found is None:

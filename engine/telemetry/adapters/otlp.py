@@ -28,12 +28,16 @@ from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import (
 
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
-from engine.core.io.bounded_json import TooMuch, uncollected
+from engine.core.io.bounded_json import JsonLimitExceeded, gc_paused
 from engine.telemetry.adapters import log_lines, otlp_parts
-from engine.telemetry.adapters.otlp_attributes import Told, environment_labels, service_of
+from engine.telemetry.adapters.otlp_attributes import (
+    ResourceIdentity,
+    environment_labels,
+    service_of,
+)
 from engine.telemetry.adapters.otlp_json import fields_of
 from engine.telemetry.adapters.otlp_logs import log_of
-from engine.telemetry.adapters.otlp_points import Teller, points
+from engine.telemetry.adapters.otlp_points import MetricOrigin, points
 from engine.telemetry.adapters.otlp_spans import span_of
 from engine.telemetry.adapters.series import Unusable
 from engine.telemetry.records import Batch, Record
@@ -46,7 +50,7 @@ if TYPE_CHECKING:
 MAX_DEPTH = 32
 """Maximum nesting depth of a JSON request. OTLP itself needs twelve levels."""
 MAX_PARTS = 1_500_000
-"""Maximum number of parts in a protobuf request, as counted by ``most_parts_in``.
+"""Maximum number of parts in a protobuf request, as counted by ``max_parts_in``.
 
 Parts are spans, points, log records, attributes and values. A collector sends 8,192 spans at once,
 with up to thirty attributes each.
@@ -62,7 +66,7 @@ MAX_RECORDS = 150_000
 """Maximum number of records per request. 8,192 histograms with 16 buckets produce 147,456."""
 
 
-class Signal(StrEnum):
+class OtlpSignal(StrEnum):
     """The type of telemetry in a request, which is also the last segment of its path."""
 
     METRICS = "metrics"
@@ -70,46 +74,48 @@ class Signal(StrEnum):
     TRACES = "traces"
 
 
-def read(signal: Signal, body: bytes, *, json: bool, names: ServiceNames | None = None) -> Batch:
+def read(
+    signal: OtlpSignal, body: bytes, *, json: bool, names: ServiceNames | None = None
+) -> Batch:
     """Parse one export request into a batch of records.
 
     Raises:
-        TooMuch: The request exceeds one of this module's limits.
+        JsonLimitExceeded: The request exceeds one of this module's limits.
         Malformed: ``body`` is not a valid request. No part of it is used.
     """
     try:
-        with uncollected():
+        with gc_paused():
             request, unclear = _request_in(signal, body, json=json), list[str]()
             resources = _Resources(names)
             batch = _collect(_WALKS[signal](request, unclear, resources))
             return structs.replace(batch, unclear=tuple(unclear), warning=resources.warning)
-    except TooMuch as error:
-        raise TooMuch(f"OTLP {signal}: {error}; send smaller batches") from None
+    except JsonLimitExceeded as error:
+        raise JsonLimitExceeded(f"OTLP {signal}: {error}; send smaller batches") from None
     except (Malformed, DecodeError) as error:
         raise Malformed(f"OTLP {signal}: {str(error)[:200]}") from None
     except (UnicodeDecodeError, TypeError, ValueError) as error:
         raise Malformed(f"OTLP {signal}: {type(error).__name__}") from None
 
 
-def _request_in(signal: Signal, body: bytes, *, json: bool) -> Message:
-    kind, form = _REQUESTS[signal], _form_of(signal)
+def _request_in(signal: OtlpSignal, body: bytes, *, json: bool) -> Message:
+    kind, form = _REQUESTS[signal], _descriptor_of(signal)
     if json:
         found = bounded_json.read(body, dict[str, object], MAX_VALUES, MAX_DEPTH)
         return kind(**fields_of(form, found))
-    parts = otlp_parts.most_parts_in(body, form)
+    parts = otlp_parts.max_parts_in(body, form)
     if parts > MAX_PARTS:
-        raise TooMuch(f"{parts:,} parts are over the limit of {MAX_PARTS:,}")
+        raise JsonLimitExceeded(f"{parts:,} parts are over the limit of {MAX_PARTS:,}")
     return kind.FromString(body)
 
 
-def most_parts_in(signal: Signal, body: bytes, *, json: bool) -> int:
+def max_parts_in(signal: OtlpSignal, body: bytes, *, json: bool) -> int:
     """Return an upper bound on the spans, points, log records, attributes and values in a request."""
     if json:
         return body.count(b"{") + body.count(b"[") + body.count(b",")
-    return otlp_parts.most_parts_in(body, _form_of(signal))
+    return otlp_parts.max_parts_in(body, _descriptor_of(signal))
 
 
-def answer(signal: Signal, batch: Batch, *, json: bool) -> bytes:
+def encode_response(signal: OtlpSignal, batch: Batch, *, json: bool) -> bytes:
     """Encode the response to an accepted request, including the number of rejected items."""
     response, rejected = _RESPONSES[signal]
     filled = response()
@@ -121,7 +127,7 @@ def answer(signal: Signal, batch: Batch, *, json: bool) -> bytes:
     return filled.SerializeToString()
 
 
-def refusal(why: str) -> bytes:
+def encode_error(why: str) -> bytes:
     """Encode an error message as a protobuf ``google.rpc.Status``.
 
     The message is field 2, a string prefixed with its length as a varint (OTLP/HTTP, "Failures").
@@ -169,13 +175,13 @@ def _collect(steps: Iterator[Step]) -> Batch:
     rejected, why = 0, ""
     for row, step in enumerate(steps):
         if row == MAX_ROWS:
-            raise TooMuch(f"more than {MAX_ROWS:,} rows")
+            raise JsonLimitExceeded(f"more than {MAX_ROWS:,} rows")
         try:
             records += step()
         except Unusable as error:
             rejected, why = rejected + 1, why or str(error)
         if len(records) > MAX_RECORDS:
-            raise TooMuch(f"more than {MAX_RECORDS:,} records")
+            raise JsonLimitExceeded(f"more than {MAX_RECORDS:,} records")
     return Batch(tuple(records), rejected, why)
 
 
@@ -185,10 +191,10 @@ def _metrics(
     for resource in request.resource_metrics:
         yield tuple
         service, reject = resources.read(resource.resource)
-        told = Told(resource.resource)
+        told = ResourceIdentity(resource.resource)
         for scope in resource.scope_metrics:
             yield tuple
-            teller = Teller(service, told.source_of(scope.scope.name))
+            teller = MetricOrigin(service, told.source_of(scope.scope.name))
             for metric in scope.metrics:
                 yield tuple
                 yield from (reject or it for it in points(teller, metric))
@@ -202,7 +208,7 @@ def _logs(
         service, reject = resources.read(resource.resource)
         for scope in resource.scope_logs:
             yield tuple
-            reader = log_lines.LogReader(log_lines.Format.PLAIN, service)
+            reader = log_lines.LogReader(log_lines.LogFormat.PLAIN, service)
             for row in scope.log_records:
                 yield reject or partial(log_of, service, row, reader, unclear)
 
@@ -219,25 +225,25 @@ def _traces(
                 yield reject or partial(span_of, service, row)
 
 
-_REQUESTS: dict[Signal, type[Message]] = {
-    Signal.METRICS: ExportMetricsServiceRequest,
-    Signal.LOGS: ExportLogsServiceRequest,
-    Signal.TRACES: ExportTraceServiceRequest,
+_REQUESTS: dict[OtlpSignal, type[Message]] = {
+    OtlpSignal.METRICS: ExportMetricsServiceRequest,
+    OtlpSignal.LOGS: ExportLogsServiceRequest,
+    OtlpSignal.TRACES: ExportTraceServiceRequest,
 }
-_RESPONSES: dict[Signal, tuple[type[Message], str]] = {
-    Signal.METRICS: (ExportMetricsServiceResponse, "rejectedDataPoints"),
-    Signal.LOGS: (ExportLogsServiceResponse, "rejectedLogRecords"),
-    Signal.TRACES: (ExportTraceServiceResponse, "rejectedSpans"),
+_RESPONSES: dict[OtlpSignal, tuple[type[Message], str]] = {
+    OtlpSignal.METRICS: (ExportMetricsServiceResponse, "rejectedDataPoints"),
+    OtlpSignal.LOGS: (ExportLogsServiceResponse, "rejectedLogRecords"),
+    OtlpSignal.TRACES: (ExportTraceServiceResponse, "rejectedSpans"),
 }
 
 
-def _form_of(signal: Signal) -> "Descriptor":
+def _descriptor_of(signal: OtlpSignal) -> "Descriptor":
     # The descriptor's class depends on how the protobuf library was built.
     return cast("Descriptor", _REQUESTS[signal].DESCRIPTOR)
 
 
-_WALKS: dict[Signal, Callable[..., Iterator[Step]]] = {
-    Signal.METRICS: _metrics,
-    Signal.LOGS: _logs,
-    Signal.TRACES: _traces,
+_WALKS: dict[OtlpSignal, Callable[..., Iterator[Step]]] = {
+    OtlpSignal.METRICS: _metrics,
+    OtlpSignal.LOGS: _logs,
+    OtlpSignal.TRACES: _traces,
 }

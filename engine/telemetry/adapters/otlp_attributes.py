@@ -15,9 +15,9 @@ if TYPE_CHECKING:
 NANO = 1e-9
 EARLIEST_NS = 10**18
 """Earliest valid timestamp (September 2001). Smaller values use the wrong unit or are unset."""
-MAX_TOLD = 256
+MAX_RESOURCE_ATTRIBUTES = 256
 """Maximum number of resource attributes read. A pod with all its labels has about fifty."""
-NAMING = (
+SERVICE_ATTRIBUTES = (
     *("service.name", "k8s.deployment.name", "k8s.statefulset.name", "k8s.daemonset.name"),
     *(
         "k8s.cronjob.name",
@@ -38,10 +38,10 @@ def service_of(resource: "Resource", fleet: ServiceNames | None = None) -> str:
     """
     said = {
         pair.key: pair.value.string_value
-        for pair in resource.attributes[:MAX_TOLD]
-        if pair.key in NAMING or pair.key == NAMESPACE
+        for pair in resource.attributes[:MAX_RESOURCE_ATTRIBUTES]
+        if pair.key in SERVICE_ATTRIBUTES or pair.key == NAMESPACE
     }
-    names = (said.get(key, "") for key in NAMING)
+    names = (said.get(key, "") for key in SERVICE_ATTRIBUTES)
     service = next(
         (
             name
@@ -55,17 +55,17 @@ def service_of(resource: "Resource", fleet: ServiceNames | None = None) -> str:
 
 def environment_labels(resource: "Resource") -> dict[str, str]:
     """Return the attributes of ``resource`` that may name its environment."""
-    pairs = resource.attributes[:MAX_TOLD]
+    pairs = resource.attributes[:MAX_RESOURCE_ATTRIBUTES]
     return {it.key: it.value.string_value for it in pairs if it.key in LABELS}
 
 
-class Told:
+class ResourceIdentity:
     """Checksum of a resource's attributes, computed once for all its scopes."""
 
     def __init__(self, resource: "Resource") -> None:
         said = sorted(
             f"{pair.key}={text_of(pair.value)}"
-            for pair in resource.attributes[:MAX_TOLD]
+            for pair in resource.attributes[:MAX_RESOURCE_ATTRIBUTES]
             if pair.key != "service.name"
         )
         self._checksum = zlib.crc32("\n".join(said).encode()) if said else None
@@ -82,8 +82,8 @@ class Told:
 
 
 def source_of(resource: "Resource", scope: str) -> str:
-    """Return the source ID for one resource and scope. See ``Told.source_of``."""
-    return Told(resource).source_of(scope)
+    """Return the source ID for one resource and scope. See ``ResourceIdentity.source_of``."""
+    return ResourceIdentity(resource).source_of(scope)
 
 
 def seconds_of(unix_nano: int) -> float:

@@ -18,7 +18,7 @@ from engine.core.codec import Malformed
 __all__ = ["fields_of"]
 
 _IDS = frozenset({"trace_id", "span_id", "parent_span_id"})
-_WHOLE = frozenset(
+_INTEGER_TYPES = frozenset(
     {
         *(FieldDescriptor.TYPE_INT32, FieldDescriptor.TYPE_INT64, FieldDescriptor.TYPE_UINT32),
         *(FieldDescriptor.TYPE_UINT64, FieldDescriptor.TYPE_SINT32, FieldDescriptor.TYPE_SINT64),
@@ -26,7 +26,7 @@ _WHOLE = frozenset(
         *(FieldDescriptor.TYPE_SFIXED32, FieldDescriptor.TYPE_SFIXED64),
     }
 )
-_FRACTIONS = frozenset({FieldDescriptor.TYPE_FLOAT, FieldDescriptor.TYPE_DOUBLE})
+_FLOAT_TYPES = frozenset({FieldDescriptor.TYPE_FLOAT, FieldDescriptor.TYPE_DOUBLE})
 
 
 # ``Any`` is used here and below because message constructors accept fields of every type.
@@ -36,7 +36,7 @@ class _Field(NamedTuple):
     """Converter for the field's value, or None if the JSON value can be used as it is."""
 
 
-class _Form(dict[str, _Field]):
+class _MessageSchema(dict[str, _Field]):
     """The fields of one message type, by JSON name and by protobuf name."""
 
 
@@ -48,10 +48,10 @@ def fields_of(kind: Descriptor, found: object) -> dict[str, Any]:
     Raises:
         Malformed: ``found`` is not an object, or a value has the wrong type.
     """
-    return _object(_form_of(kind), found)
+    return _object(_schema_of(kind), found)
 
 
-def _object(form: _Form, found: object) -> dict[str, Any]:
+def _object(form: _MessageSchema, found: object) -> dict[str, Any]:
     if not isinstance(found, dict):
         raise Malformed("a request is a JSON object, and so is each of its parts")
     fields = {}
@@ -63,15 +63,15 @@ def _object(form: _Form, found: object) -> dict[str, Any]:
 
 
 @lru_cache(maxsize=8)
-def _form_of(kind: Descriptor) -> _Form:
+def _schema_of(kind: Descriptor) -> _MessageSchema:
     """Build the schema of a message type and its nested types, which may be recursive."""
-    forms, todo = {kind.full_name: _Form()}, [kind]
+    forms, todo = {kind.full_name: _MessageSchema()}, [kind]
     while todo:
         outer = todo.pop()
         for field in outer.fields:
             part = field.message_type
             if part is not None and part.full_name not in forms:
-                forms[part.full_name] = _Form()
+                forms[part.full_name] = _MessageSchema()
                 todo.append(part)
             value_of = (
                 _reader_of(field) if part is None else partial(_object, forms[part.full_name])
@@ -85,12 +85,12 @@ def _form_of(kind: Descriptor) -> _Form:
 
 def _reader_of(field: FieldDescriptor) -> Callable[[Any], Any] | None:
     if field.enum_type is not None:
-        return partial(_choice, field.enum_type)
+        return partial(_parse_enum, field.enum_type)
     if field.type == FieldDescriptor.TYPE_BYTES:
         return _id if field.name in _IDS else _bytes
-    if field.type in _WHOLE:
-        return _whole
-    return float if field.type in _FRACTIONS else None
+    if field.type in _INTEGER_TYPES:
+        return _parse_integer
+    return float if field.type in _FLOAT_TYPES else None
 
 
 def _each(value_of: Callable[[Any], Any] | None, name: str, values: object) -> list[Any]:
@@ -103,7 +103,7 @@ def _each(value_of: Callable[[Any], Any] | None, name: str, values: object) -> l
     return values
 
 
-def _whole(value: object) -> int:
+def _parse_integer(value: object) -> int:
     """Parse an integer. Protobuf's JSON mapping encodes 64-bit integers as strings."""
     if type(value) is int or isinstance(value, str):
         return int(value)
@@ -112,12 +112,12 @@ def _whole(value: object) -> int:
     raise Malformed(f"{str(value)[:40]!r} is no whole number")
 
 
-def _choice(kind: EnumDescriptor, value: object) -> int:
+def _parse_enum(kind: EnumDescriptor, value: object) -> int:
     """Parse an enum value by number or by name. An unknown name gives 0 (unspecified)."""
     if isinstance(value, str):
         known = kind.values_by_name.get(value)
         return known.number if known is not None else 0
-    return _whole(value)
+    return _parse_integer(value)
 
 
 def _bytes(value: str) -> bytes:

@@ -12,23 +12,23 @@ from typing import TYPE_CHECKING
 
 from engine.telemetry.adapters.log_lines import MAX_LINE_BYTES, LogReader
 from engine.telemetry.adapters.otlp_attributes import seconds_of, text_of
-from engine.telemetry.adapters.otlp_spans import MAX_LOOKED_AT
+from engine.telemetry.adapters.otlp_spans import MAX_SPAN_ATTRIBUTES
 from engine.telemetry.adapters.series import Unusable
-from engine.telemetry.levels import is_loud, severity_of
+from engine.telemetry.levels import is_error_level, severity_of
 from engine.telemetry.records import MAX_BODY, LogRecord, Record
 from engine.telemetry.stacks import stack_within_limit, without_frames
 from engine.telemetry.structured import (
     ERRORS,
+    EXCEPTION_FIELDS,
     LEVELS,
+    MAX_NESTING,
     MESSAGES,
-    NESTED,
     PYTHON_LEVELS,
     SYSLOG_LEVELS,
-    THROWN,
+    exception_in,
     first_text,
     level_in,
     stack_in,
-    thrown_in,
 )
 
 if TYPE_CHECKING:
@@ -37,19 +37,19 @@ if TYPE_CHECKING:
 
 __all__ = ["log_of"]
 
-MOST_UNCLEAR = 64
+MAX_UNCLEAR = 64
 """Maximum number of lines without a recognizable level that are reported per request."""
 TRACE_BYTES = 16
 _STACK = "exception.stacktrace"
 _LOOKED_FOR = frozenset(
-    (*MESSAGES, *LEVELS, *SYSLOG_LEVELS, *PYTHON_LEVELS, *THROWN, *ERRORS, _STACK)
+    (*MESSAGES, *LEVELS, *SYSLOG_LEVELS, *PYTHON_LEVELS, *EXCEPTION_FIELDS, *ERRORS, _STACK)
 )
 """The log record attributes that are read."""
 _OUTER = frozenset(
     name[:end] for name in _LOOKED_FOR for end, sign in enumerate(name) if sign == "."
 )
 """Attributes that may be maps containing one of the attributes that are read."""
-_NO_WORDS = frozenset(["true", "false", "<array>", "<bytes>"])
+_NON_MESSAGES = frozenset(["true", "false", "<array>", "<bytes>"])
 _SEVERITIES = ((21, "critical"), (17, "error"), (13, "warning"), (9, "info"), (0, "debug"))
 _FIRST_CAUSE = re.compile(
     # The JVM and .NET print the root cause last; Python prints it first.
@@ -71,12 +71,12 @@ def log_of(service: str, row: "OtlpLog", reader: LogReader, unclear: list[str]) 
         Unusable: The record has no service, timestamp or message.
     """
     at_ns = row.time_unix_nano or row.observed_time_unix_nano
-    told = _said(row.attributes, _LOOKED_FOR)
+    told = _flatten_attributes(row.attributes, _LOOKED_FOR)
     text = row.body.string_value
-    within = {} if text else _said(row.body.kvlist_value.values)
-    body = text or _words(row.body, within) or first_text(told, MESSAGES) or row.event_name
+    within = {} if text else _flatten_attributes(row.body.kvlist_value.values)
+    body = text or _body_text(row.body, within) or first_text(told, MESSAGES) or row.event_name
     fields = told | within
-    thrown = _thrown(fields, body) if fields else ""
+    thrown = _exception_text(fields, body) if fields else ""
     if not service or not at_ns or not (body or thrown):
         raise Unusable("a log record without service, time or body")
     at_s = seconds_of(at_ns)
@@ -90,9 +90,9 @@ def log_of(service: str, row: "OtlpLog", reader: LogReader, unclear: list[str]) 
         severity, body = (line.severity, line.body) if line is not None else ("info", body)
         if reader.is_unclear and thrown:
             severity = "error"
-        elif reader.is_unclear and len(unclear) < MOST_UNCLEAR:
+        elif reader.is_unclear and len(unclear) < MAX_UNCLEAR:
             unclear.append(body[:MAX_BODY])
-    stack = stack_in(fields) or stack_within_limit(body) if is_loud(severity) else ""
+    stack = stack_in(fields) or stack_within_limit(body) if is_error_level(severity) else ""
     body = without_frames(body)
     if thrown:
         body = f"{body} [{thrown}]" if body else thrown
@@ -100,10 +100,10 @@ def log_of(service: str, row: "OtlpLog", reader: LogReader, unclear: list[str]) 
     return [LogRecord(at_s, service, severity, body[:MAX_BODY], trace_id, stack)]
 
 
-def _thrown(fields: Mapping[str, str], body: str) -> str:
+def _exception_text(fields: Mapping[str, str], body: str) -> str:
     """Return the exception and its root cause, omitting what ``body`` already contains."""
-    new = {key: it for key, it in fields.items() if it not in body and it not in _NO_WORDS}
-    thrown = thrown_in(new)
+    new = {key: it for key, it in fields.items() if it not in body and it not in _NON_MESSAGES}
+    thrown = exception_in(new)
     stack = fields.get(_STACK, "")[:MAX_LINE_BYTES]
     causes = list(_FIRST_CAUSE.finditer(stack))
     cause = (causes[0]["first"] or causes[-1]["last"] or "").strip() if causes else ""
@@ -112,33 +112,35 @@ def _thrown(fields: Mapping[str, str], body: str) -> str:
     return f"{thrown}; caused by {cause}" if thrown else cause
 
 
-def _words(body: "AnyValue", fields: Mapping[str, str]) -> str:
+def _body_text(body: "AnyValue", fields: Mapping[str, str]) -> str:
     """Return a log body as text: a map's message field, or a list's items joined by spaces."""
     if body.WhichOneof("value") == "array_value":
-        return " ".join(text_of(value) for value in body.array_value.values[:MAX_LOOKED_AT])
+        return " ".join(text_of(value) for value in body.array_value.values[:MAX_SPAN_ATTRIBUTES])
     if body.WhichOneof("value") != "kvlist_value":
         return text_of(body)
     pairs = " ".join(f"{key}={value}" for key, value in fields.items())
     return first_text(fields, MESSAGES) or pairs
 
 
-def _said(
+def _flatten_attributes(
     pairs: "Sequence[KeyValue]",
     wanted: Container[str] | None = None,
     within: str = "",
-    nested: int = NESTED,
+    nested: int = MAX_NESTING,
 ) -> dict[str, str]:
     """Return the first attributes as text by lower-case name, optionally only the ``wanted`` ones.
 
     Attributes of nested maps are named ``outer.inner``.
     """
     found: dict[str, str] = {}
-    for pair in pairs[:MAX_LOOKED_AT]:
+    for pair in pairs[:MAX_SPAN_ATTRIBUTES]:
         name = within + pair.key.lower()
         if wanted is not None and name not in wanted and name not in _OUTER:
             continue  # Skip early: most attributes are irrelevant, and reading values is slow.
         if nested and pair.value.WhichOneof("value") == "kvlist_value":
-            found |= _said(pair.value.kvlist_value.values, wanted, f"{name}.", nested - 1)
+            found |= _flatten_attributes(
+                pair.value.kvlist_value.values, wanted, f"{name}.", nested - 1
+            )
         elif wanted is None or name in wanted:
             found[name] = text_of(pair.value)
     return found

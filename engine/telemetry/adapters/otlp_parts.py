@@ -9,14 +9,14 @@ from functools import lru_cache
 
 from google.protobuf.descriptor import Descriptor
 
-__all__ = ["most_parts_in"]
+__all__ = ["max_parts_in"]
 
 _SIZED = 2
 """Wire type of length-delimited fields, which all nested messages use."""
 _LAST, _MORE = 0x7F, 0x80
 
 
-def most_parts_in(body: bytes, kind: Descriptor) -> int:
+def max_parts_in(body: bytes, kind: Descriptor) -> int:
     """Return an upper bound on the number of nested messages in a request of type ``kind``.
 
     Each starts with one of ten tag bytes. These bytes also occur elsewhere, so the true count is

@@ -13,7 +13,7 @@ from opentelemetry.proto.metrics.v1 import metrics_pb2
 
 from engine.telemetry.adapters.otlp_attributes import seconds_of, text_of
 from engine.telemetry.adapters.series import Unusable, series_name
-from engine.telemetry.records import MAX_NAME, Kind, Point, Record
+from engine.telemetry.records import MAX_NAME, MetricKind, MetricPoint, Record
 
 if TYPE_CHECKING:
     from opentelemetry.proto.common.v1.common_pb2 import KeyValue
@@ -26,29 +26,31 @@ MAX_BUCKETS = 1_024
 _NO_VALUE = metrics_pb2.DATA_POINT_FLAGS_NO_RECORDED_VALUE_MASK
 """Flag for a gap, which collectors send for every series after a failed scrape. Not an error."""
 
-Whole = (
+AggregateDataPoint = (
     metrics_pb2.HistogramDataPoint
     | metrics_pb2.ExponentialHistogramDataPoint
     | metrics_pb2.SummaryDataPoint
 )
 
 
-class Teller(NamedTuple):
+class MetricOrigin(NamedTuple):
     """The service that a metric belongs to, and the process and library that report it."""
 
     service: str
     source: str
 
 
-def points(teller: Teller, metric: metrics_pb2.Metric) -> Iterator[Callable[[], Iterable[Record]]]:
+def points(
+    teller: MetricOrigin, metric: metrics_pb2.Metric
+) -> Iterator[Callable[[], Iterable[Record]]]:
     """Yield, for each data point of ``metric``, a function that converts it to records."""
     name, data = metric.name, metric.WhichOneof("data")
     if data == "gauge":
         for row in metric.gauge.data_points:
-            yield partial(_number, teller, name, Kind.GAUGE, row)
+            yield partial(_number, teller, name, MetricKind.GAUGE, row)
     elif data == "sum":
         total = metric.sum
-        kind = _kind(total.aggregation_temporality) if total.is_monotonic else Kind.GAUGE
+        kind = _kind(total.aggregation_temporality) if total.is_monotonic else MetricKind.GAUGE
         for row in total.data_points:
             yield partial(_number, teller, name, kind, row)
     elif data == "histogram":
@@ -61,17 +63,17 @@ def points(teller: Teller, metric: metrics_pb2.Metric) -> Iterator[Callable[[], 
             yield partial(_totals, teller, name, whole, kind)
     elif data == "summary":
         for summary in metric.summary.data_points:
-            yield partial(_totals, teller, name, summary, Kind.COUNTER)
+            yield partial(_totals, teller, name, summary, MetricKind.COUNTER)
 
 
-def _kind(temporality: int) -> Kind:
+def _kind(temporality: int) -> MetricKind:
     if temporality == metrics_pb2.AGGREGATION_TEMPORALITY_DELTA:
-        return Kind.DELTA
-    return Kind.COUNTER
+        return MetricKind.DELTA
+    return MetricKind.COUNTER
 
 
 def _number(
-    teller: Teller, name: str, kind: Kind, row: metrics_pb2.NumberDataPoint
+    teller: MetricOrigin, name: str, kind: MetricKind, row: metrics_pb2.NumberDataPoint
 ) -> list[Record]:
     if row.flags & _NO_VALUE:
         return []
@@ -80,7 +82,7 @@ def _number(
 
 
 def _histogram(
-    teller: Teller, name: str, row: metrics_pb2.HistogramDataPoint, kind: Kind
+    teller: MetricOrigin, name: str, row: metrics_pb2.HistogramDataPoint, kind: MetricKind
 ) -> list[Record]:
     found = _totals(teller, name, row, kind)
     if not found:
@@ -99,11 +101,13 @@ def _histogram(
     for bound, count in zip(bounds, row.bucket_counts, strict=True):
         seen += count
         bucket = series.replace(place, bound)
-        found.append(Point(at_s, teller.service, bucket, float(seen), kind, teller.source))
+        found.append(MetricPoint(at_s, teller.service, bucket, float(seen), kind, teller.source))
     return found
 
 
-def _totals(teller: Teller, name: str, row: Whole, kind: Kind) -> list[Record]:
+def _totals(
+    teller: MetricOrigin, name: str, row: AggregateDataPoint, kind: MetricKind
+) -> list[Record]:
     if row.flags & _NO_VALUE:
         return []
     labels, at = _labels(row.attributes), row.time_unix_nano
@@ -114,14 +118,19 @@ def _totals(teller: Teller, name: str, row: Whole, kind: Kind) -> list[Record]:
 
 
 def _point(
-    at_ns: int, teller: Teller, name: str, labels: dict[str, str], value: float, kind: Kind
-) -> Point:
+    at_ns: int,
+    teller: MetricOrigin,
+    name: str,
+    labels: dict[str, str],
+    value: float,
+    kind: MetricKind,
+) -> MetricPoint:
     if not teller.service:
         raise Unusable("a resource without service.name; set OTEL_SERVICE_NAME")
     if not name or not math.isfinite(value):
         raise Unusable(f"metric {name[:MAX_NAME]!r}: no name or no finite value")
     series = series_name(name, labels)
-    return Point(seconds_of(at_ns), teller.service, series, value, kind, teller.source)
+    return MetricPoint(seconds_of(at_ns), teller.service, series, value, kind, teller.source)
 
 
 def _labels(attributes: Iterable["KeyValue"]) -> dict[str, str]:

@@ -13,16 +13,16 @@ from opentelemetry.proto.trace.v1 import trace_pb2
 
 from engine.telemetry.adapters.otlp_attributes import seconds_of, text_of
 from engine.telemetry.adapters.series import Unusable
-from engine.telemetry.calls.client_errors import says_callers_own
+from engine.telemetry.calls.client_errors import is_client_error_message
 from engine.telemetry.calls.outcomes import failed
-from engine.telemetry.records import MAX_NAME, Record, Span, SpanKind
+from engine.telemetry.records import MAX_NAME, Record, SpanKind, TraceSpan
 
 if TYPE_CHECKING:
     from opentelemetry.proto.trace.v1.trace_pb2 import Span as OtlpSpan
 
-MAX_LOOKED_AT = 128
+MAX_SPAN_ATTRIBUTES = 128
 """Maximum number of attributes read per span, which is also the SDKs' default limit."""
-MOST_REMEMBERED = 2_048
+CACHE_SIZE = 2_048
 _KINDS = {
     trace_pb2.Span.SPAN_KIND_INTERNAL: SpanKind.INTERNAL,
     trace_pb2.Span.SPAN_KIND_SERVER: SpanKind.SERVER,
@@ -53,10 +53,10 @@ _OUTCOMES = frozenset(
 _NAMES = ("service.peer.name", "peer.service")
 _PEERS = frozenset((*_URLS, *_HOSTS, *_PORTS, *_SYSTEMS, *_NAMES, "rpc.service", "rpc.method"))
 _OWN = frozenset((*_OWN_HOSTS, *_OWN_PORTS))
-_OF_CALLERS, _OF_OTHERS = _OUTCOMES | _PEERS, _OUTCOMES | _OWN
+_CLIENT_ATTRIBUTES, _SERVER_ATTRIBUTES = _OUTCOMES | _PEERS, _OUTCOMES | _OWN
 
 
-Said = tuple[tuple[str, str], ...]
+AttributePairs = tuple[tuple[str, str], ...]
 """Pairs of attribute name and text value."""
 
 
@@ -72,14 +72,14 @@ def span_of(service: str, row: "OtlpSpan") -> list[Record]:
     if len(row.trace_id) != 16 or len(row.span_id) != 8 or len(row.parent_span_id) not in (0, 8):
         raise Unusable("a span without a trace id of 16 bytes and span ids of 8")
     kind = _KINDS.get(row.kind, SpanKind.UNKNOWN)
-    wanted = _OF_CALLERS if kind in _CALLERS else _OF_OTHERS
+    wanted = _CLIENT_ATTRIBUTES if kind in _CALLERS else _SERVER_ATTRIBUTES
     said = tuple(
         (pair.key, text_of(pair.value)[:MAX_NAME])
-        for pair in row.attributes[:MAX_LOOKED_AT]
+        for pair in row.attributes[:MAX_SPAN_ATTRIBUTES]
         if pair.key in wanted
     )
-    peer, names = _whom(said) if kind in _CALLERS else ("", ())
-    span = Span(
+    peer, names = _peer_of(said) if kind in _CALLERS else ("", ())
+    span = TraceSpan(
         seconds_of(row.start_time_unix_nano),
         service,
         row.name[:MAX_NAME],
@@ -88,19 +88,19 @@ def span_of(service: str, row: "OtlpSpan") -> list[Record]:
         row.parent_span_id.hex(),
         lasted_ns / 1e6,
         row.status.code == trace_pb2.Status.STATUS_CODE_ERROR
-        and not (kind in _CALLERS and says_callers_own(row.status.message)),
+        and not (kind in _CALLERS and is_client_error_message(row.status.message)),
         kind=kind,
         peer=peer,
         peer_names=names,
         failed=_failed(said),
-        reached=_reached(said) if kind is SpanKind.SERVER else "",
+        reached=_server_address(said) if kind is SpanKind.SERVER else "",
     )
     return [span]
 
 
 # Most spans repeat a few attribute combinations, so the results are cached.
-@lru_cache(maxsize=MOST_REMEMBERED)
-def _failed(told_by_span: Said) -> bool | None:
+@lru_cache(maxsize=CACHE_SIZE)
+def _failed(told_by_span: AttributePairs) -> bool | None:
     """Return whether the status attributes show a failure, or None. A browser's status 0 is ignored."""
     told = {
         key.replace(".", "_"): value
@@ -110,8 +110,8 @@ def _failed(told_by_span: Said) -> bool | None:
     return failed(told)
 
 
-@lru_cache(maxsize=MOST_REMEMBERED)
-def _whom(told_by_span: Said) -> tuple[str, tuple[str, ...]]:
+@lru_cache(maxsize=CACHE_SIZE)
+def _peer_of(told_by_span: AttributePairs) -> tuple[str, tuple[str, ...]]:
     """Return the peer of a client span as ``host:port``, and all other names given for it."""
     said = dict(told_by_span)
     addresses = [said[key] for key in _HOSTS if said.get(key)]
@@ -129,8 +129,8 @@ def _whom(told_by_span: Said) -> tuple[str, tuple[str, ...]]:
     return peer, tuple(name for name in dict.fromkeys(names) if name and name != host)
 
 
-@lru_cache(maxsize=MOST_REMEMBERED)
-def _reached(told_by_span: Said) -> str:
+@lru_cache(maxsize=CACHE_SIZE)
+def _server_address(told_by_span: AttributePairs) -> str:
     """Return the address at which a server span was called: ``host:port``, or only the host."""
     said = dict(told_by_span)
     found = [_host_and_port(said[key]) for key in _OWN_HOSTS if said.get(key)]

@@ -17,14 +17,14 @@ import msgspec
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
-from engine.core.io.bounded_json import TooMuch, uncollected
+from engine.core.io.bounded_json import JsonLimitExceeded, gc_paused
 from engine.core.net.token import read_token
 from engine.core.net.url_passwords import mask_url_passwords
 from engine.telemetry.adapters.intake import Intake
-from engine.telemetry.adapters.prometheus_settings import Query, Server
+from engine.telemetry.adapters.prometheus_settings import PrometheusConfig, Query
 from engine.telemetry.adapters.series import Unusable, series_name
 from engine.telemetry.namespaces import namespace_of
-from engine.telemetry.records import MAX_NAME, Batch, Point
+from engine.telemetry.records import MAX_NAME, Batch, MetricPoint
 from engine.telemetry.service_names import ServiceNames
 from engine.telemetry.source_register import SourceRegister
 
@@ -66,22 +66,22 @@ def read(body: bytes, query: Query, names: ServiceNames | None = None) -> Batch:
     """Parse the response to ``query`` into points sorted by time, skipping non-finite values.
 
     Raises:
-        TooMuch: The response has more than ``MAX_VALUES`` values.
+        JsonLimitExceeded: The response has more than ``MAX_VALUES`` values.
         Malformed: The response is a server error or is not a matrix.
     """
     try:
         answer = bounded_json.read(body, _Answer, MAX_VALUES)
-    except TooMuch as error:
-        raise TooMuch(f"Prometheus, {query.metric}: {error}; {REMEDY}") from None
+    except JsonLimitExceeded as error:
+        raise JsonLimitExceeded(f"Prometheus, {query.metric}: {error}; {REMEDY}") from None
     except Malformed as error:
         raise Malformed(f"Prometheus, {query.metric}: {error}") from None
     if answer.status != "success" or answer.data is None:
         raise Malformed(f"Prometheus, {query.metric}: {answer.error[:200] or 'no data'}")
     if answer.data.resultType != "matrix":
         raise Malformed(f"Prometheus, {query.metric}: {answer.data.resultType!r} is no matrix")
-    points: list[Point] = []
+    points: list[MetricPoint] = []
     rejected, why, warning = 0, "", ""
-    with uncollected():
+    with gc_paused():
         for row in answer.data.result:
             try:
                 found = _points(row, query, names)
@@ -95,7 +95,7 @@ def read(body: bytes, query: Query, names: ServiceNames | None = None) -> Batch:
     return Batch(tuple(points), rejected, why, warning=warning)
 
 
-def _points(row: _Row, query: Query, names: ServiceNames | None) -> list[Point]:
+def _points(row: _Row, query: Query, names: ServiceNames | None) -> list[MetricPoint]:
     labels = {k: v for k, v in row.metric.items() if k not in {"__name__", query.service_label}}
     if not row.values:
         raise Unusable("a native histogram; ask for its histogram_quantile or histogram_count")
@@ -108,7 +108,9 @@ def _points(row: _Row, query: Query, names: ServiceNames | None) -> list[Point]:
         service = names.qualify(service, namespace_of(row.metric))
     name = series_name(query.metric, labels)
     values = ((t, float(text)) for t, text in row.values)
-    return [Point(t, service, name, v, query.values_are) for t, v in values if math.isfinite(v)]
+    return [
+        MetricPoint(t, service, name, v, query.values_are) for t, v in values if math.isfinite(v)
+    ]
 
 
 class PrometheusQueries:
@@ -116,7 +118,7 @@ class PrometheusQueries:
 
     def __init__(
         self,
-        server: Server,
+        server: PrometheusConfig,
         intake: Intake,
         clock: Clock,
         names: ServiceNames | None = None,
@@ -167,7 +169,7 @@ class PrometheusQueries:
                 if response.status in REFUSALS:
                     why = await refusal_reason(response)
                     raise Malformed(f"{self._server.url} rejected the query: {why}")
-                body = await bounded(response, MAX_ANSWER_BYTES)
+                body = await read_limited_body(response, MAX_ANSWER_BYTES)
             # Parsing the largest response takes a second, so use a thread.
             batch = await asyncio.to_thread(read, body, query, self._names)
         except (aiohttp.ClientError, TimeoutError, OSError, Malformed) as error:
@@ -186,7 +188,7 @@ class PrometheusQueries:
             self._asked_to[query] = end
 
 
-def headers_of(server: Server) -> dict[str, str]:
+def headers_of(server: PrometheusConfig) -> dict[str, str]:
     """Return the tenant and authorization headers for requests to ``server``.
 
     Raises:
@@ -215,7 +217,7 @@ async def refusal_reason(response: aiohttp.ClientResponse) -> str:
     return REFUSALS[response.status]
 
 
-async def bounded(response: aiohttp.ClientResponse, most_bytes: int) -> bytes:
+async def read_limited_body(response: aiohttp.ClientResponse, most_bytes: int) -> bytes:
     """Read and return the response body.
 
     Raises:

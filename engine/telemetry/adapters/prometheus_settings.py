@@ -4,9 +4,9 @@ from typing import Annotated
 
 import msgspec
 
-from engine.telemetry.records import Kind
+from engine.telemetry.records import MetricKind
 
-COUNTED = ("_total", "_count", "_sum", "_bucket")
+COUNTER_SUFFIXES = ("_total", "_count", "_sum", "_bucket")
 """Metric name suffixes that indicate a counter, by Prometheus convention."""
 TENANT_PATTERN = r"\A[!-~]{0,1024}\Z"
 """Printable ASCII without spaces, so that a tenant fits in a header."""
@@ -20,18 +20,18 @@ class Query(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     promql: str
     service_label: str = "service"
     """The result label that names the service."""
-    kind: Kind | None = None
+    kind: MetricKind | None = None
     """The metric type. If omitted, it is inferred from the name: ``_total`` means a counter."""
 
     @property
-    def values_are(self) -> Kind:
+    def values_are(self) -> MetricKind:
         """The metric type, as configured or as inferred from the name."""
         if self.kind is not None:
             return self.kind
-        return Kind.COUNTER if self.metric.endswith(COUNTED) else Kind.GAUGE
+        return MetricKind.COUNTER if self.metric.endswith(COUNTER_SUFFIXES) else MetricKind.GAUGE
 
 
-class Server(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class PrometheusConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """One Prometheus server and the queries to send to it."""
 
     url: str
@@ -43,12 +43,12 @@ class Server(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The value of the X-Scope-OrgID header, which Mimir and Cortex require."""
 
 
-class Asked(msgspec.Struct, frozen=True):
+class ProbeSource(msgspec.Struct, frozen=True):
     """The data source of the probe: a URL, or a query to a Prometheus server."""
 
     url: str = ""
     query: str = ""
-    server: Server | None = None
+    server: PrometheusConfig | None = None
     host: str = ""
     """Host header to send, if the URL does not contain the site's name."""
     ca_file: str = ""

@@ -9,7 +9,7 @@ import zlib
 import msgspec
 
 from engine.core.codec import Malformed
-from engine.core.io.bounded_json import TooMuch
+from engine.core.io.bounded_json import JsonLimitExceeded
 from engine.telemetry.adapters import alertmanager, otlp
 from engine.telemetry.records import Batch, LogRecord
 from engine.telemetry.service_names import ServiceNames
@@ -21,18 +21,18 @@ MAX_UNPACKED_BYTES = 16 << 20
 USUAL_PARTS = 256
 """Allowance of parts per record (see ``otlp.most_parts_in``). A span with 30 attributes has 160."""
 USUAL_BYTES = 8_192
-PARTS_A_RECORD = 32
+PARTS_PER_RECORD = 32
 """Number of extra parts that take as long to parse as one record."""
 GZIP_WINDOW = 16 + zlib.MAX_WBITS
 ALERTS = "/alertmanager"
-SIGNALS = {f"/v1/{signal}": signal for signal in otlp.Signal}
+SIGNALS = {f"/v1/{signal}": signal for signal in otlp.OtlpSignal}
 PATHS = (*SIGNALS, ALERTS)
 """The URL paths of the ingest endpoint."""
 WINDOWS = {"identity": 0, "gzip": GZIP_WINDOW, "deflate": zlib.MAX_WBITS}
 """The ``zlib`` window setting for each Content-Encoding. 0 means uncompressed."""
 
 
-class TurnedAway(Exception):
+class IngestRejection(Exception):
     """An ingest request was rejected. Carries the HTTP status and a message for the sender."""
 
     def __init__(self, status: int, why: str) -> None:
@@ -41,7 +41,7 @@ class TurnedAway(Exception):
         self.why = why
 
 
-class SentRequest(msgspec.Struct, frozen=True, array_like=True):
+class RawIngestRequest(msgspec.Struct, frozen=True, array_like=True):
     """An unparsed request to one of the ``PATHS``."""
 
     path: str
@@ -58,56 +58,56 @@ class SentRequest(msgspec.Struct, frozen=True, array_like=True):
         return self.path == ALERTS
 
 
-def read(sent: SentRequest, names: ServiceNames | None) -> Batch:
+def read(sent: RawIngestRequest, names: ServiceNames | None) -> Batch:
     """Parse a request into records. With ``names``, alerts and logs of unknown services are rejected.
 
     Raises:
-        TurnedAway: The request is corrupt, too large or invalid.
+        IngestRejection: The request is corrupt, too large or invalid.
     """
     window = WINDOWS[sent.encoding]
-    body = unpacked(sent.body, window) if window else sent.body
+    body = decompress_body(sent.body, window) if window else sent.body
     try:
         if sent.is_alert:
             return alertmanager.read(body, names)
         signal = SIGNALS[sent.path]
-        batch = _known(otlp.read(signal, body, json=sent.json, names=names), names)
-    except TooMuch as error:
-        raise TurnedAway(413, str(error)) from None
+        batch = _without_unknown_logs(otlp.read(signal, body, json=sent.json, names=names), names)
+    except JsonLimitExceeded as error:
+        raise IngestRejection(413, str(error)) from None
     except Malformed as error:
-        raise TurnedAway(400, str(error)) from None
-    parts = otlp.most_parts_in(signal, body, json=sent.json)
+        raise IngestRejection(400, str(error)) from None
+    parts = otlp.max_parts_in(signal, body, json=sent.json)
     return msgspec.structs.replace(batch, weight=_weight(len(batch.records), parts, len(body)))
 
 
 def _weight(records: int, parts: int, size: int) -> int:
     """Estimate the cost of parsing a request, as an equivalent number of typical records."""
-    more_parts = max(0, parts - USUAL_PARTS * records) // PARTS_A_RECORD
+    more_parts = max(0, parts - USUAL_PARTS * records) // PARTS_PER_RECORD
     more_bytes = max(0, size - USUAL_BYTES * records) // USUAL_BYTES
     return records + more_parts + more_bytes
 
 
-def unpacked(packed: bytes, window: int) -> bytes:
+def decompress_body(packed: bytes, window: int) -> bytes:
     """Decompress a request body.
 
     Raises:
-        TurnedAway: The result exceeds ``MAX_UNPACKED_BYTES``, or the body is corrupt or uses
+        IngestRejection: The result exceeds ``MAX_UNPACKED_BYTES``, or the body is corrupt or uses
             another encoding.
     """
     unpacker = zlib.decompressobj(window)
     try:
         body = unpacker.decompress(packed, MAX_UNPACKED_BYTES + 1)
     except zlib.error:
-        raise TurnedAway(400, "the body is not packed as its header says") from None
+        raise IngestRejection(400, "the body is not packed as its header says") from None
     if len(body) > MAX_UNPACKED_BYTES:
-        raise TurnedAway(
+        raise IngestRejection(
             413, f"unpacks to more than {MAX_UNPACKED_BYTES} bytes; send smaller batches"
         )
     if not unpacker.eof:
-        raise TurnedAway(400, "the packed body ends too early")
+        raise IngestRejection(400, "the packed body ends too early")
     return body
 
 
-def _known(batch: Batch, names: ServiceNames | None) -> Batch:
+def _without_unknown_logs(batch: Batch, names: ServiceNames | None) -> Batch:
     """Return ``batch`` without the log lines of services that are not in the manifest.
 
     Their metrics and spans are kept, because these describe calls to the fleet.
@@ -133,4 +133,4 @@ def _known(batch: Batch, names: ServiceNames | None) -> Batch:
     )
 
 
-__all__ = ["ALERTS", "PATHS", "SentRequest", "TurnedAway", "read", "unpacked"]
+__all__ = ["ALERTS", "PATHS", "IngestRejection", "RawIngestRequest", "decompress_body", "read"]

@@ -4,7 +4,7 @@ import zlib
 
 from engine.telemetry.records import MAX_SERIES
 
-LONG = 32
+MAX_LABEL_CHARACTERS = 32
 """If a series name is too long, label values longer than this are shortened."""
 
 
@@ -18,9 +18,9 @@ def series_name(name: str, labels: dict[str, str]) -> str:
     Raises:
         Unusable: The name is longer than ``MAX_SERIES``, even with shortened label values.
     """
-    text = _written(name, labels)
+    text = _format_series(name, labels)
     if len(text) > MAX_SERIES:
-        text = _written(name, {key: _shortened(value) for key, value in labels.items()})
+        text = _format_series(name, {key: _shortened(value) for key, value in labels.items()})
     if len(text) > MAX_SERIES:
         raise Unusable(
             f"metric {name[:80]!r}: {len(text)} characters with its labels; {MAX_SERIES} are taken"
@@ -28,7 +28,7 @@ def series_name(name: str, labels: dict[str, str]) -> str:
     return text
 
 
-def _written(name: str, labels: dict[str, str]) -> str:
+def _format_series(name: str, labels: dict[str, str]) -> str:
     if not labels:
         return name
     inner = ",".join(f'{key}="{value}"' for key, value in sorted(labels.items()))
@@ -37,6 +37,6 @@ def _written(name: str, labels: dict[str, str]) -> str:
 
 def _shortened(value: str) -> str:
     """Shorten a long value to a prefix and a checksum, so that different series stay distinct."""
-    if len(value) <= LONG:
+    if len(value) <= MAX_LABEL_CHARACTERS:
         return value
-    return f"{value[: LONG - 9]}~{zlib.crc32(value.encode()):08x}"
+    return f"{value[: MAX_LABEL_CHARACTERS - 9]}~{zlib.crc32(value.encode()):08x}"

@@ -13,38 +13,38 @@ import aiohttp
 import msgspec
 import structlog
 
-from engine.consensus.cluster.entry_points import who_answers_users
+from engine.consensus.cluster.entry_points import user_facing_service
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
 from engine.core.net.url_passwords import mask_url_passwords
-from engine.stream.state import PROMISE_SOURCE
-from engine.telemetry.adapters.health_probe import InTurn, Question, Said, probe
+from engine.stream.state import PROBE_SOURCE
+from engine.telemetry.adapters.health_probe import CheckResponse, CheckRunner, UrlCheck, probe
 from engine.telemetry.adapters.health_tls import Trust
-from engine.telemetry.adapters.prometheus_api import bounded, headers_of
-from engine.telemetry.adapters.prometheus_settings import Asked
-from engine.telemetry.healthy_once import AnsweredBefore
-from engine.telemetry.probe_schedule import PATIENCE_MS, Heard, Place
+from engine.telemetry.adapters.prometheus_api import headers_of, read_limited_body
+from engine.telemetry.adapters.prometheus_settings import ProbeSource
+from engine.telemetry.healthy_once import HealthyOnceUrls
+from engine.telemetry.probe_schedule import REQUEST_TIMEOUT_MS, RequestOutcome, RotationSlot
 from engine.telemetry.redaction import redact
 from engine.telemetry.samples import (
     USERS,
-    HealthAnswer,
-    LinkSeen,
-    Missed,
+    HealthCheckResult,
+    LinkObservation,
+    MissedScrape,
     Observation,
-    unkept,
+    probe_source_name,
 )
 from engine.telemetry.source_register import SourceRegister
 
-__all__ = ["Asked", "PromiseKept", "entry_of"]
+__all__ = ["ProbeSource", "SyntheticProbe", "entry_service"]
 
-ASK_EVERY_S = 2.0
+QUERY_EVERY_S = 2.0
 """Polling interval if the probe is a Prometheus query, which puts no load on the site."""
-WITHIN_S = PATIENCE_MS / 1_000
+TIMEOUT_S = REQUEST_TIMEOUT_MS / 1_000
 MAX_ANSWER_BYTES, MAX_VALUES = 64 << 10, 1_000
 """Size limits for the response to the query, which should be a single number."""
-OF_A_QUERY = 20
+REQUESTS_PER_QUERY = 20
 """Number of requests that one query result counts as, because it summarizes many."""
 
 log = structlog.get_logger()
@@ -63,64 +63,66 @@ class _Answer(msgspec.Struct):
     error: str = ""
 
 
-def entry_of(manifest: Manifest, url: str = "", health: Mapping[str, str] | None = None) -> str:
+def entry_service(
+    manifest: Manifest, url: str = "", health: Mapping[str, str] | None = None
+) -> str:
     """Return the user-facing service: the one at the probe's ``url``, or else one without callers."""
-    return who_answers_users(manifest, url, health or {})
+    return user_facing_service(manifest, url, health or {})
 
 
-class PromiseKept:
+class SyntheticProbe:
     """Runs the probe and passes cumulative request counts to ``see``."""
 
     def __init__(
         self,
-        asked: Asked,
+        asked: ProbeSource,
         promised: tuple[str, int],
         see: Callable[[Observation], None],
         clock: Clock,
         phase_ms: int,
         register: SourceRegister,
-        before: AnsweredBefore | None = None,
+        before: HealthyOnceUrls | None = None,
     ) -> None:
         """Create the probe. ``promised`` is the user-facing service and its latency limit in ms.
 
         A target in ``before`` was healthy before this process started, so its failures count immediately.
         """
         self._asked = asked
-        self._before = before or AnsweredBefore()
+        self._before = before or HealthyOnceUrls()
         self._service, self._latency_ms = promised
         self._see = see
         self._clock = clock
         self._phase_ms = phase_ms
-        every_ms = round(1_000 * ASK_EVERY_S) if asked.query else 0
-        self._source = register.add(PROMISE_SOURCE, every_ms, "not asked yet")
+        every_ms = round(1_000 * QUERY_EVERY_S) if asked.query else 0
+        self._source = register.add(PROBE_SOURCE, every_ms, "not asked yet")
         self._requests = self._errors = self._late = self._busy_ms = 0
         self._told_ms = 0
         self._trust = Trust(asked.ca_file, asked.verify_tls)
         self._is_warned = False
 
-    def questions(self) -> list[Question]:
+    def questions(self) -> list[UrlCheck]:
         """Return the URL check for the rotation scheduler, or none if the probe is a Prometheus query."""
         asked = self._asked
         if not asked.url:
             return []
-        promise = unkept(self._service)
-        return [Question(asked.url, {self._service}, self._hear, asked.host, promise, self._trust)]
+        promise = probe_source_name(self._service)
+        return [UrlCheck(asked.url, {self._service}, self._hear, asked.host, promise, self._trust)]
 
     async def run(self) -> None:
         """Run the probe until cancelled, without sharing it with other agents."""
         await asyncio.sleep(self._phase_ms / 1_000)
         if self._asked.url:
-            await InTurn(self.questions(), Place(), self._clock).run()
+            await CheckRunner(self.questions(), RotationSlot(), self._clock).run()
             return
         server = self._asked.server
         headers = headers_of(server) if self._asked.query and server is not None else {}
-        timeout = aiohttp.ClientTimeout(total=WITHIN_S)
+        timeout = aiohttp.ClientTimeout(total=TIMEOUT_S)
         async with aiohttp.ClientSession(timeout=timeout, headers=headers) as session:
             while True:
                 began_ns = self._clock.monotonic_ns()
                 await self.ask(session)
                 took_s = (self._clock.monotonic_ns() - began_ns) / 1e9
-                await asyncio.sleep(max(0.1, ASK_EVERY_S - took_s))
+                await asyncio.sleep(max(0.1, QUERY_EVERY_S - took_s))
 
     async def ask(self, session: aiohttp.ClientSession) -> None:
         """Run the probe once."""
@@ -128,21 +130,21 @@ class PromiseKept:
             began_ns = self._clock.monotonic_ns()
             said = await probe(session, self._asked.url, self._asked.host, self._trust)
             took_ms = (self._clock.monotonic_ns() - began_ns) // 1_000_000
-            self._hear((Heard(said.answer, took_ms, reason=said.reason),), said)
+            self._hear((RequestOutcome(said.answer, took_ms, reason=said.reason),), said)
             return
         try:
             bad = await self._failing(session)
         except Malformed as error:
             self._source.fail(str(error))  # A failed query is not a failed probe.
             return
-        self._count(OF_A_QUERY, bad, 0, self._clock.unix_ms(), "all requests fail")
+        self._count(REQUESTS_PER_QUERY, bad, 0, self._clock.unix_ms(), "all requests fail")
 
-    def _hear(self, heard: tuple[Heard, ...], said: Said) -> None:
+    def _hear(self, heard: tuple[RequestOutcome, ...], said: CheckResponse) -> None:
         """Count the results of the URL check, oldest first."""
         now_ms, url = self._clock.unix_ms(), self._asked.url
         # Earlier releases recorded a redirect as a good answer, without requesting its target.
         followed = f"{url} with redirects"
-        if any(it.answer is HealthAnswer.WELL for it in heard):
+        if any(it.answer is HealthCheckResult.WELL for it in heard):
             self._before.add(followed)
         elif said.redirected_to and followed not in self._before:
             if self._errors:
@@ -152,10 +154,10 @@ class PromiseKept:
                 f"{url} redirects to {said.redirected_to}, which has never answered well ({said.reason}). "
                 "The application is not monitored. Run connect to see which url to set in [promise]."
             )
-            self._see(Missed(now_ms, unkept(self._service)))
+            self._see(MissedScrape(now_ms, probe_source_name(self._service)))
             return
         for it in heard:
-            is_bad = it.answer is not HealthAnswer.WELL
+            is_bad = it.answer is not HealthCheckResult.WELL
             self._count(1, int(is_bad), it.took_ms, now_ms - it.ago_ms, said.why, it.reason)
         if said.warning:
             self._warn(said.warning)
@@ -175,10 +177,10 @@ class PromiseKept:
         elif not self._requests:
             if asked not in self._before:
                 self._source.fail(f"it was never kept since we ask: {why}")
-                self._see(Missed(at_ms, unkept(self._service)))
+                self._see(MissedScrape(at_ms, probe_source_name(self._service)))
                 return
             # Emit a zero reading as the starting point of the counters.
-            self._see(LinkSeen(at_ms - 1, USERS, self._service, 0, 0, 0, 0))
+            self._see(LinkObservation(at_ms - 1, USERS, self._service, 0, 0, 0, 0))
         self._requests += count
         self._errors += bad
         if self._asked.url:
@@ -187,10 +189,10 @@ class PromiseKept:
         self._source.spoke(at_ms)
         self._told_ms = max(at_ms, self._told_ms + 1)  # Keep timestamps distinct.
         counted = (self._requests, self._errors, self._late, self._busy_ms)
-        self._see(LinkSeen(self._told_ms, USERS, self._service, *counted, reason=reason))
+        self._see(LinkObservation(self._told_ms, USERS, self._service, *counted, reason=reason))
 
     async def _failing(self, session: aiohttp.ClientSession) -> int:
-        """Query Prometheus and return how many of ``OF_A_QUERY`` requests are failing.
+        """Query Prometheus and return how many of ``REQUESTS_PER_QUERY`` requests are failing.
 
         Raises:
             Malformed: The query fails or does not return one ratio between 0 and 1.
@@ -200,7 +202,7 @@ class PromiseKept:
         try:
             asked = f"{server.url.rstrip('/')}/api/v1/query"
             async with session.post(asked, data={"query": query}) as response:
-                body = await bounded(response, MAX_ANSWER_BYTES)
+                body = await read_limited_body(response, MAX_ANSWER_BYTES)
             answer = bounded_json.read(body, _Answer, MAX_VALUES)
         except (aiohttp.ClientError, TimeoutError, OSError, Malformed) as error:
             raise Malformed(f"{query}: {str(error) or 'no answer in time'}") from None
@@ -213,4 +215,4 @@ class PromiseKept:
             share = 0.0  # No traffic: 0 of 0.
         if not 0 <= share <= 1:
             raise Malformed(f"{query}: {share:g} is no share of requests that fail, 0 to 1")
-        return round(share * OF_A_QUERY)
+        return round(share * REQUESTS_PER_QUERY)

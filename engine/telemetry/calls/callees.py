@@ -24,7 +24,7 @@ _KINDS = {
 """Maps ``db.system`` values to the manifest's service kinds."""
 
 
-class _Behind(NamedTuple):
+class _AddressOwner(NamedTuple):
     """The service that last responded at an address."""
 
     service: ServiceName
@@ -38,7 +38,7 @@ class Callees:
 
     def __init__(self, manifest: Manifest, names: ServiceNames) -> None:
         self._names = names
-        self._behind: OrderedDict[tuple[str, str], _Behind] = OrderedDict()
+        self._behind: OrderedDict[tuple[str, str], _AddressOwner] = OrderedDict()
         services = {spec.name for spec in manifest.service}
         callers: dict[str, list[str]] = {name: [] for name in services}
         self._of_kind: dict[tuple[str, str], list[ServiceName]] = {}
@@ -61,11 +61,11 @@ class Callees:
         for key in ((caller, peer), ("", peer)):
             known = self._behind.get(key)
             if known is None:
-                found = _Behind(callee, now_ms, now_ms - SHARED_MS)
+                found = _AddressOwner(callee, now_ms, now_ms - SHARED_MS)
             elif known.service == callee:
                 found = known._replace(at_ms=now_ms)
             else:
-                found = _Behind(callee, now_ms, known.at_ms)
+                found = _AddressOwner(callee, now_ms, known.at_ms)
             self._behind[key] = found
             self._behind.move_to_end(key)
         while len(self._behind) > MAX_ADDRESSES:

@@ -6,9 +6,9 @@ may be an exception type, a database state code or a message.
 
 import re
 
-__all__ = ["is_callers_own", "says_callers_own"]
+__all__ = ["is_client_error", "is_client_error_message"]
 
-_OF_CALLER = re.compile(
+_CLIENT_ERROR_TYPE = re.compile(
     # Cancellation. .NET and browsers report timeouts this way too; those show as slow calls.
     r"cancel|^abort(?:ed|err|error)?$|clientabort|erraborted$|^interruptedexception$"
     # A row or condition that a data store rejects.
@@ -33,22 +33,22 @@ _SENTENCE = re.compile(
     r"|\bviolates (?:unique|foreign key|not-null|check|exclusion) constraint\b"
     r"|\bunique constraint failed\b|^duplicate (?:key|entry)\b"
 )
-MOST_READ = 512
+MAX_MESSAGE_CHARACTERS = 512
 """Maximum number of characters of an error message that are examined."""
 
 
-def is_callers_own(error: str) -> bool:
+def is_client_error(error: str) -> bool:
     """Check whether an exception type or database state code is a client error."""
     if _SQL_STATE.fullmatch(error) or error in _NUMBERS:
         return True
     plain = error.rpartition(".")[2].lower().replace("_", "").replace(" ", "")
-    return _OF_CALLER.search(plain) is not None and _TIMED_OUT.search(plain) is None
+    return _CLIENT_ERROR_TYPE.search(plain) is not None and _TIMED_OUT.search(plain) is None
 
 
-def says_callers_own(message: str) -> bool:
+def is_client_error_message(message: str) -> bool:
     """Check whether an error message, such as ``UniqueViolation: duplicate key``, is a client error."""
-    kind, sign, _ = message[:MOST_READ].partition(": ")
-    if sign and " " not in kind and is_callers_own(kind):
+    kind, sign, _ = message[:MAX_MESSAGE_CHARACTERS].partition(": ")
+    if sign and " " not in kind and is_client_error(kind):
         return True
-    said = message[:MOST_READ].strip().lower()
+    said = message[:MAX_MESSAGE_CHARACTERS].strip().lower()
     return _SENTENCE.search(said) is not None and _TIMED_OUT.search(said) is None

@@ -14,29 +14,29 @@ from engine.core.types import ServiceName
 from engine.telemetry.calls import metric_dialects
 from engine.telemetry.calls.callees import Callees
 from engine.telemetry.calls.metric_dialects import (
+    CallMetricPart,
     CallSeries,
-    Part,
-    Side,
-    first,
+    ReportingSide,
+    first_label,
 )
 from engine.telemetry.calls.outcomes import failed
-from engine.telemetry.calls.playout import LinkCounters, Pulse
-from engine.telemetry.records import Kind, Point
+from engine.telemetry.calls.playout import LinkCounters, SourceLiveness
+from engine.telemetry.records import MetricKind, MetricPoint
 from engine.telemetry.service_names import ServiceNames
 
 MAX_SERIES = 100_000
 """Maximum number of series, and of sources, tracked. At the limit, inactive ones are dropped."""
 ENDED_MS = 900_000
-MAX_READ = 200_000
+MAX_CACHED_SERIES = 200_000
 """Maximum number of parsed series names in the cache."""
 SILENT_PERIODS = 3
-LEAST_PERIOD_MS = 1_000
+MIN_PERIOD_MS = 1_000
 SLACK_MS = 500
-"""Allowance for jitter. A tenth of the period is added, up to ``MOST_SLACK_MS`` in total."""
-MOST_SLACK_MS = 2_000
+"""Allowance for jitter. A tenth of the period is added, up to ``MAX_SLACK_MS`` in total."""
+MAX_SLACK_MS = 2_000
 
 
-class Source(Pulse):
+class MetricSampleClock(SourceLiveness):
     """The sampling schedule of one metric of one process, whose series are sampled together."""
 
     __slots__ = ("begin_ms", "end_ms", "heard_ms", "newest_ms", "period_ms", "reaches")
@@ -56,21 +56,21 @@ class Source(Pulse):
         """Record a sample time. All series of a source share the same sample times."""
         if at_ms <= self.newest_ms:
             return
-        passed_ms = max(LEAST_PERIOD_MS, at_ms - self.newest_ms)
+        passed_ms = max(MIN_PERIOD_MS, at_ms - self.newest_ms)
         if not self.period_ms or passed_ms <= SILENT_PERIODS * self.period_ms:
             self.period_ms = passed_ms
             if now_ms != self.heard_ms:
                 self.reaches.append(now_ms - self.newest_ms)
                 self._follow()
         self.begin_ms = max(now_ms, self.end_ms)
-        self.end_ms = max(self.begin_ms + LEAST_PERIOD_MS, at_ms + self.lag_ms)
+        self.end_ms = max(self.begin_ms + MIN_PERIOD_MS, at_ms + self.lag_ms)
         self.newest_ms, self.heard_ms = at_ms, now_ms
         self.until_ms = now_ms + SILENT_PERIODS * self.period_ms
 
     def _follow(self) -> None:
         """Keep the lag just large enough for the next sample to arrive in time."""
         needed_ms = max(self.reaches)
-        slack_ms = min(MOST_SLACK_MS, SLACK_MS + self.period_ms // 10)
+        slack_ms = min(MAX_SLACK_MS, SLACK_MS + self.period_ms // 10)
         if not needed_ms <= self.lag_ms <= needed_ms + 2 * slack_ms:
             self.lag_ms = needed_ms + slack_ms
 
@@ -88,7 +88,7 @@ class _Series(NamedTuple):
     @property
     def is_whole(self) -> bool:
         """Whether this is the ``+Inf`` bucket, which counts every call."""
-        return self.told.part is Part.BUCKET and self.bound_ms == inf
+        return self.told.part is CallMetricPart.BUCKET and self.bound_ms == inf
 
 
 class MetricCalls:
@@ -111,13 +111,13 @@ class MetricCalls:
         self._latency_ms = latency_ms
         self._link = link
         self._read: dict[str, _Series | None] = {}
-        self._sources: dict[tuple[str, ...], Source] = {}
+        self._sources: dict[tuple[str, ...], MetricSampleClock] = {}
         self._last: dict[tuple[str, str, str], tuple[float, int]] = {}
         """The last value and its arrival time, by service, series and source."""
         self._bounds: dict[tuple[str, str], float] = {}
         """The smallest bucket bound at or above the latency limit, by service and metric."""
 
-    def take(self, points: Sequence[Point], now_ms: int) -> None:
+    def take(self, points: Sequence[MetricPoint], now_ms: int) -> None:
         """Process the points received since the last call."""
         known = [(point, series) for point in points if (series := self._series(point))]
         for point, series in known:
@@ -127,21 +127,23 @@ class MetricCalls:
         for point, series in known:
             self._sample(point, series, now_ms)
 
-    def _series(self, point: Point) -> _Series | None:
+    def _series(self, point: MetricPoint) -> _Series | None:
         """Return the meaning of a point's series, or None if it does not count calls."""
-        if point.kind is Kind.GAUGE:
+        if point.kind is MetricKind.GAUGE:
             return None
         if point.metric not in self._read:
-            if len(self._read) >= MAX_READ:
+            if len(self._read) >= MAX_CACHED_SERIES:
                 self._read.clear()
             told = metric_dialects.read(point.metric)
-            self._read[point.metric] = None if told is None else _meaning(point.metric, told)
+            self._read[point.metric] = (
+                None if told is None else _describe_series(point.metric, told)
+            )
         return self._read[point.metric]
 
-    def _sample(self, point: Point, series: _Series, now_ms: int) -> None:
+    def _sample(self, point: MetricPoint, series: _Series, now_ms: int) -> None:
         told = series.told
         bound_ms = self._bounds.get((point.service, told.name))
-        if told.part is Part.BUCKET and series.bound_ms not in (bound_ms, inf):
+        if told.part is CallMetricPart.BUCKET and series.bound_ms not in (bound_ms, inf):
             return
         link = self._ends(point, told, now_ms)
         if link is None:
@@ -152,32 +154,34 @@ class MetricCalls:
         if source is None or more is None:
             return
         counters, begin_ms, end_ms = self._link(*link), source.begin_ms, source.end_ms
-        if told.part is Part.CALLS or series.is_whole:
+        if told.part is CallMetricPart.CALLS or series.is_whole:
             # Prefer series with a status label to those that only count calls.
             who = (told.side, series.failed is None, told.place, series.is_whole)
             bad = more if series.failed else 0.0
             counters.outcomes.track(who, source).grow(more, bad, begin_ms, end_ms)
-        if told.part is Part.CALLS or (series.is_whole and bound_ms is None):
+        if told.part is CallMetricPart.CALLS or (series.is_whole and bound_ms is None):
             return
-        late = 0.0 if told.part is Part.TIME else more if series.is_whole else -more
-        busy_ms = more * told.to_ms if told.part is Part.TIME else 0.0
+        late = 0.0 if told.part is CallMetricPart.TIME else more if series.is_whole else -more
+        busy_ms = more * told.to_ms if told.part is CallMetricPart.TIME else 0.0
         track = counters.times.track((told.side, told.place), source)
         track.grow(late, busy_ms, begin_ms, end_ms)
 
-    def _source(self, point: Point, series: _Series, now_ms: int) -> Source | None:
+    def _source(self, point: MetricPoint, series: _Series, now_ms: int) -> MetricSampleClock | None:
         """Return the source that sampled ``point``, or None if there are too many sources."""
         key, at_ms = (point.service, point.source, *series.source), round(point.t * 1_000)
         source = self._sources.get(key)
         if source is None:
             if not self._has_room(self._sources, now_ms):
                 return None
-            source = self._sources[key] = Source(at_ms, now_ms)
+            source = self._sources[key] = MetricSampleClock(at_ms, now_ms)
         source.sampled(at_ms, now_ms)
         return source
 
-    def _increase(self, point: Point, series: _Series, source: Source, now_ms: int) -> float | None:
+    def _increase(
+        self, point: MetricPoint, series: _Series, source: MetricSampleClock, now_ms: int
+    ) -> float | None:
         """Return a series' increase since its last sample, or None if the interval is unknown."""
-        if point.kind is Kind.DELTA:
+        if point.kind is MetricKind.DELTA:
             return max(0.0, point.value) if source.period_ms else None
         key = (point.service, point.metric, point.source)
         last = self._last.get(key)
@@ -205,30 +209,37 @@ class MetricCalls:
         self.dropped += len(kept) >= MAX_SERIES
         return len(kept) < MAX_SERIES
 
-    def _ends(self, point: Point, told: CallSeries, now_ms: int) -> tuple[str, ServiceName] | None:
+    def _ends(
+        self, point: MetricPoint, told: CallSeries, now_ms: int
+    ) -> tuple[str, ServiceName] | None:
         """Return a series' caller and callee, or None if the callee is not in the manifest."""
         labels, service = told.labels, self._names.match(point.service)
         if told.name.startswith("istio_"):
-            callee = self._names.match_host(first(labels, metric_dialects.DESTINATIONS)) or service
-            caller = self._names.match_host(first(labels, metric_dialects.SOURCES))
+            callee = (
+                self._names.match_host(first_label(labels, metric_dialects.DESTINATIONS)) or service
+            )
+            caller = self._names.match_host(first_label(labels, metric_dialects.SOURCES))
             if callee is None or callee == caller:
                 return None
             return caller or self._callees.caller_from_outside(callee), callee
         if service is None:
             return None
-        if told.side is Side.CALLEE:
+        if told.side is ReportingSide.CALLEE:
             return self._callees.only_caller(service), service
-        host, port = first(labels, metric_dialects.HOSTS), first(labels, metric_dialects.PORTS)
+        host, port = (
+            first_label(labels, metric_dialects.HOSTS),
+            first_label(labels, metric_dialects.PORTS),
+        )
         peer = f"{host}:{port}" if host and port and ":" not in host else host
         others = tuple(labels[key] for key in metric_dialects.PEERS if labels.get(key))
         callee = self._callees.find(service, peer, others, now_ms)
         return None if callee is None else (service, callee)
 
 
-def _meaning(text: str, told: CallSeries) -> _Series:
+def _describe_series(text: str, told: CallSeries) -> _Series:
     bound = told.labels.get("le", "")
     try:
-        bound_ms = float(bound) * told.to_ms if told.part is Part.BUCKET else inf
+        bound_ms = float(bound) * told.to_ms if told.part is CallMetricPart.BUCKET else inf
     except ValueError:
         bound_ms = -1.0
     replica = [told.labels[key] for key in metric_dialects.REPLICAS if key in told.labels]

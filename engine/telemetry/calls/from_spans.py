@@ -12,21 +12,21 @@ from typing import NamedTuple
 
 from engine.core.types import ServiceName
 from engine.telemetry.calls.callees import Callees
-from engine.telemetry.calls.lateness import Lateness
-from engine.telemetry.records import Span, SpanKind
+from engine.telemetry.calls.lateness import SpanWaitTime
+from engine.telemetry.records import SpanKind, TraceSpan
 from engine.telemetry.service_names import ServiceNames
 
-KEPT_MS = 30_000
+RETENTION_MS = 30_000
 """How long a span is kept in case its parent or child arrives later."""
 MAX_KEPT = 200_000
-_CALLS = frozenset({SpanKind.CLIENT, SpanKind.PRODUCER})
-_ANSWERS = frozenset({SpanKind.SERVER, SpanKind.CONSUMER})
+_CLIENT_KINDS = frozenset({SpanKind.CLIENT, SpanKind.PRODUCER})
+_SERVER_KINDS = frozenset({SpanKind.SERVER, SpanKind.CONSUMER})
 
 Key = tuple[str, str]
 """A (trace ID, span ID) pair."""
 
 
-class Call(NamedTuple):
+class TracedCall(NamedTuple):
     """One call from one service to another."""
 
     caller: str
@@ -36,12 +36,12 @@ class Call(NamedTuple):
     is_told_by_caller: bool
 
 
-class _Kept:
+class _BufferedSpan:
     """A span that is kept while its parent or child may still arrive."""
 
     __slots__ = ("arrived_ms", "is_lost", "service", "span")
 
-    def __init__(self, span: Span, service: ServiceName, arrived_ms: int) -> None:
+    def __init__(self, span: TraceSpan, service: ServiceName, arrived_ms: int) -> None:
         self.span = span
         self.service = service
         self.arrived_ms = arrived_ms
@@ -57,29 +57,29 @@ class SpanCalls:
         """Number of spans from, and calls to, services that are not in the manifest."""
         self.dropped = 0
         """Number of spans dropped early because the buffer was full."""
-        self.lateness = Lateness()
+        self.lateness = SpanWaitTime()
         """The adaptive waiting time for late spans."""
         self._names = names
         self._callees = callees
-        self._kept: OrderedDict[Key, _Kept] = OrderedDict()
+        self._kept: OrderedDict[Key, _BufferedSpan] = OrderedDict()
         self._below: dict[Key, ServiceName] = {}
         """The service of each span's child span."""
-        self._ended: list[tuple[int, int, _Kept]] = []
+        self._ended: list[tuple[int, int, _BufferedSpan]] = []
         """Heap of the spans that are not yet due, ordered by end time."""
         self._count = 0
 
-    def add(self, span: Span, now_ms: int) -> None:
+    def add(self, span: TraceSpan, now_ms: int) -> None:
         """Add one span. Spans may arrive in any order."""
         service = self._names.match(span.service)
         if service is None:
             self.unknown += 1
             return
-        kept = _Kept(span, service, now_ms)
+        kept = _BufferedSpan(span, service, now_ms)
         key = (span.trace_id, span.span_id)
         if key in self._kept:
             return  # Duplicate: an exporter resends its batch if it gets no response.
         self._kept[key] = kept
-        if span.parent_id and (span.kind in _CALLS or span.kind in _ANSWERS):
+        if span.parent_id and (span.kind in _CLIENT_KINDS or span.kind in _SERVER_KINDS):
             self._below[span.trace_id, span.parent_id] = service
         if span.kind is not SpanKind.INTERNAL:
             self._count += 1
@@ -88,18 +88,22 @@ class SpanCalls:
             self.lateness.hear(now_ms - end_ms)
             heapq.heappush(self._ended, (end_ms, self._count, kept))
 
-    def due(self, now_ms: int) -> Iterator[Call]:
+    def due(self, now_ms: int) -> Iterator[TracedCall]:
         """Yield the calls whose waiting time has passed, including those from late spans."""
         self.lateness.pass_to(now_ms)
         over_ms = now_ms - self.lateness.wait_ms
         while self._ended and self._ended[0][0] <= over_ms:
             _, _, kept = heapq.heappop(self._ended)
-            call = self._made(kept, now_ms) if kept.span.kind in _CALLS else self._answered(kept)
+            call = (
+                self._made(kept, now_ms)
+                if kept.span.kind in _CLIENT_KINDS
+                else self._answered(kept)
+            )
             if call is not None:
                 yield call
         self._forget(now_ms)
 
-    def _made(self, kept: _Kept, now_ms: int) -> Call | None:
+    def _made(self, kept: _BufferedSpan, now_ms: int) -> TracedCall | None:
         """Return the call that a client span represents, or None."""
         span, caller = kept.span, kept.service
         callee = self._below.get((span.trace_id, span.span_id))
@@ -116,18 +120,18 @@ class SpanCalls:
             return None
         return _call(caller, callee, span, is_told_by_caller=True)
 
-    def _answered(self, kept: _Kept) -> Call | None:
+    def _answered(self, kept: _BufferedSpan) -> TracedCall | None:
         """Return the call that a server span represents, unless a client span already counts it."""
         span, callee = kept.span, kept.service
         parent = self._kept.get((span.trace_id, span.parent_id)) if span.parent_id else None
         if parent is None:
-            if span.parent_id and span.kind not in _ANSWERS:
+            if span.parent_id and span.kind not in _SERVER_KINDS:
                 return None  # Most likely internal work of the same service.
             caller = self._callees.caller_from_outside(callee)
             return _call(caller, callee, span, is_told_by_caller=False)
         if parent.service == callee:
             return None
-        if parent.span.kind not in _CALLS:
+        if parent.span.kind not in _CLIENT_KINDS:
             return _call(parent.service, callee, span, is_told_by_caller=False)
         if not parent.is_lost:
             return None
@@ -138,7 +142,7 @@ class SpanCalls:
     def _forget(self, now_ms: int) -> None:
         while self._kept:
             key = next(iter(self._kept))
-            is_old = self._kept[key].arrived_ms < now_ms - KEPT_MS
+            is_old = self._kept[key].arrived_ms < now_ms - RETENTION_MS
             if not is_old and len(self._kept) <= MAX_KEPT:
                 return
             self.dropped += not is_old
@@ -146,9 +150,11 @@ class SpanCalls:
             self._below.pop((span.trace_id, span.parent_id), None)
 
 
-def _call(caller: str, callee: ServiceName, span: Span, *, is_told_by_caller: bool) -> Call:
+def _call(
+    caller: str, callee: ServiceName, span: TraceSpan, *, is_told_by_caller: bool
+) -> TracedCall:
     failed = span.error if span.failed is None else span.failed
-    return Call(caller, callee, failed, span.duration_ms, is_told_by_caller)
+    return TracedCall(caller, callee, failed, span.duration_ms, is_told_by_caller)
 
 
-__all__ = ["Call", "SpanCalls"]
+__all__ = ["SpanCalls", "TracedCall"]

@@ -7,12 +7,12 @@ suits most fleets, and it grows for slower batches or a clock that is behind.
 
 from collections import deque
 
-LEAST_MS = 6_000
-MOST_MS = 20_000
+MIN_WAIT_MS = 6_000
+MAX_WAIT_MS = 20_000
 """Maximum waiting time. Spans that arrive later do not extend the wait."""
 SLACK_MS = 500
-LOOK_MS = 15_000
-LOOKS = 20
+INTERVAL_MS = 15_000
+INTERVALS_KEPT = 20
 """Number of intervals remembered. After five minutes without late spans the wait shrinks again."""
 LATE_SHARE = 0.1
 """The wait grows only if more than this share of spans is late."""
@@ -20,12 +20,12 @@ PACE = 0.2
 """Maximum change of the wait per unit of elapsed time, so that counters slow down but never stop."""
 
 
-class Lateness:
+class SpanWaitTime:
     """The time to wait for related spans, adapted to their observed delay."""
 
     def __init__(self) -> None:
-        self._wait_ms = float(LEAST_MS)
-        self._needed: deque[int] = deque([LEAST_MS], maxlen=LOOKS)
+        self._wait_ms = float(MIN_WAIT_MS)
+        self._needed: deque[int] = deque([MIN_WAIT_MS], maxlen=INTERVALS_KEPT)
         self._heard = self._late = self._worst_ms = 0
         self._looked_ms: int | None = None
         self._now_ms = 0
@@ -38,7 +38,7 @@ class Lateness:
     def hear(self, late_ms: int) -> None:
         """Record that a span arrived ``late_ms`` after its end."""
         self._heard += 1
-        if LEAST_MS < late_ms <= MOST_MS - SLACK_MS:
+        if MIN_WAIT_MS < late_ms <= MAX_WAIT_MS - SLACK_MS:
             self._late += 1
             self._worst_ms = max(self._worst_ms, late_ms)
 
@@ -46,9 +46,9 @@ class Lateness:
         """Advance the clock to ``now_ms`` and adjust the waiting time."""
         if self._looked_ms is None:
             self._looked_ms = self._now_ms = now_ms
-        if now_ms - self._looked_ms >= LOOK_MS:
+        if now_ms - self._looked_ms >= INTERVAL_MS:
             is_usual = self._late > LATE_SHARE * self._heard
-            self._needed.append(self._worst_ms + SLACK_MS if is_usual else LEAST_MS)
+            self._needed.append(self._worst_ms + SLACK_MS if is_usual else MIN_WAIT_MS)
             self._heard = self._late = self._worst_ms = 0
             self._looked_ms = now_ms
         most = PACE * max(0, now_ms - self._now_ms)
@@ -56,4 +56,4 @@ class Lateness:
         self._now_ms = now_ms
 
 
-__all__ = ["LEAST_MS", "Lateness"]
+__all__ = ["MIN_WAIT_MS", "SpanWaitTime"]

@@ -8,15 +8,15 @@ from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import ServiceName
 from engine.telemetry.calls.callees import Callees
 from engine.telemetry.calls.from_metrics import MetricCalls
-from engine.telemetry.calls.from_spans import Call, SpanCalls
+from engine.telemetry.calls.from_spans import SpanCalls, TracedCall
 from engine.telemetry.calls.playout import (
     CALLEE_SPANS,
     CALLER_SPANS,
     LinkCounters,
-    Pulse,
+    SourceLiveness,
 )
-from engine.telemetry.records import Point, Span
-from engine.telemetry.samples import LinkSeen
+from engine.telemetry.records import MetricPoint, TraceSpan
+from engine.telemetry.samples import LinkObservation
 from engine.telemetry.service_names import ServiceNames
 
 SPANS_SILENT_MS = 30_000
@@ -35,8 +35,8 @@ class CallMeter:
         self._links: dict[tuple[str, ServiceName], LinkCounters] = {}
         self._spans = SpanCalls(names, callees)
         self._metrics = MetricCalls(names, callees, self._latency_ms, self._link)
-        self._pulse = Pulse()
-        self._waiting: list[Span | Point] = []
+        self._pulse = SourceLiveness()
+        self._waiting: list[TraceSpan | MetricPoint] = []
         self._overflowed = 0
         self._read_s = 0
 
@@ -50,28 +50,30 @@ class CallMeter:
         """Number of spans and samples dropped because of size limits."""
         return self._overflowed + self._spans.dropped + self._metrics.dropped
 
-    def take(self, record: Span | Point) -> None:
+    def take(self, record: TraceSpan | MetricPoint) -> None:
         """Buffer one record until the next reading."""
         if len(self._waiting) >= MAX_WAITING:
             self._overflowed += 1
         else:
             self._waiting.append(record)
 
-    def readings(self, now_ms: int) -> list[LinkSeen]:
+    def readings(self, now_ms: int) -> list[LinkObservation]:
         """Process the buffered records and, once per second, return the counters of all active links."""
         waiting, self._waiting = self._waiting, []
         for record in waiting:
-            if isinstance(record, Span):
+            if isinstance(record, TraceSpan):
                 self._spans.add(record, now_ms)
                 self._pulse.until_ms = now_ms + SPANS_SILENT_MS
         for call in self._spans.due(now_ms):
             self._count(call)
         self._pulse.lag_ms = self._spans.lateness.wait_ms
-        self._metrics.take([record for record in waiting if isinstance(record, Point)], now_ms)
+        self._metrics.take(
+            [record for record in waiting if isinstance(record, MetricPoint)], now_ms
+        )
         if now_ms // 1_000 <= self._read_s:
             return []
         self._read_s = now_ms // 1_000
-        found: list[tuple[LinkSeen, bool]] = []
+        found: list[tuple[LinkObservation, bool]] = []
         named: set[str] = set()
         for link in self._links.values():
             seen = link.reading(now_ms)
@@ -85,7 +87,7 @@ class CallMeter:
             if seen.caller or seen.callee not in named or not by_metrics
         ]
 
-    def _count(self, call: Call) -> None:
+    def _count(self, call: TracedCall) -> None:
         link = self._link(call.caller, call.callee)
         who = (CALLER_SPANS if call.is_told_by_caller else CALLEE_SPANS,)
         link.outcomes.track(who, self._pulse).add(1, call.failed)

@@ -15,7 +15,7 @@ MS = 1.0
 S = 1_000.0
 
 
-class Side(IntEnum):
+class ReportingSide(IntEnum):
     """The side of a call that reports a metric. Lower values are more reliable."""
 
     CALLER = CALLER_METRICS
@@ -25,45 +25,45 @@ class Side(IntEnum):
 class Dialect(NamedTuple):
     """The properties of one known request metric."""
 
-    side: Side
+    side: ReportingSide
     to_ms: float = S
     """Milliseconds per unit of the metric, used if its name has no unit suffix."""
 
 
 DIALECTS = {
     # OpenTelemetry semantic conventions: the stable names, then those used until 2023.
-    "http_client_request_duration": Dialect(Side.CALLER),
-    "http_server_request_duration": Dialect(Side.CALLEE),
-    "http_client_duration": Dialect(Side.CALLER, MS),
-    "http_server_duration": Dialect(Side.CALLEE, MS),
-    "rpc_client_call_duration": Dialect(Side.CALLER),
-    "rpc_server_call_duration": Dialect(Side.CALLEE),
-    "rpc_client_duration": Dialect(Side.CALLER, MS),
-    "rpc_server_duration": Dialect(Side.CALLEE, MS),
+    "http_client_request_duration": Dialect(ReportingSide.CALLER),
+    "http_server_request_duration": Dialect(ReportingSide.CALLEE),
+    "http_client_duration": Dialect(ReportingSide.CALLER, MS),
+    "http_server_duration": Dialect(ReportingSide.CALLEE, MS),
+    "rpc_client_call_duration": Dialect(ReportingSide.CALLER),
+    "rpc_server_call_duration": Dialect(ReportingSide.CALLEE),
+    "rpc_client_duration": Dialect(ReportingSide.CALLER, MS),
+    "rpc_server_duration": Dialect(ReportingSide.CALLEE, MS),
     # Istio's proxies name both sides.
-    "istio_requests": Dialect(Side.CALLER),
-    "istio_request_duration": Dialect(Side.CALLER, MS),
+    "istio_requests": Dialect(ReportingSide.CALLER),
+    "istio_request_duration": Dialect(ReportingSide.CALLER, MS),
     # Micrometer: Spring Boot, Quarkus, Micronaut.
-    "http_client_requests": Dialect(Side.CALLER, MS),
-    "http_server_requests": Dialect(Side.CALLEE, MS),
+    "http_client_requests": Dialect(ReportingSide.CALLER, MS),
+    "http_server_requests": Dialect(ReportingSide.CALLEE, MS),
     # go-grpc-middleware and its Java and Python equivalents.
-    "grpc_client_handled": Dialect(Side.CALLER),
-    "grpc_server_handled": Dialect(Side.CALLEE),
-    "grpc_server_handling": Dialect(Side.CALLEE),
+    "grpc_client_handled": Dialect(ReportingSide.CALLER),
+    "grpc_server_handled": Dialect(ReportingSide.CALLEE),
+    "grpc_server_handling": Dialect(ReportingSide.CALLEE),
     # prometheus-flask-exporter, starlette-exporter, django-prometheus, prometheus-net.
-    "flask_http_request": Dialect(Side.CALLEE),
-    "flask_http_request_duration": Dialect(Side.CALLEE),
-    "starlette_requests": Dialect(Side.CALLEE),
-    "starlette_request_duration": Dialect(Side.CALLEE),
-    "django_http_responses_total_by_status": Dialect(Side.CALLEE),
-    "http_requests_received": Dialect(Side.CALLEE),
+    "flask_http_request": Dialect(ReportingSide.CALLEE),
+    "flask_http_request_duration": Dialect(ReportingSide.CALLEE),
+    "starlette_requests": Dialect(ReportingSide.CALLEE),
+    "starlette_request_duration": Dialect(ReportingSide.CALLEE),
+    "django_http_responses_total_by_status": Dialect(ReportingSide.CALLEE),
+    "http_requests_received": Dialect(ReportingSide.CALLEE),
     # Conventional names: Go, express-prom-bundle, FastAPI's instrumentator, Prometheus examples.
-    "http_requests": Dialect(Side.CALLEE),
-    "http_request": Dialect(Side.CALLEE),
-    "http_request_duration": Dialect(Side.CALLEE),
+    "http_requests": Dialect(ReportingSide.CALLEE),
+    "http_request": Dialect(ReportingSide.CALLEE),
+    "http_request_duration": Dialect(ReportingSide.CALLEE),
 }
 """Known request metrics. If a service reports several for one side, the earliest entry is used."""
-_PLACES = {name: place for place, name in enumerate(DIALECTS)}
+_PRIORITIES = {name: place for place, name in enumerate(DIALECTS)}
 
 SOURCES = ("source_canonical_service", "source_workload", "source_app", "source_service")
 DESTINATIONS = (
@@ -80,7 +80,7 @@ REPLICAS = ("service_instance_id", "instance", "pod", "pod_name", "k8s_pod_name"
 """Labels that distinguish the replicas of a service."""
 
 
-class Part(StrEnum):
+class CallMetricPart(StrEnum):
     """What one series of a request metric measures: calls, total time or a histogram bucket."""
 
     CALLS = "calls"
@@ -93,14 +93,19 @@ class CallSeries(NamedTuple):
 
     name: str
     """The metric's key in ``DIALECTS``."""
-    part: Part
-    side: Side
+    part: CallMetricPart
+    side: ReportingSide
     place: int
     to_ms: float
     labels: dict[str, str]
 
 
-_PARTS = {"_bucket": Part.BUCKET, "_sum": Part.TIME, "_count": Part.CALLS, "_total": Part.CALLS}
+_PARTS = {
+    "_bucket": CallMetricPart.BUCKET,
+    "_sum": CallMetricPart.TIME,
+    "_count": CallMetricPart.CALLS,
+    "_total": CallMetricPart.CALLS,
+}
 _UNITS = {"_seconds": S, "_milliseconds": MS, "_ms": MS}
 _LABEL = re.compile(r'([^=,{}"]+)="([^"]*)"')
 
@@ -109,7 +114,7 @@ def read(series: str) -> CallSeries | None:
     """Parse ``name{label="value",…}``, or return None if it is not a known request metric."""
     name, _, inner = series.partition("{")
     name = name.replace(".", "_").lower()
-    part, to_ms = Part.CALLS, None
+    part, to_ms = CallMetricPart.CALLS, None
     for suffix, meaning in _PARTS.items():
         if name.endswith(suffix):
             name, part = name.removesuffix(suffix), meaning
@@ -121,14 +126,14 @@ def read(series: str) -> CallSeries | None:
     if dialect is None:
         return None
     labels = {key.replace(".", "_").lower(): value for key, value in _LABEL.findall(inner)}
-    side = Side.CALLEE if labels.get("reporter") == "destination" else dialect.side
+    side = ReportingSide.CALLEE if labels.get("reporter") == "destination" else dialect.side
     to_ms = dialect.to_ms if to_ms is None else to_ms
-    return CallSeries(name, part, side, _PLACES[name], to_ms, labels)
+    return CallSeries(name, part, side, _PRIORITIES[name], to_ms, labels)
 
 
-def first(labels: dict[str, str], keys: tuple[str, ...]) -> str:
+def first_label(labels: dict[str, str], keys: tuple[str, ...]) -> str:
     """Return the value of the first of ``keys`` that is neither empty nor "unknown"."""
     return next((labels[key] for key in keys if labels.get(key, "") not in {"", "unknown"}), "")
 
 
-__all__ = ["CallSeries", "Part", "Side", "first", "read"]
+__all__ = ["CallMetricPart", "CallSeries", "ReportingSide", "first_label", "read"]

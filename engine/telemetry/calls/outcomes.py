@@ -8,7 +8,7 @@ that the caller waited for.
 
 from collections.abc import Mapping
 
-from engine.telemetry.calls.client_errors import is_callers_own
+from engine.telemetry.calls.client_errors import is_client_error
 
 HTTP_STATUS = (
     "http_response_status_code",
@@ -30,7 +30,7 @@ RPC_STATUS = (
 )
 STORE_STATUS = "db_response_status_code"
 PROXY_FLAGS = "response_flags"
-_GAVE_UP = frozenset(["DC", "DownstreamConnectionTermination"])
+_CLIENT_DISCONNECT_FLAGS = frozenset(["DC", "DownstreamConnectionTermination"])
 """Envoy and Istio response flags for a caller that disconnected before the response."""
 SYSTEMS = ("rpc_system_name", "rpc_system")
 """Keys that name the RPC system, which determines what a status number means."""
@@ -60,7 +60,7 @@ _RPC_FAILURES = frozenset(
         "badresponse",
     ]
 )
-_RPC_ANSWERS = frozenset([
+_RPC_NON_FAILURES = frozenset([
     *("ok", "cancelled", "canceled", "invalidargument", "notfound", "alreadyexists", "permissiondenied"),
     *("resourceexhausted", "failedprecondition", "aborted", "outofrange", "unauthenticated", "badrequest"),
     *("0", "1", "3", "5", "6", "7", "8", "9", "10", "11", "16"),
@@ -93,14 +93,17 @@ KEYS = frozenset(
 
 def failed(told: Mapping[str, str]) -> bool | None:
     """Return whether the call failed, or None if ``told`` contains no outcome."""
-    if told.get(PROXY_FLAGS) in _GAVE_UP:
+    if told.get(PROXY_FLAGS) in _CLIENT_DISCONNECT_FLAGS:
         return False
     cause = told.get("error_type", "")
     for key in RPC_STATUS:
         if told.get(key):
-            is_json = "jsonrpc" in {_plain(told.get(it, "")) for it in SYSTEMS} or "jsonrpc" in key
-            return _has_rpc_failed(_plain(told[key]), cause, is_json=is_json)
-    is_own = is_callers_own(cause) or is_callers_own(told.get(STORE_STATUS, ""))
+            is_json = (
+                "jsonrpc" in {_normalize_word(told.get(it, "")) for it in SYSTEMS}
+                or "jsonrpc" in key
+            )
+            return _has_rpc_failed(_normalize_word(told[key]), cause, is_json=is_json)
+    is_own = is_client_error(cause) or is_client_error(told.get(STORE_STATUS, ""))
     is_status = len(cause) == 3 and cause.isdigit()
     has_broken = bool(cause) and not (is_own or is_status)
     for key in HTTP_STATUS:
@@ -110,10 +113,10 @@ def failed(told: Mapping[str, str]) -> bool | None:
             return status[0] == "5" or (status[0] in "123" and has_broken)
         if status in {"0", "000"}:
             return not is_own
-        word = _plain(status)
+        word = _normalize_word(status)
         if word in _FAILURES or word in _SUCCESSES or word == _REFUSAL:
             return word not in _SUCCESSES
-    outcome = _plain(told.get("outcome", ""))
+    outcome = _normalize_word(told.get("outcome", ""))
     if outcome in _FAILURES or outcome in _SUCCESSES or outcome == _REFUSAL:
         return outcome in _FAILURES
     if is_own or is_status:
@@ -126,10 +129,10 @@ def _has_rpc_failed(status: str, cause: str, *, is_json: bool) -> bool:
     digits = status.removeprefix("-")
     if digits.isascii() and digits.isdigit() and len(digits) < 10 and (is_json or digits != status):
         return int(status) in _JSON_RPC_FAILURES
-    return status in _RPC_FAILURES or (bool(cause) and status not in _RPC_ANSWERS)
+    return status in _RPC_FAILURES or (bool(cause) and status not in _RPC_NON_FAILURES)
 
 
-def _plain(text: str) -> str:
+def _normalize_word(text: str) -> str:
     return text.lower().replace("_", "").replace(" ", "")
 
 

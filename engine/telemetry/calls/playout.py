@@ -8,7 +8,7 @@ caller and callee, in spans and in metrics; only the most reliable active source
 from collections.abc import Sequence
 from math import floor
 
-from engine.telemetry.samples import LinkSeen
+from engine.telemetry.samples import LinkObservation
 
 Key = tuple[int, ...]
 """Identifies a source of counts. Smaller keys are more reliable."""
@@ -18,7 +18,7 @@ ROUNDING = 1e-6
 """Added before rounding down, because the fractions of a count sum to slightly less than it."""
 
 
-class Pulse:
+class SourceLiveness:
     """The expiry time and the lag of one source of call counts."""
 
     __slots__ = ("lag_ms", "until_ms")
@@ -30,12 +30,12 @@ class Pulse:
         """Delay between a call and the time at which it is counted."""
 
 
-class Track:
+class SmoothedCounters:
     """A pair of counters for one link, from one source."""
 
     __slots__ = ("_done", "_growing", "pulse")
 
-    def __init__(self, pulse: Pulse) -> None:
+    def __init__(self, pulse: SourceLiveness) -> None:
         self.pulse = pulse
         """Liveness of the source that last updated these counters."""
         self._done = [0.0, 0.0]
@@ -67,26 +67,26 @@ class Track:
         return self._done[0] + first, self._done[1] + second
 
 
-class Choice:
+class PreferredCounters:
     """A pair of counters for one link that follows the most reliable active source."""
 
     def __init__(self) -> None:
-        self._tracks: dict[Key, Track] = {}
+        self._tracks: dict[Key, SmoothedCounters] = {}
         self.chosen: Key | None = None
         """Key of the source in use."""
         self._before = (0.0, 0.0)
         """Offset that keeps the counters continuous when the source changes."""
         self._last = (0.0, 0.0)
 
-    def track(self, key: Key, pulse: Pulse) -> Track:
+    def track(self, key: Key, pulse: SourceLiveness) -> SmoothedCounters:
         """Return the counters of a source that has just reported, creating them if necessary."""
         track = self._tracks.get(key)
         if track is None:
-            track = self._tracks[key] = Track(pulse)
+            track = self._tracks[key] = SmoothedCounters(pulse)
         track.pulse = pulse
         return track
 
-    def at(self, now_ms: int) -> tuple[float, float, Pulse] | None:
+    def at(self, now_ms: int) -> tuple[float, float, SourceLiveness] | None:
         """Return both counters and their source's liveness, or None if no source is active."""
         speaking = [key for key, track in self._tracks.items() if track.pulse.until_ms >= now_ms]
         if not speaking:
@@ -107,9 +107,9 @@ class LinkCounters:
     def __init__(self, caller: str, callee: str) -> None:
         self.caller = caller
         self.callee = callee
-        self.outcomes = Choice()
+        self.outcomes = PreferredCounters()
         """Counters of all calls and of failed calls."""
-        self.times = Choice()
+        self.times = PreferredCounters()
         """Counters of slow calls and of total milliseconds."""
         self._told = (0, 0, 0, 0)
 
@@ -118,7 +118,7 @@ class LinkCounters:
         """Whether the counts come from metrics instead of spans."""
         return self.outcomes.chosen is not None and self.outcomes.chosen[0] >= CALLER_METRICS
 
-    def reading(self, now_ms: int) -> LinkSeen | None:
+    def reading(self, now_ms: int) -> LinkObservation | None:
         """Return the counters, or None without an active source, so the link looks stale and not idle."""
         counted = self.outcomes.at(now_ms)
         if counted is None:
@@ -126,7 +126,9 @@ class LinkCounters:
         timed = self.times.at(now_ms)
         late, busy_ms = timed[:2] if timed is not None else (0.0, 0.0)
         self._told = _next(self._told, (counted[0], counted[1], late, busy_ms))
-        return LinkSeen(now_ms, self.caller, self.callee, *self._told, lag_ms=counted[2].lag_ms)
+        return LinkObservation(
+            now_ms, self.caller, self.callee, *self._told, lag_ms=counted[2].lag_ms
+        )
 
 
 def _next(told: tuple[int, int, int, int], counted: Sequence[float]) -> tuple[int, int, int, int]:
@@ -151,6 +153,6 @@ __all__ = [
     "CALLER_SPANS",
     "Key",
     "LinkCounters",
-    "Pulse",
-    "Track",
+    "SmoothedCounters",
+    "SourceLiveness",
 ]

@@ -5,52 +5,52 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
-from infra.deploy.health.suite import Seen, Sight, Unwell
-from infra.deploy.health.swarm import swarm_in_tasks
-from infra.deploy.health.tasks import describe_services, wanted_tasks
-from infra.deploy.pause_plan import Rest, rest_of
-from infra.deploy.run import Verdict
+from infra.deploy.health.suite import DeployCheckContext, DeployCheckFailed, DeployCheckObservation
+from infra.deploy.health.swarm import check_emulated_swarm
+from infra.deploy.health.tasks import describe_services, desired_counts
+from infra.deploy.pause_plan import PauseState, pause_state_of
+from infra.deploy.run import DeployCheckVerdict
 
-__all__ = ["agent_smoke"]
+__all__ = ["check_agents"]
 
-FRESH_S = 60.0
-SPEAKS_WITHIN_S = 60.0
+MAX_HEARTBEAT_AGE_S = 60.0
+HEARTBEAT_TIMEOUT_S = 60.0
 """Wait for a fresh heartbeat. A running task must first load its code and read its ledger."""
 HEARTBEAT = "heartbeat/engine"
 
 
-def agent_smoke(sight: Sight) -> Seen:
+def check_agents(sight: DeployCheckContext) -> DeployCheckObservation:
     """Check the tasks and the heartbeat. Report ``CONTROL_PLANE_ONLY`` if either is unverified."""
     if "AWS::ECS::Service" not in sight.kinds:
-        return Seen("this assembly has no agents", Verdict.NOT_CHECKED)
+        return DeployCheckObservation("this assembly has no agents", DeployCheckVerdict.NOT_CHECKED)
     services = partial(describe_services, sight.cloud, sight.names.cluster)
-    if resting := _resting(sight, wanted_tasks(services())):
-        return Seen(resting, Verdict.PAUSED)
+    if resting := _pause_message(sight, desired_counts(services())):
+        return DeployCheckObservation(resting, DeployCheckVerdict.PAUSED)
     told: list[str] = []
     if sight.environment.emulated:
         # Emulated tasks are local processes, so query the swarm directly. Check the ECS services
         # afterwards, because the emulator's CloudFormation does not wait for them to stabilise.
-        told.append(swarm_in_tasks(sight.emulator, sight.build))
-        proven = [_tasks(services(), told)]
+        told.append(check_emulated_swarm(sight.emulator, sight.build))
+        proven = [_check_tasks(services(), told)]
     else:
-        proven = [_tasks(services(), told), _heartbeat(sight, told)]
-    verdict = Verdict.OK if all(proven) else Verdict.CONTROL_PLANE_ONLY
-    return Seen("; ".join(told), verdict)
+        proven = [_check_tasks(services(), told), _check_heartbeat(sight, told)]
+    verdict = DeployCheckVerdict.OK if all(proven) else DeployCheckVerdict.CONTROL_PLANE_ONLY
+    return DeployCheckObservation("; ".join(told), verdict)
 
 
-def _resting(sight: Sight, wanted: dict[str, int]) -> str:
+def _pause_message(sight: DeployCheckContext, wanted: dict[str, int]) -> str:
     """Describe a fully or partly paused swarm, or return ``""`` if it is not paused."""
-    rest = rest_of(wanted)
+    rest = pause_state_of(wanted)
     resume = f"main.py deploy resume {sight.environment.name}"
-    if rest is Rest.WHOLE:
+    if rest is PauseState.WHOLE:
         return f"no task runs, and none is wanted: {resume} brings them back"
-    if rest is Rest.HALF:
+    if rest is PauseState.HALF:
         resting = sum(not count for count in wanted.values())
         return f"half-way, {resting} of {len(wanted)} services rest: {resume}, or pause it again"
     return ""
 
 
-def _tasks(services: Sequence[dict[str, Any]], told: list[str]) -> bool:
+def _check_tasks(services: Sequence[dict[str, Any]], told: list[str]) -> bool:
     """Check that every ECS service runs its desired number of tasks.
 
     Return False if there is none.
@@ -61,22 +61,22 @@ def _tasks(services: Sequence[dict[str, Any]], told: list[str]) -> bool:
         if service["runningCount"] < service["desiredCount"]
     ]
     if missing:
-        raise Unwell(f"tasks are missing: {', '.join(missing)}")
+        raise DeployCheckFailed(f"tasks are missing: {', '.join(missing)}")
     if not services:
         return False
     told.append(f"all tasks run, services: {len(services)}")
     return True
 
 
-def _heartbeat(sight: Sight, told: list[str]) -> bool:
+def _check_heartbeat(sight: DeployCheckContext, told: list[str]) -> bool:
     """Check that the engine's heartbeat is recent. Return False if there has never been one.
 
     An engine that has just started, for example after a pause, gets time to send one.
     """
-    deadline = time.monotonic() + SPEAKS_WITHIN_S
-    while (age_s := _silent_s(sight)) is not None and age_s > FRESH_S:
+    deadline = time.monotonic() + HEARTBEAT_TIMEOUT_S
+    while (age_s := _heartbeat_age_s(sight)) is not None and age_s > MAX_HEARTBEAT_AGE_S:
         if time.monotonic() > deadline:
-            raise Unwell(f"the engine was heard of {age_s:.0f} s ago")
+            raise DeployCheckFailed(f"the engine was heard of {age_s:.0f} s ago")
         time.sleep(sight.cloud.poll_s)
     if age_s is None:
         told.append("no heartbeat of an engine")
@@ -85,7 +85,7 @@ def _heartbeat(sight: Sight, told: list[str]) -> bool:
     return True
 
 
-def _silent_s(sight: Sight) -> float | None:
+def _heartbeat_age_s(sight: DeployCheckContext) -> float | None:
     """Return the age of the engine's last heartbeat in seconds, or None if there is none."""
     item = (
         sight.cloud.client("dynamodb")

@@ -9,34 +9,34 @@ import msgspec
 
 from engine.core.codec import Malformed
 from infra.deploy.assembly import stacks_of, template_of
-from infra.deploy.cloud import Cloud
-from infra.deploy.health.agents import agent_smoke
-from infra.deploy.health.data import dynamodb_canary, kinesis_round_trip, opensearch
+from infra.deploy.cloud import AwsAccountClient
+from infra.deploy.health.agents import check_agents
+from infra.deploy.health.data import check_opensearch, dynamodb_canary, kinesis_round_trip
 from infra.deploy.health.endpoints import http_health, lambda_invocation, websocket_round_trip
-from infra.deploy.health.latency import pace
-from infra.deploy.health.suite import Check, Sight, run_checks
-from infra.deploy.journal import Shelf, write_whole
+from infra.deploy.health.latency import latency_check
+from infra.deploy.health.suite import DeployCheckContext, DeployHealthCheck, run_checks
+from infra.deploy.journal import DeployRunStore, write_durably
 from infra.deploy.report import HealthReport
-from infra.deploy.run import Finding
+from infra.deploy.run import DeployCheckResult
 from infra.environments import Environment
 
-__all__ = ["Deployed", "ask_health"]
+__all__ = ["DeploymentUnderCheck", "run_health_checks"]
 
 
-class Deployed(NamedTuple):
+class DeploymentUnderCheck(NamedTuple):
     """The deployment to check."""
 
-    cloud: Cloud
+    cloud: AwsAccountClient
     assembly: Path
     build: str
     """The build identifier that the deployment should report."""
 
 
-def ask_health(
+def run_health_checks(
     environment: Environment,
-    shelf: Shelf,
-    deployed: Deployed,
-    told: Callable[[Finding], None],
+    shelf: DeployRunStore,
+    deployed: DeploymentUnderCheck,
+    told: Callable[[DeployCheckResult], None],
     *,
     hurried: bool = False,
 ) -> HealthReport:
@@ -62,20 +62,20 @@ def ask_health(
     }
     outputs = cloud.outputs([stack.name for stack in stacks])
     measured: dict[str, float] = {}
-    sight = Sight(environment, cloud, outputs, build, frozenset(kinds), shelf.emulator)
+    sight = DeployCheckContext(environment, cloud, outputs, build, frozenset(kinds), shelf.emulator)
     checks = (
-        Check("dynamodb", dynamodb_canary),
-        Check("kinesis", kinesis_round_trip, timeout_s=15),
-        Check("opensearch", opensearch),
+        DeployHealthCheck("dynamodb", dynamodb_canary),
+        DeployHealthCheck("kinesis", kinesis_round_trip, timeout_s=15),
+        DeployHealthCheck("opensearch", check_opensearch),
         # A Lambda cold start takes seconds, on AWS too.
-        Check("lambda", lambda_invocation, timeout_s=20),
-        Check("http", http_health, timeout_s=20),
-        Check("websocket", websocket_round_trip, timeout_s=20),
+        DeployHealthCheck("lambda", lambda_invocation, timeout_s=20),
+        DeployHealthCheck("http", http_health, timeout_s=20),
+        DeployHealthCheck("websocket", websocket_round_trip, timeout_s=20),
         # A newly started swarm bootstraps while the other checks run.
-        Check("agents", agent_smoke, timeout_s=150, tries=2, begins_first=True),
-        Check(
+        DeployHealthCheck("agents", check_agents, timeout_s=150, tries=2, begins_first=True),
+        DeployHealthCheck(
             "performance",
-            pace(_baseline(shelf), measured.update),
+            latency_check(_read_baseline(shelf), measured.update),
             timeout_s=30,
             tries=2,
         ),
@@ -84,11 +84,11 @@ def ask_health(
     report = HealthReport(
         time.time_ns() // 1_000_000, environment.name, build, findings, dict(measured)
     )
-    write_whole(shelf.health, msgspec.json.encode(report))
+    write_durably(shelf.health, msgspec.json.encode(report))
     return report
 
 
-def _baseline(shelf: Shelf) -> dict[str, float]:
+def _read_baseline(shelf: DeployRunStore) -> dict[str, float]:
     """Return the latencies of the last good run, or ``{}`` if there was none."""
     try:
         return msgspec.json.decode(shelf.baseline.read_bytes(), type=dict[str, float])

@@ -5,23 +5,23 @@ import uuid
 
 from botocore.exceptions import ClientError
 
-from infra.deploy.health.suite import Seen, Sight, Unwell
-from infra.deploy.run import Verdict
+from infra.deploy.health.suite import DeployCheckContext, DeployCheckFailed, DeployCheckObservation
+from infra.deploy.run import DeployCheckVerdict
 
-__all__ = ["dynamodb_canary", "kinesis_round_trip", "opensearch"]
+__all__ = ["check_opensearch", "dynamodb_canary", "kinesis_round_trip"]
 
-CANARY_LIVES_S = 3600
+CANARY_TTL_S = 3600
 """TTL of the canary item, so that DynamoDB deletes it if the check is killed midway."""
-READ_FOR_S = 6.0
+READ_TIMEOUT_S = 6.0
 
 
-def dynamodb_canary(sight: Sight) -> Seen:
+def dynamodb_canary(sight: DeployCheckContext) -> DeployCheckObservation:
     """Put a new key conditionally, check that a second put fails, read the key back and delete it."""
     table = sight.names.state_table
     client = sight.cloud.client("dynamodb")
     key = {"key": {"S": f"canary#{uuid.uuid4()}"}}
     written = str(time.time_ns())
-    expires = str(int(time.time()) + CANARY_LIVES_S)
+    expires = str(int(time.time()) + CANARY_TTL_S)
     item = {**key, "written": {"S": written}, "expires_at": {"N": expires}}
     new = {
         "ConditionExpression": "attribute_not_exists(#k)",
@@ -35,18 +35,20 @@ def dynamodb_canary(sight: Sight) -> Seen:
             if error.response["Error"]["Code"] != "ConditionalCheckFailedException":
                 raise
         else:
-            raise Unwell(f"{table}: a conditional put went through although its key is there")
+            raise DeployCheckFailed(
+                f"{table}: a conditional put went through although its key is there"
+            )
         read = client.get_item(TableName=table, Key=key, ConsistentRead=True).get("Item", {})
         if read.get("written", {}).get("S") != written:
-            raise Unwell(f"{table}: what was written was not read back")
+            raise DeployCheckFailed(f"{table}: what was written was not read back")
     finally:
         client.delete_item(TableName=table, Key=key)
     if client.get_item(TableName=table, Key=key, ConsistentRead=True).get("Item"):
-        raise Unwell(f"{table}: a deleted key is still there")
-    return Seen(f"{table}: put, refused a second put, read back, deleted")
+        raise DeployCheckFailed(f"{table}: a deleted key is still there")
+    return DeployCheckObservation(f"{table}: put, refused a second put, read back, deleted")
 
 
-def kinesis_round_trip(sight: Sight) -> Seen:
+def kinesis_round_trip(sight: DeployCheckContext) -> DeployCheckObservation:
     """Put a record and read the same record back from its shard."""
     stream = sight.names.event_stream
     client = sight.cloud.client("kinesis")
@@ -59,32 +61,38 @@ def kinesis_round_trip(sight: Sight) -> Seen:
         ShardIteratorType="AT_SEQUENCE_NUMBER",
         StartingSequenceNumber=number,
     )["ShardIterator"]
-    deadline = time.monotonic() + READ_FOR_S
+    deadline = time.monotonic() + READ_TIMEOUT_S
     while time.monotonic() < deadline:
         answer = client.get_records(ShardIterator=iterator, Limit=25)
         for record in answer["Records"]:
             if record["SequenceNumber"] == number and record["Data"] == data:
-                return Seen(f"{stream}: record {number[-8:]} read back from {shard}")
+                return DeployCheckObservation(
+                    f"{stream}: record {number[-8:]} read back from {shard}"
+                )
         iterator = answer["NextShardIterator"]
         # A shard allows five reads per second.
         time.sleep(0.25)
-    raise Unwell(f"{stream}: record {number} was not read back in {READ_FOR_S:.0f} s")
+    raise DeployCheckFailed(
+        f"{stream}: record {number} was not read back in {READ_TIMEOUT_S:.0f} s"
+    )
 
 
-def opensearch(sight: Sight) -> Seen:
+def check_opensearch(sight: DeployCheckContext) -> DeployCheckObservation:
     """Check that the collection is active and that the knowledge base can search it.
 
     The collection's network policy admits only Bedrock, so the search goes through Bedrock.
     """
     if "AWS::OpenSearchServerless::Collection" not in sight.kinds:
-        return Seen("this assembly has no collection", Verdict.NOT_CHECKED)
+        return DeployCheckObservation(
+            "this assembly has no collection", DeployCheckVerdict.NOT_CHECKED
+        )
     client = sight.cloud.client("opensearchserverless")
     name = sight.names.of("kb")
     found = client.batch_get_collection(names=[name])["collectionDetails"]
     if not found:
-        raise Unwell(f"there is no collection {name}")
+        raise DeployCheckFailed(f"there is no collection {name}")
     if found[0]["status"] != "ACTIVE":
-        raise Unwell(f"collection {name} is {found[0]['status']}")
+        raise DeployCheckFailed(f"collection {name} is {found[0]['status']}")
     answer = sight.cloud.client("bedrock-agent-runtime").retrieve(
         knowledgeBaseId=sight.output("KnowledgeBaseId"),
         retrievalQuery={"text": "payments does not answer"},
@@ -92,5 +100,7 @@ def opensearch(sight: Sight) -> Seen:
     hits = len(answer["retrievalResults"])
     if sight.environment.emulated:
         evidence = f"collection {name} is ACTIVE; the emulator has no search behind it"
-        return Seen(evidence, Verdict.CONTROL_PLANE_ONLY)
-    return Seen(f"collection {name} is ACTIVE, the knowledge base finds {hits} passages")
+        return DeployCheckObservation(evidence, DeployCheckVerdict.CONTROL_PLANE_ONLY)
+    return DeployCheckObservation(
+        f"collection {name} is ACTIVE, the knowledge base finds {hits} passages"
+    )

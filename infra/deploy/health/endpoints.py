@@ -10,33 +10,37 @@ from urllib.parse import urlsplit
 import websockets.exceptions
 import websockets.sync.client
 
-from infra.deploy.health.suite import Seen, Sight, Unwell
-from infra.localaws.auth import HEADER
+from infra.deploy.health.suite import DeployCheckContext, DeployCheckFailed, DeployCheckObservation
+from infra.localaws.auth import TOKEN_HEADER
 
 __all__ = ["get_health", "http_health", "lambda_invocation", "websocket_round_trip"]
 
-ANSWER_S = 8.0
-MAX_BODY = 1 << 16
+RESPONSE_TIMEOUT_S = 8.0
+MAX_BODY_BYTES = 1 << 16
 
 
-def lambda_invocation(sight: Sight) -> Seen:
+def lambda_invocation(sight: DeployCheckContext) -> DeployCheckObservation:
     """Invoke the health function directly, bypassing API Gateway."""
     name = sight.names.health_function
     answer = sight.cloud.client("lambda").invoke(FunctionName=name, Payload=b"{}")
-    payload = answer["Payload"].read(MAX_BODY)
+    payload = answer["Payload"].read(MAX_BODY_BYTES)
     if answer.get("FunctionError"):
-        raise Unwell(f"{name}: {answer['FunctionError']}: {payload[:120].decode(errors='replace')}")
-    reply = _object(payload, name)
-    return Seen(f"{name}: {_told(reply.get('statusCode'), reply.get('body'), sight)}")
+        raise DeployCheckFailed(
+            f"{name}: {answer['FunctionError']}: {payload[:120].decode(errors='replace')}"
+        )
+    reply = _json_object(payload, name)
+    return DeployCheckObservation(
+        f"{name}: {_check_health_response(reply.get('statusCode'), reply.get('body'), sight)}"
+    )
 
 
-def http_health(sight: Sight) -> Seen:
+def http_health(sight: DeployCheckContext) -> DeployCheckObservation:
     """Request the HTTP health endpoint and check that it reports the deployed build."""
     status, body = get_health(sight)
-    return Seen(_told(status, body, sight))
+    return DeployCheckObservation(_check_health_response(status, body, sight))
 
 
-def websocket_round_trip(sight: Sight) -> Seen:
+def websocket_round_trip(sight: DeployCheckContext) -> DeployCheckObservation:
     """Connect with the UI clients' token and check that a ping's ID is echoed back."""
     url = sight.output("WebSocketUrl")
     secret = sight.cloud.client("secretsmanager").get_secret_value(
@@ -44,60 +48,64 @@ def websocket_round_trip(sight: Sight) -> Seen:
     )["SecretString"]
     word = str(uuid.uuid4())
     headers = {"Authorization": f"Bearer {secret}"}
-    here = _emulator(sight)
+    here = _emulator_address(sight)
     try:
         if here is not None:
             host = f"{sight.output('WebSocketApiId')}.execute-api.localhost:{here[1]}"
-            sock = socket.create_connection(here, ANSWER_S)
+            sock = socket.create_connection(here, RESPONSE_TIMEOUT_S)
             connection = websockets.sync.client.connect(
                 f"ws://{host}{urlsplit(url).path}",
                 sock=sock,
-                additional_headers={**headers, **_emulators(sight)},
-                open_timeout=ANSWER_S,
+                additional_headers={**headers, **_emulator_headers(sight)},
+                open_timeout=RESPONSE_TIMEOUT_S,
                 proxy=None,
             )
         else:
             connection = websockets.sync.client.connect(
-                url, additional_headers=headers, open_timeout=ANSWER_S
+                url, additional_headers=headers, open_timeout=RESPONSE_TIMEOUT_S
             )
         with connection:
             connection.send(json.dumps({"ask": "ping", "id": word}))
-            reply = _object(connection.recv(ANSWER_S), "the WebSocket")
+            reply = _json_object(connection.recv(RESPONSE_TIMEOUT_S), "the WebSocket")
     except (websockets.exceptions.WebSocketException, TimeoutError) as error:
-        raise Unwell(f"{urlsplit(url).path}: {error}") from None
+        raise DeployCheckFailed(f"{urlsplit(url).path}: {error}") from None
     if reply.get("answer") != "pong" or reply.get("id") != word:
-        raise Unwell(f"asked with {word[:8]}, answered {str(reply)[:120]}")
-    _same_build(reply.get("build"), sight)
-    return Seen(f"our word {word[:8]} came back from build {reply.get('build')}")
+        raise DeployCheckFailed(f"asked with {word[:8]}, answered {str(reply)[:120]}")
+    _require_same_build(reply.get("build"), sight)
+    return DeployCheckObservation(f"our word {word[:8]} came back from build {reply.get('build')}")
 
 
-def get_health(sight: Sight) -> tuple[int, bytes]:
+def get_health(sight: DeployCheckContext) -> tuple[int, bytes]:
     """Return the status and body of the HTTP health endpoint.
 
     Raises:
-        Unwell: The response is not valid HTTP.
+        DeployCheckFailed: The response is not valid HTTP.
     """
     url = urlsplit(sight.output("HealthUrl"))
-    here = _emulator(sight)
+    here = _emulator_address(sight)
     if here is not None:
         # The emulator selects the API by the Host header, and that name is not in DNS.
-        connection: http.client.HTTPConnection = http.client.HTTPConnection(*here, timeout=ANSWER_S)
+        connection: http.client.HTTPConnection = http.client.HTTPConnection(
+            *here, timeout=RESPONSE_TIMEOUT_S
+        )
         name = f"{sight.output('HttpApiId')}.execute-api.localhost:{here[1]}"
-        headers = {"Host": name, **_emulators(sight)}
+        headers = {"Host": name, **_emulator_headers(sight)}
     else:
-        connection = http.client.HTTPSConnection(url.hostname or "", url.port, timeout=ANSWER_S)
+        connection = http.client.HTTPSConnection(
+            url.hostname or "", url.port, timeout=RESPONSE_TIMEOUT_S
+        )
         headers = {"Host": url.netloc}
     try:
         connection.request("GET", url.path, headers=headers)
         answer = connection.getresponse()
-        return answer.status, answer.read(MAX_BODY)
+        return answer.status, answer.read(MAX_BODY_BYTES)
     except http.client.HTTPException as error:
-        raise Unwell(f"{url.path}: no HTTP: {error!r}") from None
+        raise DeployCheckFailed(f"{url.path}: no HTTP: {error!r}") from None
     finally:
         connection.close()
 
 
-def _emulator(sight: Sight) -> tuple[str, int] | None:
+def _emulator_address(sight: DeployCheckContext) -> tuple[str, int] | None:
     """Return the emulator's host and port, or None on AWS."""
     if not sight.environment.emulated:
         return None
@@ -105,15 +113,15 @@ def _emulator(sight: Sight) -> tuple[str, int] | None:
     return parts.hostname or "127.0.0.1", parts.port or 80
 
 
-def _emulators(sight: Sight) -> dict[str, str]:
+def _emulator_headers(sight: DeployCheckContext) -> dict[str, str]:
     """Return the token header that the emulator requires, even on endpoints that are public on AWS."""
     credentials = sight.cloud.session.get_credentials()
-    return {} if credentials is None else {HEADER: credentials.token or ""}
+    return {} if credentials is None else {TOKEN_HEADER: credentials.token or ""}
 
 
-def _told(status: object, body: object, sight: Sight) -> str:
-    """Summarise a healthy response from the health endpoint, or raise ``Unwell`` with the problem."""
-    said = _object(body, "the health page")
+def _check_health_response(status: object, body: object, sight: DeployCheckContext) -> str:
+    """Summarise a healthy response from the health endpoint, or raise ``DeployCheckFailed`` with the problem."""
+    said = _json_object(body, "the health page")
     if status != 200:
         checks = said.get("checks")
         bad = [
@@ -121,22 +129,24 @@ def _told(status: object, body: object, sight: Sight) -> str:
             for name, check in (checks.items() if isinstance(checks, dict) else ())
             if isinstance(check, dict) and not check.get("ok")
         ]
-        raise Unwell(f"it answers {status}, {said.get('status')}: {'; '.join(bad) or 'no reason'}")
-    _same_build(said.get("build"), sight)
+        raise DeployCheckFailed(
+            f"it answers {status}, {said.get('status')}: {'; '.join(bad) or 'no reason'}"
+        )
+    _require_same_build(said.get("build"), sight)
     return f"200, build {said.get('build')}"
 
 
-def _same_build(build: object, sight: Sight) -> None:
+def _require_same_build(build: object, sight: DeployCheckContext) -> None:
     if build != sight.build:
-        raise Unwell(f"build {build} answers, {sight.build} was deployed")
+        raise DeployCheckFailed(f"build {build} answers, {sight.build} was deployed")
 
 
-def _object(text: object, who: str) -> dict[str, Any]:
-    """Parse ``text`` as a JSON object, or raise ``Unwell``."""
+def _json_object(text: object, who: str) -> dict[str, Any]:
+    """Parse ``text`` as a JSON object, or raise ``DeployCheckFailed``."""
     try:
         found = json.loads(text) if isinstance(text, str | bytes) else None
     except (ValueError, RecursionError):
         found = None
     if not isinstance(found, dict):
-        raise Unwell(f"{who} answers with no JSON object")
+        raise DeployCheckFailed(f"{who} answers with no JSON object")
     return found

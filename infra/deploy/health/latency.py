@@ -9,34 +9,34 @@ import time
 from collections.abc import Callable, Mapping
 
 from infra.deploy.health.endpoints import get_health
-from infra.deploy.health.suite import Seen, Sight, Unwell
-from infra.deploy.run import Verdict
+from infra.deploy.health.suite import DeployCheckContext, DeployCheckFailed, DeployCheckObservation
+from infra.deploy.run import DeployCheckVerdict
 
-__all__ = ["compared", "measure", "pace"]
+__all__ = ["compare_latencies", "latency_check", "measure_latencies"]
 
 TRIES = 5
-SLOWER = 2.0
-SLOWER_MS = 100.0
-MUCH_SLOWER = 5.0
-MUCH_SLOWER_MS = 1000.0
+DEGRADED_FACTOR = 2.0
+DEGRADED_EXTRA_MS = 100.0
+FAILED_FACTOR = 5.0
+FAILED_EXTRA_MS = 1000.0
 CEILING_MS = {"http": 5000.0, "dynamodb": 2000.0}
 """Absolute latency limits, above which the check fails regardless of the baseline."""
 
 
-def pace(
+def latency_check(
     baseline: Mapping[str, float], keep: Callable[[dict[str, float]], None]
-) -> Callable[[Sight], Seen]:
+) -> Callable[[DeployCheckContext], DeployCheckObservation]:
     """Return a check that measures latencies, passes them to ``keep`` and compares with ``baseline``."""
 
-    def ask(sight: Sight) -> Seen:
-        measured = measure(sight)
+    def ask(sight: DeployCheckContext) -> DeployCheckObservation:
+        measured = measure_latencies(sight)
         keep(measured)
-        return compared(measured, baseline)
+        return compare_latencies(measured, baseline)
 
     return ask
 
 
-def measure(sight: Sight) -> dict[str, float]:
+def measure_latencies(sight: DeployCheckContext) -> dict[str, float]:
     """Return the best latency of several attempts for each target, in milliseconds."""
     dynamodb = sight.cloud.client("dynamodb")
     table = sight.names.state_table
@@ -47,31 +47,33 @@ def measure(sight: Sight) -> dict[str, float]:
     def page() -> None:
         status, _ = get_health(sight)
         if status != 200:
-            raise Unwell(f"the health page answers {status} while it is timed")
+            raise DeployCheckFailed(f"the health page answers {status} while it is timed")
 
     return {"http": _best_ms(page), "dynamodb": _best_ms(read)}
 
 
-def compared(measured: Mapping[str, float], baseline: Mapping[str, float]) -> Seen:
+def compare_latencies(
+    measured: Mapping[str, float], baseline: Mapping[str, float]
+) -> DeployCheckObservation:
     """Compare the ``measured`` latencies with ``baseline``. No I/O.
 
     Raises:
-        Unwell: A latency is far above its baseline, or above the absolute limit.
+        DeployCheckFailed: A latency is far above its baseline, or above the absolute limit.
     """
-    told, verdict = [], Verdict.OK
+    told, verdict = [], DeployCheckVerdict.OK
     for name, took_ms in measured.items():
         before_ms = baseline.get(name)
         was = f"was {before_ms:.0f}" if before_ms is not None else "no good run to compare with"
         told.append(f"{name} {took_ms:.0f} ms ({was})")
         if took_ms > CEILING_MS.get(name, CEILING_MS["http"]):
-            raise Unwell(f"{told[-1]}: nothing may take so long")
+            raise DeployCheckFailed(f"{told[-1]}: nothing may take so long")
         if before_ms is None:
             continue
-        if took_ms > MUCH_SLOWER * before_ms and took_ms - before_ms > MUCH_SLOWER_MS:
-            raise Unwell(f"{told[-1]}: much slower than the last good run")
-        if took_ms > SLOWER * before_ms and took_ms - before_ms > SLOWER_MS:
-            verdict = Verdict.DEGRADED
-    return Seen(", ".join(told), verdict)
+        if took_ms > FAILED_FACTOR * before_ms and took_ms - before_ms > FAILED_EXTRA_MS:
+            raise DeployCheckFailed(f"{told[-1]}: much slower than the last good run")
+        if took_ms > DEGRADED_FACTOR * before_ms and took_ms - before_ms > DEGRADED_EXTRA_MS:
+            verdict = DeployCheckVerdict.DEGRADED
+    return DeployCheckObservation(", ".join(told), verdict)
 
 
 def _best_ms(ask: Callable[[], None]) -> float:

@@ -1,6 +1,6 @@
 """Runs health checks, each with its own timeout and with retries for transient errors.
 
-A check sends real requests and returns its evidence. It raises ``Unwell`` for a wrong response, and
+A check sends real requests and returns its evidence. It raises ``DeployCheckFailed`` for a wrong response, and
 network or AWS errors count the same. The result is that of the last attempt, with the number of
 attempts. A check that needed a retry is reported as degraded.
 """
@@ -16,36 +16,42 @@ from typing import NamedTuple, TypeVar
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from infra.deploy.cloud import Cloud, CloudFailed
-from infra.deploy.run import Finding, Verdict
+from infra.deploy.cloud import AwsAccountClient, CloudFailed
+from infra.deploy.run import DeployCheckResult, DeployCheckVerdict
 from infra.environments import Environment
-from infra.names import Names
+from infra.names import ResourceNames
 
-__all__ = ["Check", "Seen", "Sight", "Unwell", "run_checks"]
+__all__ = [
+    "DeployCheckContext",
+    "DeployCheckFailed",
+    "DeployCheckObservation",
+    "DeployHealthCheck",
+    "run_checks",
+]
 
-PAUSE_S = 0.3
-MAX_EVIDENCE = 300
+RETRY_DELAY_S = 0.3
+MAX_EVIDENCE_LENGTH = 300
 
 Answer = TypeVar("Answer")
 
 
-class Unwell(Exception):
+class DeployCheckFailed(Exception):
     """A health check received a wrong response. The message describes it."""
 
 
-class Seen(NamedTuple):
+class DeployCheckObservation(NamedTuple):
     """The evidence and verdict from one attempt of a health check."""
 
     evidence: str
-    verdict: Verdict = Verdict.OK
+    verdict: DeployCheckVerdict = DeployCheckVerdict.OK
 
 
 @dataclass(frozen=True)
-class Sight:
+class DeployCheckContext:
     """The deployment details that health checks use."""
 
     environment: Environment
-    cloud: Cloud
+    cloud: AwsAccountClient
     outputs: dict[str, str]
     """All outputs of the stacks, by key."""
     build: str
@@ -56,27 +62,27 @@ class Sight:
     """The emulator's directory, for emulated environments."""
 
     @property
-    def names(self) -> Names:
+    def names(self) -> ResourceNames:
         """The environment's resource names."""
-        return Names(self.environment)
+        return ResourceNames(self.environment)
 
     def output(self, key: str) -> str:
         """Return the stack output ``key``.
 
         Raises:
-            Unwell: No stack has this output.
+            DeployCheckFailed: No stack has this output.
         """
         if key not in self.outputs:
-            raise Unwell(f"no stack has the output {key}")
+            raise DeployCheckFailed(f"no stack has the output {key}")
         return self.outputs[key]
 
 
 @dataclass(frozen=True)
-class Check:
+class DeployHealthCheck:
     """A health check with its name, timeout and number of attempts."""
 
     name: str
-    ask: Callable[[Sight], Seen]
+    ask: Callable[[DeployCheckContext], DeployCheckObservation]
     timeout_s: float = 10.0
     tries: int = 3
     begins_first: bool = False
@@ -84,12 +90,12 @@ class Check:
 
 
 def run_checks(
-    sight: Sight,
-    checks: Sequence[Check],
-    told: Callable[[Finding], None] = lambda _: None,
+    sight: DeployCheckContext,
+    checks: Sequence[DeployHealthCheck],
+    told: Callable[[DeployCheckResult], None] = lambda _: None,
     *,
     hurried: bool = False,
-) -> tuple[Finding, ...]:
+) -> tuple[DeployCheckResult, ...]:
     """Run the checks and return their results in order.
 
     Args:
@@ -100,47 +106,55 @@ def run_checks(
             background checks are skipped and the others get one attempt.
     """
     begun = {
-        check.name: _in_thread(partial(_asked, sight, check))
+        check.name: _in_thread(partial(_run_with_retries, sight, check))
         for check in checks
         if check.begins_first
     }
-    found: list[Finding] = []
+    found: list[DeployCheckResult] = []
     for check in checks:
         early = begun.get(check.name)
-        failed = [one.name for one in found if one.verdict is Verdict.FAILED] if hurried else []
+        failed = (
+            [one.name for one in found if one.verdict is DeployCheckVerdict.FAILED]
+            if hurried
+            else []
+        )
         if early is not None and failed and not early.done():
             why = f"not waited for: {', '.join(failed)} failed"
-            finding = Finding(check.name, Verdict.NOT_CHECKED, why)
+            finding = DeployCheckResult(check.name, DeployCheckVerdict.NOT_CHECKED, why)
         elif early is not None:
             finding = early.result()
         else:
-            finding = _asked(sight, replace(check, tries=1) if failed else check)
+            finding = _run_with_retries(sight, replace(check, tries=1) if failed else check)
         found.append(finding)
         told(finding)
     return tuple(found)
 
 
-def _asked(sight: Sight, check: Check) -> Finding:
+def _run_with_retries(sight: DeployCheckContext, check: DeployHealthCheck) -> DeployCheckResult:
     """Run a check up to ``tries`` times and return its result."""
     why = ""
     for tried in range(1, check.tries + 1):
         if tried > 1:
-            time.sleep(PAUSE_S * tried)
+            time.sleep(RETRY_DELAY_S * tried)
         began = time.perf_counter()
         try:
             seen = _in_thread(partial(check.ask, sight)).result(check.timeout_s)
         except concurrent.futures.TimeoutError:
             why = f"no answer in {check.timeout_s:.0f} s"
             continue
-        except (Unwell, CloudFailed, ClientError, BotoCoreError, OSError) as error:
+        except (DeployCheckFailed, CloudFailed, ClientError, BotoCoreError, OSError) as error:
             why = " ".join(str(error).split()) or type(error).__name__
             continue
         took_ms = round(1000 * (time.perf_counter() - began), 1)
         verdict, evidence = seen.verdict, seen.evidence
-        if tried > 1 and verdict is Verdict.OK:
-            verdict, evidence = Verdict.DEGRADED, f"{evidence} (before: {why})"
-        return Finding(check.name, verdict, evidence[:MAX_EVIDENCE], took_ms, tried)
-    return Finding(check.name, Verdict.FAILED, why[:MAX_EVIDENCE], 0.0, check.tries)
+        if tried > 1 and verdict is DeployCheckVerdict.OK:
+            verdict, evidence = DeployCheckVerdict.DEGRADED, f"{evidence} (before: {why})"
+        return DeployCheckResult(
+            check.name, verdict, evidence[:MAX_EVIDENCE_LENGTH], took_ms, tried
+        )
+    return DeployCheckResult(
+        check.name, DeployCheckVerdict.FAILED, why[:MAX_EVIDENCE_LENGTH], 0.0, check.tries
+    )
 
 
 def _in_thread(work: Callable[[], Answer]) -> "concurrent.futures.Future[Answer]":

@@ -10,17 +10,17 @@ import random
 from pathlib import Path
 
 from engine.core.clock import SystemClock
-from engine.stream.connection import LinkEvent, Received
-from engine.stream.link import Link, NotFound
-from engine.stream.local_instances import Run, live_runs, target_of
+from engine.stream.connection import LinkEvent, StateReceived
+from engine.stream.link import EngineUnavailable, StreamLink
+from engine.stream.local_instances import RegisteredInstance, live_instances, target_of
 from engine.stream.state import Health, ScreenState
-from infra.deploy.health.suite import Unwell
+from infra.deploy.health.suite import DeployCheckFailed
 
-__all__ = ["run_in", "swarm_in_tasks"]
+__all__ = ["check_emulated_swarm", "find_engine_instance"]
 
-WELL_WITHIN_S = 120.0
+HEALTHY_TIMEOUT_S = 120.0
 """Timeout for the swarm to become healthy. Bootstrapping takes ten seconds on an idle machine."""
-BUILD = "IC_BUILD"
+BUILD_VARIABLE = "IC_BUILD"
 """The environment variable in which the Compute stack passes the build identifier to a task."""
 
 
@@ -33,26 +33,26 @@ def registries_of(emulator: Path) -> list[Path]:
     return [home / place for home in (emulator / "volumes").glob("*/own/engine")]
 
 
-def swarm_in_tasks(emulator: Path, build: str) -> str:
+def check_emulated_swarm(emulator: Path, build: str) -> str:
     """Wait until all agents of ``build`` are healthy, and return a summary of the swarm's status.
 
     Raises:
-        Unwell: The swarm is unhealthy or unreachable for ``WELL_WITHIN_S``.
+        DeployCheckFailed: The swarm is unhealthy or unreachable for ``HEALTHY_TIMEOUT_S``.
     """
-    return asyncio.run(_ask(emulator, build))
+    return asyncio.run(_wait_until_healthy(emulator, build))
 
 
-def run_in(emulator: Path, build: str) -> Run:
+def find_engine_instance(emulator: Path, build: str) -> RegisteredInstance:
     """Return the running engine instance of ``build``. The previous build may still be stopping.
 
     Raises:
-        NotFound: No engine of that build is running.
+        EngineUnavailable: No engine of that build is running.
     """
     for registry in registries_of(emulator):
-        for run in live_runs(registry):
+        for run in live_instances(registry):
             if _build_of(run.pid) == build:
                 return run
-    raise NotFound(f"no engine of build {build} is up")
+    raise EngineUnavailable(f"no engine of build {build} is up")
 
 
 def _build_of(pid: int) -> str:
@@ -61,31 +61,34 @@ def _build_of(pid: int) -> str:
         variables = Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")
     except OSError:
         return ""
-    named = BUILD.encode() + b"="
+    named = BUILD_VARIABLE.encode() + b"="
     found = (it.removeprefix(named) for it in variables if it.startswith(named))
     return next(found, b"").decode(errors="replace")
 
 
-async def _ask(emulator: Path, build: str) -> str:
+async def _wait_until_healthy(emulator: Path, build: str) -> str:
     well: asyncio.Future[ScreenState] = asyncio.get_running_loop().create_future()
     last = f"no engine of build {build} answered"
 
     def seen(event: LinkEvent) -> None:
         nonlocal last
-        if isinstance(event, Received):
-            last = why_not_well(event.snapshot.state)
+        if isinstance(event, StateReceived):
+            last = unhealthy_reason(event.snapshot.state)
             if not last and not well.done():
                 well.set_result(event.snapshot.state)
 
-    place = Link(
-        lambda: target_of(run_in(emulator, build).paths), seen, SystemClock(), random.Random()
+    place = StreamLink(
+        lambda: target_of(find_engine_instance(emulator, build).paths),
+        seen,
+        SystemClock(),
+        random.Random(),
     )
     link = asyncio.create_task(place.run())
     try:
-        async with asyncio.timeout(WELL_WITHIN_S):
+        async with asyncio.timeout(HEALTHY_TIMEOUT_S):
             state = await well
     except TimeoutError:
-        raise Unwell(f"the swarm in its tasks: {last}") from None
+        raise DeployCheckFailed(f"the swarm in its tasks: {last}") from None
     finally:
         link.cancel()
         with contextlib.suppress(asyncio.CancelledError):
@@ -95,7 +98,7 @@ async def _ask(emulator: Path, build: str) -> str:
     return f"{len(state.agents)} agents are well in view {swarm.view}, {swarm.executed} batches ordered"
 
 
-def why_not_well(state: ScreenState) -> str:
+def unhealthy_reason(state: ScreenState) -> str:
     """Return why a swarm is unhealthy, or ``""`` if it is healthy. No I/O."""
     swarm = state.swarm
     if swarm is None:

@@ -6,18 +6,18 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from infra.deploy.cloud import Cloud
+from infra.deploy.cloud import AwsAccountClient
 
-__all__ = ["SERVICE_GROUP", "describe_services", "task_statuses", "wanted_tasks"]
+__all__ = ["SERVICE_GROUP_PREFIX", "describe_services", "desired_counts", "task_statuses"]
 
-SERVICES_AT_ONCE = 10
+SERVICES_PER_REQUEST = 10
 """Maximum number of services in one ``DescribeServices`` request."""
-TASKS_AT_ONCE = 100
-SERVICE_GROUP = "service:"
+TASKS_PER_REQUEST = 100
+SERVICE_GROUP_PREFIX = "service:"
 """Prefix of the ``group`` field of a task that belongs to a service."""
 
 
-def describe_services(cloud: Cloud, cluster: str) -> list[dict[str, Any]]:
+def describe_services(cloud: AwsAccountClient, cluster: str) -> list[dict[str, Any]]:
     """Return all services of an ECS cluster, or none if the cluster does not exist.
 
     Raises:
@@ -35,17 +35,17 @@ def describe_services(cloud: Cloud, cluster: str) -> list[dict[str, Any]]:
             return []
         raise
     services: list[dict[str, Any]] = []
-    for some in _parts(arns, SERVICES_AT_ONCE):
+    for some in _batches(arns, SERVICES_PER_REQUEST):
         services += ecs.describe_services(cluster=cluster, services=some)["services"]
     return services
 
 
-def wanted_tasks(services: Iterable[dict[str, Any]]) -> dict[str, int]:
+def desired_counts(services: Iterable[dict[str, Any]]) -> dict[str, int]:
     """Return the desired task count of each service."""
     return {service["serviceName"]: service["desiredCount"] for service in services}
 
 
-def task_statuses(cloud: Cloud, cluster: str) -> dict[str, Counter[str]]:
+def task_statuses(cloud: AwsAccountClient, cluster: str) -> dict[str, Counter[str]]:
     """Return the number of tasks in each status (``lastStatus``) for each service.
 
     Tasks are queried directly, because a service stops counting a task as soon as its stop is
@@ -62,13 +62,13 @@ def task_statuses(cloud: Cloud, cluster: str) -> dict[str, Counter[str]]:
         for arn in page["taskArns"]
     ]
     found: dict[str, Counter[str]] = {}
-    for some in _parts(arns, TASKS_AT_ONCE):
+    for some in _batches(arns, TASKS_PER_REQUEST):
         for task in ecs.describe_tasks(cluster=cluster, tasks=some)["tasks"]:
-            service = str(task.get("group", "")).removeprefix(SERVICE_GROUP)
+            service = str(task.get("group", "")).removeprefix(SERVICE_GROUP_PREFIX)
             found.setdefault(service, Counter())[task["lastStatus"]] += 1
     return found
 
 
-def _parts(arns: list[str], size: int) -> Iterator[list[str]]:
+def _batches(arns: list[str], size: int) -> Iterator[list[str]]:
     for first in range(0, len(arns), size):
         yield arns[first : first + size]

@@ -1,15 +1,14 @@
 """Handlers for resource types that ministack has an API for but no CloudFormation support."""
 
 from lab.aws_emulator.ministack_hooks import register
-from lab.aws_emulator.provisioners import bedrock, monitoring, network, search
-from lab.aws_emulator.provisioners import simple_resources as one_call
+from lab.aws_emulator.provisioners import bedrock, monitoring, network, search, simple_resources
 
 __all__ = ["HANDLERS", "install"]
 
 HANDLERS = {
     **bedrock.HANDLERS,
     **network.HANDLERS,
-    **one_call.HANDLERS,
+    **simple_resources.HANDLERS,
     **search.HANDLERS,
     **monitoring.HANDLERS,
 }

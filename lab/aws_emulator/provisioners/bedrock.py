@@ -6,32 +6,39 @@ canned; no LLM runs.
 
 from typing import Any
 
-from lab.aws_emulator.ministack_hooks import Created, Handler, Properties, in_process_client
+from lab.aws_emulator.ministack_hooks import (
+    CreatedResource,
+    Properties,
+    ResourceHandler,
+    in_process_client,
+)
 
 __all__ = ["HANDLERS"]
 
 
-def _api(value: Any) -> Any:  # noqa: ANN401 - JSON of any shape
+def _to_api_case(value: Any) -> Any:  # noqa: ANN401 - JSON of any shape
     """Convert CloudFormation property names to API names by lowercasing their first letter."""
     if isinstance(value, dict):
-        return {key[:1].lower() + key[1:]: _api(inner) for key, inner in value.items()}
-    return [_api(inner) for inner in value] if isinstance(value, list) else value
+        return {key[:1].lower() + key[1:]: _to_api_case(inner) for key, inner in value.items()}
+    return [_to_api_case(inner) for inner in value] if isinstance(value, list) else value
 
 
-def _only(properties: Properties, *names: str) -> dict[str, Any]:
+def _select_properties(properties: Properties, *names: str) -> dict[str, Any]:
     return {
-        name[:1].lower() + name[1:]: _api(properties[name]) for name in names if name in properties
+        name[:1].lower() + name[1:]: _to_api_case(properties[name])
+        for name in names
+        if name in properties
     }
 
 
-def _guardrail_wanted(properties: Properties) -> dict[str, Any]:
-    wanted = _api({name: value for name, value in properties.items() if name != "Tags"})
+def _guardrail_arguments(properties: Properties) -> dict[str, Any]:
+    wanted = _to_api_case({name: value for name, value in properties.items() if name != "Tags"})
     wanted["kmsKeyId"] = wanted.pop("kmsKeyArn", None)
     return {name: value for name, value in wanted.items() if value is not None}
 
 
-def _create_guardrail(_logical_id: str, properties: Properties) -> Created:
-    made = in_process_client("bedrock").create_guardrail(**_guardrail_wanted(properties))
+def _create_guardrail(_logical_id: str, properties: Properties) -> CreatedResource:
+    made = in_process_client("bedrock").create_guardrail(**_guardrail_arguments(properties))
     return made["guardrailArn"], {
         "GuardrailId": made["guardrailId"],
         "GuardrailArn": made["guardrailArn"],
@@ -42,7 +49,7 @@ def _create_guardrail(_logical_id: str, properties: Properties) -> Created:
 
 def _update_guardrail(arn: str, properties: Properties) -> dict[str, Any]:
     made = in_process_client("bedrock").update_guardrail(
-        guardrailIdentifier=arn, **_guardrail_wanted(properties)
+        guardrailIdentifier=arn, **_guardrail_arguments(properties)
     )
     return {"GuardrailId": made["guardrailId"], "GuardrailArn": arn, "Version": made["version"]}
 
@@ -51,7 +58,7 @@ def _delete_guardrail(arn: str, _properties: Properties) -> None:
     in_process_client("bedrock").delete_guardrail(guardrailIdentifier=arn)
 
 
-def _create_version(_logical_id: str, properties: Properties) -> Created:
+def _create_version(_logical_id: str, properties: Properties) -> CreatedResource:
     identity = properties["GuardrailIdentifier"]
     made = in_process_client("bedrock").create_guardrail_version(guardrailIdentifier=identity)
     return f"{identity}|{made['version']}", {"GuardrailId": identity, "Version": made["version"]}
@@ -61,9 +68,9 @@ def _delete_version(_identity: str, _properties: Properties) -> None:
     """Do nothing, because the emulator would delete the whole guardrail, not just the version."""
 
 
-def _create_knowledge(_logical_id: str, properties: Properties) -> Created:
+def _create_knowledge(_logical_id: str, properties: Properties) -> CreatedResource:
     made = in_process_client("bedrock-agent").create_knowledge_base(
-        **_only(
+        **_select_properties(
             properties,
             "Name",
             "Description",
@@ -83,9 +90,9 @@ def _delete_knowledge(identity: str, _properties: Properties) -> None:
     in_process_client("bedrock-agent").delete_knowledge_base(knowledgeBaseId=identity)
 
 
-def _create_source(_logical_id: str, properties: Properties) -> Created:
+def _create_source(_logical_id: str, properties: Properties) -> CreatedResource:
     made = in_process_client("bedrock-agent").create_data_source(
-        **_only(
+        **_select_properties(
             properties,
             "KnowledgeBaseId",
             "Name",
@@ -105,8 +112,10 @@ def _delete_source(identity: str, _properties: Properties) -> None:
 
 
 HANDLERS = {
-    "AWS::Bedrock::Guardrail": Handler(_create_guardrail, _delete_guardrail, _update_guardrail),
-    "AWS::Bedrock::GuardrailVersion": Handler(_create_version, _delete_version),
-    "AWS::Bedrock::KnowledgeBase": Handler(_create_knowledge, _delete_knowledge),
-    "AWS::Bedrock::DataSource": Handler(_create_source, _delete_source),
+    "AWS::Bedrock::Guardrail": ResourceHandler(
+        _create_guardrail, _delete_guardrail, _update_guardrail
+    ),
+    "AWS::Bedrock::GuardrailVersion": ResourceHandler(_create_version, _delete_version),
+    "AWS::Bedrock::KnowledgeBase": ResourceHandler(_create_knowledge, _delete_knowledge),
+    "AWS::Bedrock::DataSource": ResourceHandler(_create_source, _delete_source),
 }

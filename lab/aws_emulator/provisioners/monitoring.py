@@ -3,7 +3,12 @@
 from typing import Any
 
 from infra.environments import LOCAL_ACCOUNT
-from lab.aws_emulator.ministack_hooks import Created, Handler, Properties, in_process_client
+from lab.aws_emulator.ministack_hooks import (
+    CreatedResource,
+    Properties,
+    ResourceHandler,
+    in_process_client,
+)
 
 __all__ = ["HANDLERS"]
 
@@ -19,7 +24,7 @@ def _put_composite(properties: Properties) -> str:
     return name
 
 
-def _create_composite(_logical_id: str, properties: Properties) -> Created:
+def _create_composite(_logical_id: str, properties: Properties) -> CreatedResource:
     name = _put_composite(properties)
     return name, {"Arn": f"arn:aws:cloudwatch:us-east-1:{LOCAL_ACCOUNT}:alarm:{name}"}
 
@@ -40,7 +45,7 @@ def _budget(properties: Properties) -> dict[str, Any]:
     return {**budget, "BudgetLimit": {"Amount": str(limit["Amount"]), "Unit": limit["Unit"]}}
 
 
-def _create_budget(_logical_id: str, properties: Properties) -> Created:
+def _create_budget(_logical_id: str, properties: Properties) -> CreatedResource:
     in_process_client("budgets").create_budget(
         AccountId=LOCAL_ACCOUNT,
         Budget=_budget(properties),
@@ -54,8 +59,8 @@ def _delete_budget(name: str, _properties: Properties) -> None:
 
 
 HANDLERS = {
-    "AWS::CloudWatch::CompositeAlarm": Handler(
+    "AWS::CloudWatch::CompositeAlarm": ResourceHandler(
         _create_composite, _delete_composite, _update_composite
     ),
-    "AWS::Budgets::Budget": Handler(_create_budget, _delete_budget),
+    "AWS::Budgets::Budget": ResourceHandler(_create_budget, _delete_budget),
 }

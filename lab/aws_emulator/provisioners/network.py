@@ -2,12 +2,17 @@
 
 from typing import Any
 
-from lab.aws_emulator.ministack_hooks import Created, Handler, Properties, in_process_client
+from lab.aws_emulator.ministack_hooks import (
+    CreatedResource,
+    Properties,
+    ResourceHandler,
+    in_process_client,
+)
 
 __all__ = ["HANDLERS"]
 
 
-def _create_address(_logical_id: str, properties: Properties) -> Created:
+def _create_address(_logical_id: str, properties: Properties) -> CreatedResource:
     answer = in_process_client("ec2").allocate_address(Domain=properties.get("Domain", "vpc"))
     return answer["PublicIp"], {
         "AllocationId": answer["AllocationId"],
@@ -22,7 +27,7 @@ def _delete_address(public_ip: str, _properties: Properties) -> None:
             client.release_address(AllocationId=address["AllocationId"])
 
 
-def _create_gateway(_logical_id: str, properties: Properties) -> Created:
+def _create_gateway(_logical_id: str, properties: Properties) -> CreatedResource:
     answer = in_process_client("ec2").create_nat_gateway(
         SubnetId=properties["SubnetId"], AllocationId=properties["AllocationId"]
     )
@@ -34,7 +39,7 @@ def _delete_gateway(identity: str, _properties: Properties) -> None:
     in_process_client("ec2").delete_nat_gateway(NatGatewayId=identity)
 
 
-def _create_flow_log(_logical_id: str, properties: Properties) -> Created:
+def _create_flow_log(_logical_id: str, properties: Properties) -> CreatedResource:
     answer = in_process_client("ec2").create_flow_logs(
         ResourceIds=[properties["ResourceId"]],
         ResourceType=properties["ResourceType"],
@@ -75,7 +80,7 @@ def _rule(properties: Properties, *, inbound: bool) -> dict[str, Any]:
     }
 
 
-def _create_inbound(logical_id: str, properties: Properties) -> Created:
+def _create_inbound(logical_id: str, properties: Properties) -> CreatedResource:
     rule = _rule(properties, inbound=True)
     in_process_client("ec2").authorize_security_group_ingress(**rule)
     return f"{properties['GroupId']}|in|{logical_id}", {}
@@ -85,7 +90,7 @@ def _delete_inbound(_identity: str, properties: Properties) -> None:
     in_process_client("ec2").revoke_security_group_ingress(**_rule(properties, inbound=True))
 
 
-def _create_outbound(logical_id: str, properties: Properties) -> Created:
+def _create_outbound(logical_id: str, properties: Properties) -> CreatedResource:
     rule = _rule(properties, inbound=False)
     in_process_client("ec2").authorize_security_group_egress(**rule)
     return f"{properties['GroupId']}|out|{logical_id}", {}
@@ -96,9 +101,9 @@ def _delete_outbound(_identity: str, properties: Properties) -> None:
 
 
 HANDLERS = {
-    "AWS::EC2::SecurityGroupIngress": Handler(_create_inbound, _delete_inbound),
-    "AWS::EC2::SecurityGroupEgress": Handler(_create_outbound, _delete_outbound),
-    "AWS::EC2::EIP": Handler(_create_address, _delete_address),
-    "AWS::EC2::NatGateway": Handler(_create_gateway, _delete_gateway),
-    "AWS::EC2::FlowLog": Handler(_create_flow_log, _delete_flow_log),
+    "AWS::EC2::SecurityGroupIngress": ResourceHandler(_create_inbound, _delete_inbound),
+    "AWS::EC2::SecurityGroupEgress": ResourceHandler(_create_outbound, _delete_outbound),
+    "AWS::EC2::EIP": ResourceHandler(_create_address, _delete_address),
+    "AWS::EC2::NatGateway": ResourceHandler(_create_gateway, _delete_gateway),
+    "AWS::EC2::FlowLog": ResourceHandler(_create_flow_log, _delete_flow_log),
 }

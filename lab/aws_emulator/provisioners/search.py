@@ -1,13 +1,18 @@
 """CloudFormation handlers for OpenSearch Serverless. Indexes are recorded but not searchable."""
 
-from lab.aws_emulator.ministack_hooks import Created, Handler, Properties, in_process_client
+from lab.aws_emulator.ministack_hooks import (
+    CreatedResource,
+    Properties,
+    ResourceHandler,
+    in_process_client,
+)
 
 __all__ = ["HANDLERS"]
 
 SERVICE = "opensearchserverless"
 
 
-def _create_collection(_logical_id: str, properties: Properties) -> Created:
+def _create_collection(_logical_id: str, properties: Properties) -> CreatedResource:
     answer = in_process_client(SERVICE).create_collection(
         name=properties["Name"],
         type=properties.get("Type", "SEARCH"),
@@ -26,7 +31,7 @@ def _delete_collection(identity: str, _properties: Properties) -> None:
     in_process_client(SERVICE).delete_collection(id=identity)
 
 
-def _create_security(_logical_id: str, properties: Properties) -> Created:
+def _create_security(_logical_id: str, properties: Properties) -> CreatedResource:
     in_process_client(SERVICE).create_security_policy(
         name=properties["Name"], type=properties["Type"], policy=properties["Policy"]
     )
@@ -39,7 +44,7 @@ def _delete_security(_identity: str, properties: Properties) -> None:
     )
 
 
-def _create_access(_logical_id: str, properties: Properties) -> Created:
+def _create_access(_logical_id: str, properties: Properties) -> CreatedResource:
     in_process_client(SERVICE).create_access_policy(
         name=properties["Name"], type=properties["Type"], policy=properties["Policy"]
     )
@@ -52,7 +57,7 @@ def _delete_access(_identity: str, properties: Properties) -> None:
     )
 
 
-def _create_index(_logical_id: str, properties: Properties) -> Created:
+def _create_index(_logical_id: str, properties: Properties) -> CreatedResource:
     name = str(properties["IndexName"])
     return f"{properties['CollectionEndpoint']}|{name}", {"Uuid": name}
 
@@ -62,8 +67,12 @@ def _delete_index(_identity: str, _properties: Properties) -> None:
 
 
 HANDLERS = {
-    "AWS::OpenSearchServerless::Collection": Handler(_create_collection, _delete_collection),
-    "AWS::OpenSearchServerless::SecurityPolicy": Handler(_create_security, _delete_security),
-    "AWS::OpenSearchServerless::AccessPolicy": Handler(_create_access, _delete_access),
-    "AWS::OpenSearchServerless::Index": Handler(_create_index, _delete_index),
+    "AWS::OpenSearchServerless::Collection": ResourceHandler(
+        _create_collection, _delete_collection
+    ),
+    "AWS::OpenSearchServerless::SecurityPolicy": ResourceHandler(
+        _create_security, _delete_security
+    ),
+    "AWS::OpenSearchServerless::AccessPolicy": ResourceHandler(_create_access, _delete_access),
+    "AWS::OpenSearchServerless::Index": ResourceHandler(_create_index, _delete_index),
 }

@@ -3,12 +3,17 @@
 import json
 import uuid
 
-from lab.aws_emulator.ministack_hooks import Created, Handler, Properties, in_process_client
+from lab.aws_emulator.ministack_hooks import (
+    CreatedResource,
+    Properties,
+    ResourceHandler,
+    in_process_client,
+)
 
 __all__ = ["HANDLERS"]
 
 
-def _create_document(_logical_id: str, properties: Properties) -> Created:
+def _create_document(_logical_id: str, properties: Properties) -> CreatedResource:
     content = properties["Content"]
     text = content if isinstance(content, str) else json.dumps(content)
     name = str(properties["Name"])
@@ -20,7 +25,7 @@ def _delete_document(name: str, _properties: Properties) -> None:
     in_process_client("ssm").delete_document(Name=name)
 
 
-def _create_provider(_logical_id: str, properties: Properties) -> Created:
+def _create_provider(_logical_id: str, properties: Properties) -> CreatedResource:
     answer = in_process_client("iam").create_open_id_connect_provider(
         Url=properties["Url"],
         ClientIDList=properties.get("ClientIdList", []),
@@ -34,7 +39,7 @@ def _delete_provider(arn: str, _properties: Properties) -> None:
     in_process_client("iam").delete_open_id_connect_provider(OpenIDConnectProviderArn=arn)
 
 
-def _create_response(_logical_id: str, _properties: Properties) -> Created:
+def _create_response(_logical_id: str, _properties: Properties) -> CreatedResource:
     """Return a placeholder ID. The emulator sends WebSocket responses without this resource."""
     return uuid.uuid4().hex[:8], {}
 
@@ -44,7 +49,7 @@ def _nothing_to_delete(_physical_id: str, _properties: Properties) -> None:
 
 
 HANDLERS = {
-    "AWS::SSM::Document": Handler(_create_document, _delete_document),
-    "AWS::IAM::OIDCProvider": Handler(_create_provider, _delete_provider),
-    "AWS::ApiGatewayV2::RouteResponse": Handler(_create_response, _nothing_to_delete),
+    "AWS::SSM::Document": ResourceHandler(_create_document, _delete_document),
+    "AWS::IAM::OIDCProvider": ResourceHandler(_create_provider, _delete_provider),
+    "AWS::ApiGatewayV2::RouteResponse": ResourceHandler(_create_response, _nothing_to_delete),
 }

@@ -2,10 +2,10 @@
 
 from infra.target import AwsClient
 
-__all__ = ["BenchBroken", "make_ledger_table"]
+__all__ = ["BenchmarkStepError", "make_ledger_table"]
 
 
-class BenchBroken(Exception):
+class BenchmarkStepError(Exception):
     """A benchmark step failed. The message includes the end of its output."""
 
 

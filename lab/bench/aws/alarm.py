@@ -15,32 +15,32 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from engine.consensus.cluster.bootstrap import swarm_of
+from engine.consensus.cluster.bootstrap import agent_roster
 from engine.consensus.ledger.sqlite import open_ledger
 from engine.core.codec import Malformed, decode
-from engine.core.paths import RunPaths
-from engine.core.types import Opened, Signed, Submission
+from engine.core.paths import DataPaths
+from engine.core.types import IncidentOpened, Signed, Submission
 from engine.telemetry.adapters.cloudwatch import alarm_in
-from engine.telemetry.buffer import reach
+from engine.telemetry.buffer import buffer_time_range
 from infra.deploy.source import REPOSITORY
-from infra.localaws import LocalAws, Running
+from infra.localaws import LocalAws, RunningEmulator
 from lab.aws_emulator.task_processes import task_pids
-from lab.bench.aws import BenchBroken, make_ledger_table
+from lab.bench.aws import BenchmarkStepError, make_ledger_table
 from lab.bench.figure import Figure
 
 __all__ = [
     "alarm_figures",
     "delay_s",
     "make_alarm",
+    "monitored_s",
     "prepare_engine",
     "start_service",
-    "watched_s",
 ]
 
-AIM_S = 2.0
-WARM_S = 15.0
+TARGET_S = 2.0
+WARMUP_S = 15.0
 """Warm-up time, because a service is not evaluated during its first seconds."""
-WITHIN_S = 180.0
+TIMEOUT_S = 180.0
 FLEET = """
 name = "tiny"
 
@@ -79,7 +79,7 @@ def alarm_figures(told: Callable[[str], None]) -> list[Figure]:
     """Measure the delay from one alarm to its incident.
 
     Raises:
-        BenchBroken: The alarm did not lead to an incident.
+        BenchmarkStepError: The alarm did not lead to an incident.
     """
     with tempfile.TemporaryDirectory(prefix="alarm-bench-") as name:
         took_s = asyncio.run(_measure(Path(name)))
@@ -89,9 +89,9 @@ def alarm_figures(told: Callable[[str], None]) -> list[Figure]:
             "engine's delay from alarm to incident",
             round(took_s, 2),
             "s",
-            AIM_S,
+            TARGET_S,
             "lower",
-            took_s <= AIM_S,
+            took_s <= TARGET_S,
             {"alarms": 1, "load": round(os.getloadavg()[0], 1)},
         )
     ]
@@ -100,7 +100,7 @@ def alarm_figures(told: Callable[[str], None]) -> list[Figure]:
 async def _measure(root: Path) -> float:
     async with LocalAws(root / "aws") as aws:
         queue, config = prepare_engine(aws, root)
-        paths = RunPaths(root / "run")
+        paths = DataPaths(root / "run")
         log = (root / "engine.log").open("wb")
         engine = await asyncio.create_subprocess_exec(
             *(sys.executable, "main.py", "engine", "--config", str(config)),
@@ -113,10 +113,10 @@ async def _measure(root: Path) -> float:
         )
         assert engine.stdin is not None
         try:
-            await _until(lambda: len(task_pids(aws)) == 1 and watched_s(paths) > WARM_S)
+            await _until(lambda: len(task_pids(aws)) == 1 and monitored_s(paths) > WARMUP_S)
             [task] = task_pids(aws)
             os.kill(task, signal.SIGUSR1)
-            await _until(lambda: claimed_ms(paths) > 0)
+            await _until(lambda: first_claim_ms(paths) > 0)
             return delay_s(aws, queue, paths)
         finally:
             engine.stdin.close()
@@ -125,14 +125,14 @@ async def _measure(root: Path) -> float:
 
 
 async def _until(holds: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + WITHIN_S
+    deadline = time.monotonic() + TIMEOUT_S
     while not holds():
         if time.monotonic() > deadline:
-            raise BenchBroken(f"the alarm: no incident within {WITHIN_S:.0f} s")
+            raise BenchmarkStepError(f"the alarm: no incident within {TIMEOUT_S:.0f} s")
         await asyncio.sleep(0.1)
 
 
-def prepare_engine(aws: Running, root: Path) -> tuple[str, Path]:
+def prepare_engine(aws: RunningEmulator, root: Path) -> tuple[str, Path]:
     """Create the AWS resources and settings for an engine that monitors one emulated service.
 
     Returns:
@@ -149,7 +149,7 @@ def prepare_engine(aws: Running, root: Path) -> tuple[str, Path]:
     return queue, config
 
 
-def start_service(aws: Running) -> None:
+def start_service(aws: RunningEmulator) -> None:
     """Start an ECS service with one task that reports its errors to CloudWatch."""
     ecs = aws.client("ecs")
     ecs.create_cluster(clusterName="shop")
@@ -177,12 +177,12 @@ def start_service(aws: Running) -> None:
     )
 
 
-def make_alarm(aws: Running) -> str:
+def make_alarm(aws: RunningEmulator) -> str:
     """Create an error alarm that notifies one SQS queue per reader. Return the URL prefix."""
     sns, sqs = aws.client("sns"), aws.client("sqs")
     topic = sns.create_topic(Name="alarms")["TopicArn"]
     url = ""
-    for process in (*(agent for agent, _ in swarm_of(5)), "witness", "engine"):
+    for process in (*(agent for agent, _ in agent_roster(5)), "witness", "engine"):
         url = sqs.create_queue(QueueName=f"alarms-{process}")["QueueUrl"]
         found = sqs.get_queue_attributes(QueueUrl=url, AttributeNames=["QueueArn"])
         arn = found["Attributes"]["QueueArn"]
@@ -203,16 +203,16 @@ def make_alarm(aws: Running) -> str:
     return url.removesuffix("-engine")
 
 
-def watched_s(paths: RunPaths) -> float:
+def monitored_s(paths: DataPaths) -> float:
     """Return how many seconds of telemetry the engine has recorded."""
     try:
-        first, last = reach(paths.tape)
+        first, last = buffer_time_range(paths.tape)
     except Malformed:
         return 0.0
     return last - first
 
 
-def claimed_ms(paths: RunPaths) -> int:
+def first_claim_ms(paths: DataPaths) -> int:
     """Return when the first incident report reached the engine's ledger (Unix ms), or 0."""
     if not paths.engine_ledger.exists():
         return 0
@@ -221,17 +221,17 @@ def claimed_ms(paths: RunPaths) -> int:
         for entry, received_ms in ledger.read_stamped():
             for signed in entry.batch:
                 said = decode(decode(signed, Signed).payload, Submission).operations
-                if any(isinstance(operation, Opened) for operation in said):
+                if any(isinstance(operation, IncidentOpened) for operation in said):
                     return received_ms
     finally:
         ledger.close()
     return 0
 
 
-def delay_s(aws: Running, queue: str, paths: RunPaths) -> float:
+def delay_s(aws: RunningEmulator, queue: str, paths: DataPaths) -> float:
     """Return the seconds from the alarm's state change to the incident report in the ledger."""
     sqs = aws.client("sqs")
     told = sqs.receive_message(QueueUrl=f"{queue}-witness", MaxNumberOfMessages=10)["Messages"]
     alarms = [alarm_in(message["Body"], {}, "ServiceName") for message in told]
     [fired] = [alarm for alarm in alarms if alarm is not None and alarm.firing]
-    return claimed_ms(paths) / 1_000 - fired.t
+    return first_claim_ms(paths) / 1_000 - fired.t

@@ -14,21 +14,21 @@ from pathlib import Path
 
 import msgspec
 
-from infra.deploy.journal import Progress, Shelf
+from infra.deploy.journal import DeployProgress, DeployRunStore
 from infra.deploy.report import HealthReport
-from infra.deploy.run import Checked, Phase, Run, Verdict
+from infra.deploy.run import DeployCheckVerdict, DeployHealthChecked, DeployPhase, DeployRunState
 from infra.deploy.source import REPOSITORY
-from lab.bench.aws import BenchBroken
+from lab.bench.aws import BenchmarkStepError
 from lab.bench.figure import Figure
 
-__all__ = ["Loop", "loop_figures", "run_loop"]
+__all__ = ["DeployCycleResult", "deploy_cycle_figures", "run_deploy_cycle"]
 
-LOOP_AIM_S = 120.0
-ROLLBACK_AIM_S = 30.0
-STEP_S = 600.0
+CYCLE_TARGET_S = 120.0
+ROLLBACK_TARGET_S = 30.0
+STEP_TIMEOUT_S = 600.0
 
 
-class Loop(msgspec.Struct, frozen=True):
+class DeployCycleResult(msgspec.Struct, frozen=True):
     """Results of one deployment cycle."""
 
     steps_s: dict[str, float]
@@ -41,19 +41,19 @@ class Loop(msgspec.Struct, frozen=True):
     """Health report after the good build was deployed."""
     returned: HealthReport
     """Health report after the bad update was rolled back."""
-    bad: Run
+    bad: DeployRunState
     """The deployment run of the bad update."""
     rollback_s: float
     """Seconds from the failed health check to the end of the checks after the rollback."""
 
 
-def run_loop(root: Path, told: Callable[[str], None]) -> Loop:
+def run_deploy_cycle(root: Path, told: Callable[[str], None]) -> DeployCycleResult:
     """Bootstrap, deploy, check, deploy a bad update that is rolled back, check, and destroy.
 
     Raises:
-        BenchBroken: A step had an unexpected result.
+        BenchmarkStepError: A step had an unexpected result.
     """
-    shelf = Shelf(root, "local")
+    shelf = DeployRunStore(root, "local")
     steps: dict[str, float] = {}
     before_s = sum(os.times()[2:4])
 
@@ -72,9 +72,9 @@ def run_loop(root: Path, told: Callable[[str], None]) -> Loop:
         step("eight checks after it", 0, "health", "local", "--json", str(root / "back.json"))
     finally:
         step("destroy", 0, "destroy", "local")
-    if bad.phase is not Phase.ROLLED_BACK:
-        raise BenchBroken(f"the bad update ended {bad.phase.value}: {bad.reason}")
-    return Loop(
+    if bad.phase is not DeployPhase.ROLLED_BACK:
+        raise BenchmarkStepError(f"the bad update ended {bad.phase.value}: {bad.reason}")
+    return DeployCycleResult(
         steps_s=steps,
         cpu_s=round(sum(os.times()[2:4]) - before_s, 1),
         load=round(os.getloadavg()[0], 1),
@@ -85,36 +85,37 @@ def run_loop(root: Path, told: Callable[[str], None]) -> Loop:
     )
 
 
-def loop_figures(told: Callable[[str], None]) -> list[Figure]:
+def deploy_cycle_figures(told: Callable[[str], None]) -> list[Figure]:
     """Run the deployment cycle and return its measurements with their targets.
 
     Raises:
-        BenchBroken: The cycle did not finish.
+        BenchmarkStepError: The cycle did not finish.
     """
     with tempfile.TemporaryDirectory(prefix="deploy-bench-") as name:
-        loop = run_loop(Path(name), told)
+        loop = run_deploy_cycle(Path(name), told)
     whole_s = round(sum(loop.steps_s.values()), 2)
     unproven = sum(
-        finding.verdict is Verdict.CONTROL_PLANE_ONLY for finding in loop.deployed.findings
+        finding.verdict is DeployCheckVerdict.CONTROL_PLANE_ONLY
+        for finding in loop.deployed.findings
     )
-    well = sum(finding.verdict is Verdict.OK for finding in loop.deployed.findings)
+    well = sum(finding.verdict is DeployCheckVerdict.OK for finding in loop.deployed.findings)
     return [
         Figure(
             "whole loop",
             whole_s,
             "s",
-            LOOP_AIM_S,
+            CYCLE_TARGET_S,
             "lower",
-            whole_s <= LOOP_AIM_S,
+            whole_s <= CYCLE_TARGET_S,
             {**loop.steps_s, "processor s": loop.cpu_s, "load": loop.load},
         ),
         Figure(
             "rollback after the failed check",
             loop.rollback_s,
             "s",
-            ROLLBACK_AIM_S,
+            ROLLBACK_TARGET_S,
             "lower",
-            loop.rollback_s <= ROLLBACK_AIM_S,
+            loop.rollback_s <= ROLLBACK_TARGET_S,
             {"load": loop.load},
         ),
         Figure(
@@ -136,25 +137,31 @@ def _command(root: Path, code: int, *arguments: str) -> None:
             [*argv, "--state", str(root), "--no-install"],
             capture_output=True,
             text=True,
-            timeout=STEP_S,
+            timeout=STEP_TIMEOUT_S,
             stdin=subprocess.DEVNULL,
         )
     except subprocess.TimeoutExpired:
-        raise BenchBroken(f"{' '.join(arguments)} took longer than {STEP_S:.0f} s") from None
+        raise BenchmarkStepError(
+            f"{' '.join(arguments)} took longer than {STEP_TIMEOUT_S:.0f} s"
+        ) from None
     if done.returncode != code:
         end = "\n".join((done.stdout + done.stderr).splitlines()[-25:])
-        raise BenchBroken(f"{' '.join(arguments)} ended {done.returncode}, not {code}:\n{end}")
+        raise BenchmarkStepError(
+            f"{' '.join(arguments)} ended {done.returncode}, not {code}:\n{end}"
+        )
 
 
-def _rollback_s(shelf: Shelf) -> float:
+def _rollback_s(shelf: DeployRunStore) -> float:
     """Return the seconds between the two health check suites of the latest deployment."""
     folder = shelf.newest()
     lines = folder.lines() if folder is not None else []
     checked = [
         line.at_ms
         for line in lines
-        if not isinstance(line.what, Progress) and isinstance(line.what, Checked)
+        if not isinstance(line.what, DeployProgress) and isinstance(line.what, DeployHealthChecked)
     ]
     if len(checked) != 2:
-        raise BenchBroken(f"{len(checked)} health suites in the bad run, where there must be two")
+        raise BenchmarkStepError(
+            f"{len(checked)} health suites in the bad run, where there must be two"
+        )
     return (checked[1] - checked[0]) / 1000

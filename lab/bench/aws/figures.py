@@ -4,9 +4,9 @@ from collections.abc import Callable, Iterator
 from functools import partial
 
 from lab.bench.aws.alarm import alarm_figures
-from lab.bench.aws.deploy_cycle import loop_figures
+from lab.bench.aws.deploy_cycle import deploy_cycle_figures
 from lab.bench.aws.mirror import mirror_figures
-from lab.bench.bench_session import Sitting
+from lab.bench.bench_session import BenchSession
 from lab.bench.figure import Figure
 
 __all__ = ["figures"]
@@ -18,19 +18,19 @@ def figures(told: Callable[[str], None]) -> list[Figure]:
     """Run all deployment benchmarks, the fastest first.
 
     Raises:
-        BenchBroken: A benchmark did not finish.
+        BenchmarkStepError: A benchmark did not finish.
     """
-    sitting = Sitting.of(told)
+    sitting = BenchSession.of(told)
     return sitting.parts(
         *(
-            partial(_beside_the_reference, sitting, part, told)
-            for part in (mirror_figures, alarm_figures, loop_figures)
+            partial(_relative_to_reference, sitting, part, told)
+            for part in (mirror_figures, alarm_figures, deploy_cycle_figures)
         )
     )
 
 
-def _beside_the_reference(
-    sitting: Sitting,
+def _relative_to_reference(
+    sitting: BenchSession,
     part: Callable[[Callable[[str], None]], list[Figure]],
     told: Callable[[str], None],
 ) -> Iterator[Figure]:

@@ -19,19 +19,19 @@ from collections.abc import Callable
 from pathlib import Path
 
 from engine.consensus.digests import batch_digest
-from engine.consensus.ledger.dynamodb import Mirror, read_mirror
+from engine.consensus.ledger.dynamodb import DynamoDbMirror, read_mirror
 from engine.consensus.ledger.sqlite import SqliteLedger, open_ledger
 from engine.consensus.messages import Commit
 from engine.core.clock import SystemClock
 from engine.core.codec import encode
 from engine.core.signing import Domain
-from engine.core.types import Entry, Signed
-from infra.localaws import Running, end_local_aws, start_local_aws
+from engine.core.types import LedgerEntry, Signed
+from infra.localaws import RunningEmulator, start_local_aws, stop_local_aws
 from infra.target import AwsClient
-from lab.bench.aws import BenchBroken, make_ledger_table
-from lab.bench.committee import Bench
+from lab.bench.aws import BenchmarkStepError, make_ledger_table
+from lab.bench.committee import BenchCommittee
 from lab.bench.figure import Figure
-from lab.bench.signature_counting import Tally
+from lab.bench.signature_counting import SignatureTally
 
 __all__ = ["mirror_figures"]
 
@@ -39,15 +39,15 @@ REPLICAS = 5
 QUORUM = 4
 OPERATIONS = 3_000
 CRASHES = 10
-AIM_PER_S = 500.0
-COPIED_WITHIN_S = 300.0
+TARGET_PER_S = 500.0
+COPY_TIMEOUT_S = 300.0
 
 
 def mirror_figures(told: Callable[[str], None]) -> list[Figure]:
     """Measure operations per second, and how many are mirrored exactly once after ten crashes.
 
     Raises:
-        BenchBroken: Mirroring did not finish.
+        BenchmarkStepError: Mirroring did not finish.
     """
     with tempfile.TemporaryDirectory(prefix="mirror-bench-") as name:
         folder = Path(name)
@@ -61,10 +61,10 @@ def mirror_figures(told: Callable[[str], None]) -> list[Figure]:
             told(f"{OPERATIONS} operations copied in {copied_s:.2f} s")
             crashes = _crash(running, folder / "ledger.sqlite", random.Random(7))
             _copy(client, "crashes", folder / "ledger.sqlite")
-            once = _once(client, "crashes", entries, folder / "ledger.sqlite")
+            once = _count_exactly_once(client, "crashes", entries, folder / "ledger.sqlite")
             told(f"{once} of {OPERATIONS} operations there once after {crashes} crashes")
         finally:
-            end_local_aws(running.folder)
+            stop_local_aws(running.folder)
     load = {"load": round(os.getloadavg()[0], 1)}
     rate = round(OPERATIONS / copied_s, 1)
     return [
@@ -72,9 +72,9 @@ def mirror_figures(told: Callable[[str], None]) -> list[Figure]:
             "ledger mirror, one operation an entry",
             rate,
             "operations/s",
-            AIM_PER_S,
+            TARGET_PER_S,
             "higher",
-            rate >= AIM_PER_S,
+            rate >= TARGET_PER_S,
             {"processor s of the writer": round(cpu_s, 2), "operations": OPERATIONS, **load},
         ),
         Figure(
@@ -89,9 +89,9 @@ def mirror_figures(told: Callable[[str], None]) -> list[Figure]:
     ]
 
 
-def _ledger(path: Path) -> list[Entry]:
+def _ledger(path: Path) -> list[LedgerEntry]:
     """Write a ledger signed by a five-agent committee to ``path`` and return its entries."""
-    bench = Bench(REPLICAS, Tally())
+    bench = BenchCommittee(REPLICAS, SignatureTally())
     head = (bench.genesis.cluster, bench.genesis.epoch)
     ledger = SqliteLedger(path, bench.genesis)
     entries = []
@@ -103,7 +103,7 @@ def _ledger(path: Path) -> list[Entry]:
             payload = encode(Commit(*head, place, 0, number, digest))
             signature = bench.signers[bench.ids[place]].sign(Domain.CONSENSUS, payload)
             votes.append(encode(Signed(payload, signature)))
-        entries.append(Entry(number, 0, batch, tuple(votes)))
+        entries.append(LedgerEntry(number, 0, batch, tuple(votes)))
     ledger.append(entries, 0)
     ledger.close()
     return entries
@@ -115,8 +115,8 @@ def _copy(client: AwsClient, table: str, path: Path) -> tuple[float, float]:
     async def whole() -> None:
         ledger = open_ledger(path)
         try:
-            mirror = Mirror(client, table, ledger, SystemClock(), random.Random(1))
-            async with asyncio.timeout(COPIED_WITHIN_S):
+            mirror = DynamoDbMirror(client, table, ledger, SystemClock(), random.Random(1))
+            async with asyncio.timeout(COPY_TIMEOUT_S):
                 while await mirror.step() or mirror.lag:
                     pass
         finally:
@@ -126,11 +126,11 @@ def _copy(client: AwsClient, table: str, path: Path) -> tuple[float, float]:
     try:
         asyncio.run(whole())
     except TimeoutError:
-        raise BenchBroken(f"nothing more was copied within {COPIED_WITHIN_S:.0f} s") from None
+        raise BenchmarkStepError(f"nothing more was copied within {COPY_TIMEOUT_S:.0f} s") from None
     return time.perf_counter() - began_s, time.process_time() - began_cpu_s
 
 
-def _crash(running: Running, path: Path, chance: random.Random) -> int:
+def _crash(running: RunningEmulator, path: Path, chance: random.Random) -> int:
     """Start mirroring processes and kill each at a random time. Return how many were killed."""
     killed = 0
     argv = [sys.executable, "-m", "lab.bench.aws.mirroring_process", str(path), "crashes"]
@@ -149,7 +149,9 @@ def _crash(running: Running, path: Path, chance: random.Random) -> int:
     return killed
 
 
-def _once(client: AwsClient, table: str, entries: list[Entry], path: Path) -> int:
+def _count_exactly_once(
+    client: AwsClient, table: str, entries: list[LedgerEntry], path: Path
+) -> int:
     """Count the ``entries`` that the mirror holds exactly once, minus any unexpected entries."""
     ledger = open_ledger(path)
     cluster = ledger.genesis.cluster

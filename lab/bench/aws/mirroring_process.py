@@ -8,14 +8,14 @@ import random
 import sys
 from pathlib import Path
 
-from engine.consensus.ledger.dynamodb import Mirror
+from engine.consensus.ledger.dynamodb import DynamoDbMirror
 from engine.consensus.ledger.sqlite import open_ledger
 from engine.core.aws.clients import client
 from engine.core.clock import SystemClock
 
 
 async def _mirror(ledger: str, table: str) -> None:
-    mirror = Mirror(
+    mirror = DynamoDbMirror(
         client("dynamodb"), table, open_ledger(Path(ledger)), SystemClock(), random.Random(1)
     )
     while await mirror.step() or mirror.lag:

@@ -8,13 +8,13 @@ from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import CodeType, ModuleType
 
 from lab.evaluation.ablation import parts
-from lab.evaluation.ablation.parts import Part
+from lab.evaluation.ablation.parts import AblationPart
 
-OURS = ("engine.", "chaos.", "lab.", "tests.")
+PROJECT_PACKAGES = ("engine.", "chaos.", "lab.", "tests.")
 
 
 @contextmanager
-def without(part: Part | None) -> Generator[None]:
+def without(part: AblationPart | None) -> Generator[None]:
     """Remove ``part`` from modules imported in the block, and unload these modules afterwards.
 
     Modules that are already loaded stay unchanged, so the module of ``part`` must not be among them.
@@ -29,7 +29,9 @@ def without(part: Part | None) -> Generator[None]:
     finally:
         if finder is not None:
             sys.meta_path.remove(finder)
-        for name in [it for it in sys.modules if it not in known and f"{it}.".startswith(OURS)]:
+        for name in [
+            it for it in sys.modules if it not in known and f"{it}.".startswith(PROJECT_PACKAGES)
+        ]:
             _forget(name)
 
 
@@ -41,7 +43,7 @@ def _forget(name: str) -> None:
 
 
 class _Finder(MetaPathFinder):
-    def __init__(self, part: Part) -> None:
+    def __init__(self, part: AblationPart) -> None:
         self._part = part
 
     def find_spec(
@@ -58,7 +60,7 @@ class _Finder(MetaPathFinder):
 
 
 class _Loader(SourceFileLoader):
-    def __init__(self, fullname: str, path: str, part: Part) -> None:
+    def __init__(self, fullname: str, path: str, part: AblationPart) -> None:
         super().__init__(fullname, path)
         self._part = part
 

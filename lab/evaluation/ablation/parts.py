@@ -32,11 +32,11 @@ _EMPTY = {
 }
 """The neutral return expression for each return type."""
 _LISTS = ("list", "Sequence", "Iterable", "tuple", "Collection")
-MOST_WORDS = 60
+MAX_NAME_CHARS = 60
 """Maximum number of characters of a condition that appear in a part's name."""
 
 
-class Kind(StrEnum):
+class AblationKind(StrEnum):
     """The kind of a removable part."""
 
     RULE = "rule"
@@ -45,13 +45,13 @@ class Kind(StrEnum):
     """A condition, or one alternative of a regular expression."""
 
 
-class Part(NamedTuple):
+class AblationPart(NamedTuple):
     """A function, table row or condition that can be removed for ablation."""
 
     module: str
     place: int
     """The part's index within its module."""
-    kind: Kind
+    kind: AblationKind
     name: str
     """The part's name, such as ``diagnosis.metrics._silent``.
 
@@ -62,8 +62,8 @@ class Part(NamedTuple):
     lines: int
 
 
-class _Cut(NamedTuple):
-    kind: Kind
+class _Removal(NamedTuple):
+    kind: AblationKind
     name: str
     node: ast.AST
     leave_out: Callable[[], None]
@@ -71,18 +71,18 @@ class _Cut(NamedTuple):
     function: str = ""
 
 
-def parts_in(module: str, source: str) -> list[Part]:
+def parts_in(module: str, source: str) -> list[AblationPart]:
     """Return all removable parts of a module in source order."""
     return [
-        Part(module, place, it.kind, it.name, it.function, _lines(it.node))
-        for place, it in enumerate(_cuts(module, ast.parse(source)))
+        AblationPart(module, place, it.kind, it.name, it.function, _lines(it.node))
+        for place, it in enumerate(_removals(module, ast.parse(source)))
     ]
 
 
-def without(part: Part, source: str) -> ast.Module:
+def without(part: AblationPart, source: str) -> ast.Module:
     """Return the module's AST with ``part`` removed."""
     tree = ast.parse(source)
-    [*_cuts(part.module, tree)][part.place].leave_out()
+    [*_removals(part.module, tree)][part.place].leave_out()
     return ast.fix_missing_locations(tree)
 
 
@@ -91,7 +91,7 @@ def _lines(node: ast.AST) -> int:
     return int(getattr(node, "end_lineno", 0)) - int(getattr(first, "lineno", 0)) + 1
 
 
-def _cuts(module: str, tree: ast.Module) -> Iterator[_Cut]:
+def _removals(module: str, tree: ast.Module) -> Iterator[_Removal]:
     name = module.partition(".")[2]
     for node in tree.body:
         match node:
@@ -101,12 +101,12 @@ def _cuts(module: str, tree: ast.Module) -> Iterator[_Cut]:
             ) if not table.startswith("__"):
                 yield from _rows(value, f"{name}.{table}")
                 for it in ast.walk(value):
-                    yield from _texts(it, f"{name}.{table}")
+                    yield from _regex_alternatives(it, f"{name}.{table}")
             case _:
                 yield from _within(node, name)
 
 
-def _within(node: ast.AST, name: str, function: str = "") -> Iterator[_Cut]:
+def _within(node: ast.AST, name: str, function: str = "") -> Iterator[_Removal]:
     """Yield the removable parts of an AST node and its descendants."""
     if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant):
         return  # Skip docstrings.
@@ -114,16 +114,16 @@ def _within(node: ast.AST, name: str, function: str = "") -> Iterator[_Cut]:
         name = f"{name}.{node.name}"
     if isinstance(node, ast.FunctionDef):
         function = name
-        if (empty := _nothing(node)) is not None:
+        if (empty := _neutral_result(node)) is not None:
             says_nothing = partial(setattr, node, "body", ast.parse(f"return {empty}").body)
-            yield _Cut(Kind.RULE, name, node, says_nothing, name)
+            yield _Removal(AblationKind.RULE, name, node, says_nothing, name)
     for child in ast.iter_child_nodes(node):
-        for it in (*_conditions(child, name), *_texts(child, name)):
+        for it in (*_conditions(child, name), *_regex_alternatives(child, name)):
             yield it._replace(function=function)
         yield from _within(child, name, function)
 
 
-def _nothing(function: ast.FunctionDef) -> str | None:
+def _neutral_result(function: ast.FunctionDef) -> str | None:
     """Return the neutral return expression for ``function``, or None if it has none."""
     if function.returns is None or function.name.startswith("__"):
         return None
@@ -138,24 +138,26 @@ def _nothing(function: ast.FunctionDef) -> str | None:
     return _EMPTY.get(outer)
 
 
-def _rows(value: ast.expr, name: str) -> Iterator[_Cut]:
+def _rows(value: ast.expr, name: str) -> Iterator[_Removal]:
     """Yield a removal for each row of a table, including nested rows. A word set is one row."""
     match value:
         case ast.Dict(keys=keys, values=values):
             for key, row in zip(tuple(keys), tuple(values), strict=True):
                 if key is not None:
                     own = f"{name}[{ast.unparse(key)}]"
-                    yield _Cut(Kind.ROW, own, row, partial(_drop_key, value, key))
+                    yield _Removal(AblationKind.ROW, own, row, partial(_drop_key, value, key))
                     yield from _rows(row, own)
         case ast.Tuple(elts=rows) | ast.List(elts=rows) if len(rows) > 1:
             for row in tuple(rows):
                 if isinstance(row, ast.Starred):
                     yield from _rows(row.value, name)
                 else:
-                    yield _Cut(Kind.ROW, f"{name}[{_short(row)}]", row, partial(rows.remove, row))
+                    yield _Removal(
+                        AblationKind.ROW, f"{name}[{_short(row)}]", row, partial(rows.remove, row)
+                    )
         case ast.Call(args=[ast.List(elts=words) | ast.Set(elts=words) as listed]):
             drop = partial(setattr, value, "args", [])
-            yield _Cut(Kind.ROW, f"{name}, {len(words)} words", listed, drop)
+            yield _Removal(AblationKind.ROW, f"{name}, {len(words)} words", listed, drop)
         case _:
             pass
 
@@ -165,29 +167,29 @@ def _drop_key(table: ast.Dict, key: ast.expr) -> None:
     del table.keys[place], table.values[place]
 
 
-def _texts(node: ast.AST, name: str) -> Iterator[_Cut]:
+def _regex_alternatives(node: ast.AST, name: str) -> Iterator[_Removal]:
     """Yield a removal for each alternative of a regular expression literal."""
     if isinstance(node, ast.Constant) and isinstance(node.value, str):
         for text, rest in alternatives(node.value):
-            own = f"{name}: /{text[:MOST_WORDS]}/"
-            yield _Cut(Kind.DETAIL, own, node, partial(setattr, node, "value", rest))
+            own = f"{name}: /{text[:MAX_NAME_CHARS]}/"
+            yield _Removal(AblationKind.DETAIL, own, node, partial(setattr, node, "value", rest))
 
 
-def _conditions(node: ast.AST, name: str) -> Iterator[_Cut]:
+def _conditions(node: ast.AST, name: str) -> Iterator[_Removal]:
     """Yield removals that disable an ``if``, drop a filter, or drop an ``and``/``or`` operand."""
     match node:
         case ast.If(test=test) | ast.IfExp(test=test):
             never = partial(setattr, node, "test", ast.Constant(value=False))
-            yield _Cut(Kind.DETAIL, f"{name}: if {_short(test)}", test, never)
+            yield _Removal(AblationKind.DETAIL, f"{name}: if {_short(test)}", test, never)
         case ast.comprehension(ifs=ifs):
             for it in tuple(ifs):
                 own = f"{name}: only if {_short(it)}"
-                yield _Cut(Kind.DETAIL, own, it, partial(ifs.remove, it))
+                yield _Removal(AblationKind.DETAIL, own, it, partial(ifs.remove, it))
         case ast.BoolOp(op=op, values=values):
             word = "and" if isinstance(op, ast.And) else "or"
             for it in tuple(values):
                 own = f"{name}: {word} {_short(it)}"
-                yield _Cut(Kind.DETAIL, own, it, partial(_drop_value, values, it))
+                yield _Removal(AblationKind.DETAIL, own, it, partial(_drop_value, values, it))
         case _:
             pass
 
@@ -199,4 +201,4 @@ def _drop_value(values: list[ast.expr], value: ast.expr) -> None:
 
 
 def _short(node: ast.AST) -> str:
-    return ast.unparse(node)[:MOST_WORDS]
+    return ast.unparse(node)[:MAX_NAME_CHARS]

@@ -1,7 +1,7 @@
 """Recorded incidents as ablation test cases. They are loaded once and scored repeatedly.
 
 Diagnosis cases are given the start time of the fault. Detection cases need the whole recording, so
-only as many are loaded as ``MOST_RECORDS`` allows, shortest first within each data set.
+only as many are loaded as ``MAX_RECORDS`` allows, shortest first within each data set.
 """
 
 from collections.abc import Iterator, Sequence
@@ -12,118 +12,134 @@ from typing import NamedTuple
 import msgspec
 
 from engine.telemetry.history import History
-from engine.telemetry.recording import Recording, Told
-from lab.evaluation import ground_truth as truth
-from lab.evaluation import replay, single_series
-from lab.evaluation import warning_measures as warned
-from lab.evaluation.ablation.trials import Answer as Right
-from lab.evaluation.ground_truth import Case, Measure, Said
-from lab.evaluation.method_types import Alarm, Answer, Forecast, Method, Question
+from engine.telemetry.recording import RecordedItem, TelemetryRecording
+from lab.evaluation import ground_truth, replay, single_series, warning_measures
+from lab.evaluation.ablation.trials import CaseScorer as Right
+from lab.evaluation.ground_truth import EvaluationMeasure, LabeledRecording, ReportedResult
+from lab.evaluation.method_types import (
+    DiagnosisAnswer,
+    DiagnosisQuery,
+    EvaluationMethod,
+    ReplayAlarm,
+    ReplayForecast,
+)
 
-MOST_RECORDS = 600_000
+MAX_RECORDS = 600_000
 """Maximum number of samples, spans and log lines that are kept in memory for replay."""
-LOUD = 5.0
+ALARM_THRESHOLD = 5.0
 """Anomaly score (-log10 of a probability) at which a sample of a single series is an alarm."""
-_CAUSES = tuple(it for it in truth.MEASURES["cause"] if it.name in ("AC@1", "change", "left quiet"))
-_NOTICED = tuple(it for it in (*truth.MEASURES["detection"], *warned.MEASURES) if it.leads)
+_CAUSE_MEASURES = tuple(
+    it for it in ground_truth.MEASURES["cause"] if it.name in ("AC@1", "change", "left quiet")
+)
+_DETECTION_MEASURES = tuple(
+    it for it in (*ground_truth.MEASURES["detection"], *warning_measures.MEASURES) if it.leads
+)
 
 
-class _Asked(Exception):
+class _DiagnosisReached(Exception):
     """Raised to stop a replay at the point of diagnosis and capture its inputs."""
 
-    def __init__(self, history: History, question: Question) -> None:
+    def __init__(self, history: History, question: DiagnosisQuery) -> None:
         super().__init__()
         self.history, self.question = history, question
 
 
-class _Deaf:
+class _NullDetector:
     """A detector that never reports anything."""
 
     scores: Sequence[float] = ()
 
-    def __init__(self, recording: Recording) -> None:
+    def __init__(self, recording: TelemetryRecording) -> None:
         """Ignore ``recording``."""
 
-    def advance(self, now_s: float, points: Sequence[Told]) -> Sequence[Alarm | Forecast]:
+    def advance(
+        self, now_s: float, points: Sequence[RecordedItem]
+    ) -> Sequence[ReplayAlarm | ReplayForecast]:
         """Ignore the records and report nothing."""
         return ()
 
 
-def _ask(history: History, question: Question) -> Answer:
-    raise _Asked(history, question)
+def _ask(history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
+    raise _DiagnosisReached(history, question)
 
 
-_ASKING = Method("asking", "keeps what diagnosis is asked", _Deaf, _ask)
+_ASKING = EvaluationMethod("asking", "keeps what diagnosis is asked", _NullDetector, _ask)
 
 
-class _Kept(NamedTuple):
-    case: Case
-    batches: Sequence[tuple[float, list[Told]]]
+class _LoadedRecording(NamedTuple):
+    case: LabeledRecording
+    batches: Sequence[tuple[float, list[RecordedItem]]]
 
 
 @lru_cache(maxsize=1)
-def _questions(folder: Path) -> Sequence[tuple[Case, _Asked]]:
+def _questions(folder: Path) -> Sequence[tuple[LabeledRecording, _DiagnosisReached]]:
     found = []
-    for case in truth.read(folder):
+    for case in ground_truth.read(folder):
         if case.truth.rows is not None or case.recording.limits:
             continue
         told_s = None if case.recording.page is not None else case.truth.start
         try:
             replay.play(case.recording, _ASKING, told_s)
-        except _Asked as asked:
+        except _DiagnosisReached as asked:
             found.append((case, asked))
     return found
 
 
 @lru_cache(maxsize=1)
-def _playable(folder: Path) -> Sequence[_Kept]:
-    """Load the recordings that test detection or forecasting, up to ``MOST_RECORDS``."""
-    of_sets: dict[str, list[tuple[int, Case]]] = {}
-    for case in truth.read(folder):
+def _playable(folder: Path) -> Sequence[_LoadedRecording]:
+    """Load the recordings that test detection or forecasting, up to ``MAX_RECORDS``."""
+    of_sets: dict[str, list[tuple[int, LabeledRecording]]] = {}
+    for case in ground_truth.read(folder):
         if case.recording.page is None:
             size = sum(it.stat().st_size for it in case.recording.folder.iterdir())
             of_sets.setdefault(case.set_name, []).append((size, case))
     found = []
     for cases in of_sets.values():
-        left = MOST_RECORDS // len(of_sets)
+        left = MAX_RECORDS // len(of_sets)
         for _, case in sorted(cases, key=lambda it: (it[0], it[1].recording.id)):
             batches = list(replay.batches(case.recording.points()))
             left -= sum(len(points) for _, points in batches)
             if left < 0:
                 break
-            found.append(_Kept(case, batches))
+            found.append(_LoadedRecording(case, batches))
     return found
 
 
-def causes(folder: Path) -> Iterator[tuple[str, Right]]:
+def diagnosis_cases(folder: Path) -> Iterator[tuple[str, Right]]:
     """Yield cases that score the top suspect, the blamed change, and silence without a fault."""
     from lab.evaluation.own_detector import own_diagnosis
 
-    def right(case: Case, asked: _Asked) -> float:
+    def right(case: LabeledRecording, asked: _DiagnosisReached) -> float:
         found = own_diagnosis(asked.history, asked.question)
-        ranking = tuple(truth.Named(it.service, it.score) for it in found.ranking)
-        said = Said(case.recording.id, ranking=ranking, culprit_ref=found.culprit_ref)
-        return _share(case, said, _CAUSES)
+        ranking = tuple(ground_truth.ReportedSuspect(it.service, it.score) for it in found.ranking)
+        said = ReportedResult(case.recording.id, ranking=ranking, culprit_ref=found.culprit_ref)
+        return _mean_score(case, said, _CAUSE_MEASURES)
 
     for case, asked in _questions(folder):
         yield case.recording.id, partial(right, case, asked)
 
 
-def noticed(folder: Path) -> Iterator[tuple[str, Right]]:
+def detection_cases(folder: Path) -> Iterator[tuple[str, Right]]:
     """Yield cases that score timely detection, forecasts and the absence of false alarms."""
     from lab.evaluation.methods import OWN
 
-    def right(it: _Kept) -> float:
+    def right(it: _LoadedRecording) -> float:
         line = replay.play(it.case.recording, OWN, batches_of=it.batches)
-        said = msgspec.convert(msgspec.to_builtins(line), Said)
+        said = msgspec.convert(msgspec.to_builtins(line), ReportedResult)
         series = single_series.series_of(it.case, said)
-        return _heard(series) if series is not None else _share(it.case, said, _NOTICED)
+        return (
+            _series_f1(series)
+            if series is not None
+            else _mean_score(it.case, said, _DETECTION_MEASURES)
+        )
 
     for it in _playable(folder):
         yield it.case.recording.id, partial(right, it)
 
 
-def _share(case: Case, said: Said, measures: Sequence[Measure]) -> float:
+def _mean_score(
+    case: LabeledRecording, said: ReportedResult, measures: Sequence[EvaluationMeasure]
+) -> float:
     """Return the mean of all ``measures`` that apply to the recording."""
     parts = [part for it in measures if (part := it.part(case, said)) is not None]
     # A zero denominator means no fault and no alarm, which is correct.
@@ -131,10 +147,10 @@ def _share(case: Case, said: Said, measures: Sequence[Measure]) -> float:
     return sum(shares) / len(shares) if shares else 1.0
 
 
-def _heard(series: single_series.Series) -> float:
+def _series_f1(series: single_series.ScoredSeries) -> float:
     """Return the F1 score of the alarms in a single series."""
-    loud = series.scores >= LOUD
+    loud = series.scores >= ALARM_THRESHOLD
     hits = sum(bool(loud[max(low, series.first) : high + 1].any()) for low, high in series.windows)
-    false, _ = single_series.false_alarms(series, LOUD)
+    false, _ = single_series.false_alarms(series, ALARM_THRESHOLD)
     wrong = false + len(series.windows) - hits
     return 2.0 * hits / (2.0 * hits + wrong) if hits + wrong else 1.0

@@ -6,20 +6,20 @@ from pathlib import Path
 
 import msgspec
 
-from lab.evaluation.ablation.parts import Kind, Part
-from lab.evaluation.ablation.trials import Change, Usual
+from lab.evaluation.ablation.parts import AblationKind, AblationPart
+from lab.evaluation.ablation.trials import BaselineScores, ScoreChange
 
 MAX_LINE_BYTES = 64 << 20
 """Size limit of a line, enough for a baseline of a few thousand cases with their called functions."""
 
 
-class Found(msgspec.Struct, frozen=True, tag="part"):
+class AblationResult(msgspec.Struct, frozen=True, tag="part"):
     """The effect of removing one part."""
 
     of: str
     """Digest of the rule sources and test cases for which this result is valid."""
-    part: Part
-    changes: Mapping[str, Change]
+    part: AblationPart
+    changes: Mapping[str, ScoreChange]
     """The change for each collection of cases that exercises the part."""
 
     @property
@@ -28,18 +28,18 @@ class Found(msgspec.Struct, frozen=True, tag="part"):
         return any(it.worse or it.breaks for it in self.changes.values())
 
 
-class Known(msgspec.Struct, frozen=True, tag="collection"):
+class AblationBaseline(msgspec.Struct, frozen=True, tag="collection"):
     """The baseline results of one collection of cases, with no part removed."""
 
     of: str
     name: str
-    usual: Usual
+    usual: BaselineScores
 
 
-_DECODER = msgspec.json.Decoder(Found | Known)
+_DECODER = msgspec.json.Decoder(AblationResult | AblationBaseline)
 
 
-def kept(path: Path, of: str) -> Iterator[Found | Known]:
+def read_saved_results(path: Path, of: str) -> Iterator[AblationResult | AblationBaseline]:
     """Yield the saved results for the digest ``of``, skipping truncated lines.
 
     Raises:
@@ -54,42 +54,42 @@ def kept(path: Path, of: str) -> Iterator[Found | Known]:
                         yield found
 
 
-def table(found: Iterable[Found]) -> str:
+def table(found: Iterable[AblationResult]) -> str:
     """Return a Markdown table of the cases that get worse or better without each function."""
     lines = ["| without | lines | worse | better |", "| --- | --- | --- | --- |"]
     lines += [
         f"| `{it.part.name}` | {it.part.lines} | {_worse(it)} | {_better(it)} |"
         for it in found
-        if it.changes and it.part.kind is Kind.RULE
+        if it.changes and it.part.kind is AblationKind.RULE
     ]
     return "\n".join(lines)
 
 
-def idle(found: Iterable[Found]) -> str:
+def describe_unneeded_parts(found: Iterable[AblationResult]) -> str:
     """Return a sentence that lists the rows and conditions whose removal makes nothing worse."""
     names = [
         f"`{it.part.name}`"
         for it in found
-        if it.changes and not it.is_needed and it.part.kind is not Kind.RULE
+        if it.changes and not it.is_needed and it.part.kind is not AblationKind.RULE
     ]
     return f"Nor is anything worse without: {', '.join(names)}.\n" if names else ""
 
 
-def _worse(found: Found) -> str:
+def _worse(found: AblationResult) -> str:
     """Format regressions, such as ``3 log lines``. ``all`` means that the cases cannot run."""
     told = {name: "all" if it.breaks else f"{it.worse:g}" for name, it in found.changes.items()}
     return ", ".join(f"{much} {name}" for name, much in told.items() if much != "0") or "nothing"
 
 
-def _better(found: Found) -> str:
+def _better(found: AblationResult) -> str:
     return ", ".join(f"{it.better:g} {name}" for name, it in found.changes.items() if it.better)
 
 
-def summary(found: Sequence[Found]) -> str:
+def summary(found: Sequence[AblationResult]) -> str:
     """Return a summary of how many parts can be removed without making any case worse."""
     tried = [it for it in found if it.changes]
     idle = [it for it in tried if not it.is_needed]
-    lines = sum(it.part.lines for it in idle if it.part.kind is Kind.RULE)
+    lines = sum(it.part.lines for it in idle if it.part.kind is AblationKind.RULE)
     return (
         f"Of {len(tried)} parts nothing is answered worse without {len(idle)}; the functions among these have {lines}"
         f" lines. {len(found) - len(tried)} more had no part in any of these cases, which say nothing of them."

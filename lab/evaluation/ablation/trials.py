@@ -7,16 +7,16 @@ from types import FrameType
 import msgspec
 
 from lab.evaluation.ablation.import_hook import without
-from lab.evaluation.ablation.parts import Part
+from lab.evaluation.ablation.parts import AblationPart
 
-Answer = Callable[[], float]
+CaseScorer = Callable[[], float]
 """A function that runs one case and returns its score from 0 to 1."""
-Cases = Callable[[], Iterable[tuple[str, Answer]]]
+Cases = Callable[[], Iterable[tuple[str, CaseScorer]]]
 """A function that returns a collection's cases. It must import the rules only when it is called."""
-MOST_WORDS = 100
+MAX_ERROR_CHARS = 100
 
 
-class Usual(msgspec.Struct, frozen=True):
+class BaselineScores(msgspec.Struct, frozen=True):
     """The results of one collection of cases with no part removed."""
 
     right: Mapping[str, float]
@@ -26,14 +26,14 @@ class Usual(msgspec.Struct, frozen=True):
     loaded: frozenset[str]
     """All modules that were loaded while the collection ran."""
 
-    def touched_by(self, part: Part) -> Mapping[str, float]:
+    def touched_by(self, part: AblationPart) -> Mapping[str, float]:
         """Return the baseline scores of the cases that removing ``part`` can affect."""
         if part.function:
             return {it: self.right[it] for it, of in self.called.items() if part.function in of}
         return self.right if part.module in self.loaded else {}
 
 
-class Change(msgspec.Struct, frozen=True, omit_defaults=True):
+class ScoreChange(msgspec.Struct, frozen=True, omit_defaults=True):
     """The effect of a removed part on one collection, summed over its cases."""
 
     worse: float = 0.0
@@ -42,7 +42,7 @@ class Change(msgspec.Struct, frozen=True, omit_defaults=True):
     """The exception that was raised, if the cases cannot run without the part."""
 
 
-def usual(cases: Cases) -> Usual:
+def run_baseline(cases: Cases) -> BaselineScores:
     """Run all cases with no part removed, and record the functions that each one calls."""
     right: dict[str, float] = {}
     called: dict[str, frozenset[str]] = {}
@@ -62,21 +62,21 @@ def usual(cases: Cases) -> Usual:
                 sys.setprofile(None)
             found = (f"{module.partition('.')[2]}.{function}" for module, function in codes)
             called[name] = frozenset(found)
-        return Usual(right, called, frozenset(sys.modules))
+        return BaselineScores(right, called, frozenset(sys.modules))
 
 
-def tried(
-    part: Part,
+def run_trial(
+    part: AblationPart,
     collections: Mapping[str, tuple[Cases, Mapping[str, float]]],
     *,
     is_quick: bool = False,
-) -> dict[str, Change]:
+) -> dict[str, ScoreChange]:
     """Remove ``part`` and return the change in each collection's scores.
 
     Each collection comes with the baseline scores of the cases to run. With ``is_quick``, the trial
     stops at the first case that gets worse.
     """
-    found: dict[str, Change] = {}
+    found: dict[str, ScoreChange] = {}
     with without(part):
         for name, (cases, known) in collections.items():
             found[name] = change = _change(cases, known, is_quick=is_quick)
@@ -85,7 +85,7 @@ def tried(
     return found
 
 
-def _change(cases: Cases, known: Mapping[str, float], *, is_quick: bool) -> Change:
+def _change(cases: Cases, known: Mapping[str, float], *, is_quick: bool) -> ScoreChange:
     worse = better = 0.0
     try:
         for name, answer in cases():
@@ -96,5 +96,5 @@ def _change(cases: Cases, known: Mapping[str, float], *, is_quick: bool) -> Chan
             if is_quick and round(worse, 2):
                 break
     except Exception as error:  # Code with a part removed can raise anything.
-        return Change(breaks=f"{type(error).__name__}: {error}"[:MOST_WORDS])
-    return Change(round(worse, 2), round(better, 2))
+        return ScoreChange(breaks=f"{type(error).__name__}: {error}"[:MAX_ERROR_CHARS])
+    return ScoreChange(round(worse, 2), round(better, 2))

@@ -5,20 +5,20 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from engine.analysis.detection.incidents import Incidents
+from engine.analysis.detection.incidents import IncidentGrouper
 from engine.telemetry.history import History
-from engine.telemetry.recording import Recording, Told
-from engine.telemetry.records import Point
+from engine.telemetry.recording import RecordedItem, TelemetryRecording
+from engine.telemetry.records import MetricPoint
 from lab.evaluation.baselines.events import spans_and_logs
-from lab.evaluation.method_types import Alarm, Forecast, Question
+from lab.evaluation.method_types import DiagnosisQuery, ReplayAlarm, ReplayForecast
 
 EWMA_WEIGHT = 0.01
-LEAST_Z, LEAST_METRICS = 8.0, 2
+MIN_Z, MIN_METRICS = 8.0, 2
 """The setting used in docs/detection.md: two metrics of a service with a z-score above eight."""
 WARM_UP = 20
-SPANS_LEAST_Z = 10.0
+SPANS_MIN_Z = 10.0
 """Tuned on the Nezha Train-Ticket data set."""
-SPANS_WARM_UP_S, SPANS_LOOK_EVERY_S, SPANS_STRETCH_S = 300.0, 30.0, 120.0
+SPANS_WARM_UP_S, SPANS_CHECK_EVERY_S, SPANS_WINDOW_S = 300.0, 30.0, 120.0
 LINE_SAMPLES, HORIZON_SAMPLES = 90, 60
 """Window length and forecast horizon of ``predict_linear`` in samples, tuned on the episodes."""
 
@@ -45,11 +45,14 @@ class EwmaZ:
     """A detector based on the deviation from an exponentially weighted mean (Roberts 1959)."""
 
     def __init__(
-        self, recording: Recording, least_z: float = LEAST_Z, least_metrics: int = LEAST_METRICS
+        self,
+        recording: TelemetryRecording,
+        least_z: float = MIN_Z,
+        least_metrics: int = MIN_METRICS,
     ) -> None:
         self._least_z, self._least_metrics = least_z, least_metrics
         self._signals: dict[tuple[str, str], _Average] = {}
-        self._incidents = Incidents((), recording.step_s)
+        self._incidents = IncidentGrouper((), recording.step_s)
         self._is_lone = len(recording.services) == 1
         self._scores: list[float] = []
 
@@ -58,11 +61,13 @@ class EwmaZ:
         """The absolute z-score of each sample if the recording has a single series, else empty."""
         return self._scores if self._is_lone else ()
 
-    def advance(self, now_s: float, points: Sequence[Told]) -> Sequence[Alarm | Forecast]:
+    def advance(
+        self, now_s: float, points: Sequence[RecordedItem]
+    ) -> Sequence[ReplayAlarm | ReplayForecast]:
         """Return an alarm if enough metrics of one service are anomalous at the same time."""
         loud: dict[str, list[tuple[float, str]]] = {}
         for point in points:
-            if not isinstance(point, Point):
+            if not isinstance(point, MetricPoint):
                 continue
             signal = self._signals.setdefault((point.service, point.metric), _Average())
             z = abs(signal.z(point.value))
@@ -74,7 +79,7 @@ class EwmaZ:
         for service, found in loud.items():
             if len(found) >= wanted and self._incidents.opens(now_s, service):
                 z, metric = max(found)
-                return [Alarm(now_s, service, metric, z)]
+                return [ReplayAlarm(now_s, service, metric, z)]
         return ()
 
 
@@ -86,29 +91,31 @@ class SpansLogsZ:
 
     scores: Sequence[float] = ()
 
-    def __init__(self, recording: Recording) -> None:
+    def __init__(self, recording: TelemetryRecording) -> None:
         self._history = History(recording.services, recording.calls)
-        self._incidents = Incidents((), recording.step_s)
+        self._incidents = IncidentGrouper((), recording.step_s)
         self._looked_s = float("-inf")
 
-    def advance(self, now_s: float, points: Sequence[Told]) -> Sequence[Alarm | Forecast]:
+    def advance(
+        self, now_s: float, points: Sequence[RecordedItem]
+    ) -> Sequence[ReplayAlarm | ReplayForecast]:
         """Return an alarm for the most anomalous service if its score reaches the threshold."""
         for point in points:
-            if not isinstance(point, Point):
+            if not isinstance(point, MetricPoint):
                 self._history.add(point)
         began_s = self._history.spans_from_s
         if began_s is None or now_s - began_s < SPANS_WARM_UP_S:
             return ()
-        if now_s - self._looked_s < SPANS_LOOK_EVERY_S:
+        if now_s - self._looked_s < SPANS_CHECK_EVERY_S:
             return ()
         self._looked_s = now_s
-        question = Question(now_s - SPANS_STRETCH_S, now_s, told=True)
+        question = DiagnosisQuery(now_s - SPANS_WINDOW_S, now_s, told=True)
         first = next(iter(spans_and_logs(self._history, question).ranking), None)
-        if first is None or first.score < SPANS_LEAST_Z:
+        if first is None or first.score < SPANS_MIN_Z:
             return ()
         if not self._incidents.opens(now_s, first.service):
             return ()
-        return [Alarm(now_s, first.service, "spans and logs", first.score)]
+        return [ReplayAlarm(now_s, first.service, "spans and logs", first.score)]
 
 
 class PredictLinear:
@@ -116,16 +123,18 @@ class PredictLinear:
 
     scores: Sequence[float] = ()
 
-    def __init__(self, recording: Recording) -> None:
+    def __init__(self, recording: TelemetryRecording) -> None:
         self._step_s = recording.step_s
         self._limits = {(limit.service, limit.metric): limit for limit in recording.limits}
         self._past: dict[tuple[str, str], deque[float]] = {}
 
-    def advance(self, now_s: float, points: Sequence[Told]) -> Sequence[Alarm | Forecast]:
+    def advance(
+        self, now_s: float, points: Sequence[RecordedItem]
+    ) -> Sequence[ReplayAlarm | ReplayForecast]:
         """Return a forecast for each series whose trend reaches its limit within the horizon."""
         said = []
         for point in points:
-            if not isinstance(point, Point):
+            if not isinstance(point, MetricPoint):
                 continue
             name = (point.service, point.metric)
             limit = self._limits.get(name)
@@ -141,5 +150,5 @@ class PredictLinear:
             headroom = (limit.limit - level) * (1.0 if limit.above else -1.0)
             if towards > 0.0 < headroom <= towards * HORIZON_SAMPLES:
                 eta_s = float(headroom / towards) * self._step_s
-                said.append(Forecast(point.t, *name, eta_s))
+                said.append(ReplayForecast(point.t, *name, eta_s))
         return said

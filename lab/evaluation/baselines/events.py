@@ -9,38 +9,38 @@ from msgspec.structs import replace
 
 from engine.analysis.diagnosis.diffs import words_of
 from engine.telemetry.history import History
-from lab.evaluation.baselines.metrics import robust_floor, stretch_of
-from lab.evaluation.method_types import Answer, Question, Ranked
+from lab.evaluation.baselines.metrics import analysis_window, robust_floor
+from lab.evaluation.method_types import DiagnosisAnswer, DiagnosisQuery, RankedService
 
-Diagnose = Callable[[History, Question], Answer]
+Diagnose = Callable[[History, DiagnosisQuery], DiagnosisAnswer]
 
 
 WARNING_WEIGHT = 0.5
 """Weight of a warning line relative to an error line. This value performed best here."""
 
 
-def alert_service(history: History, question: Question) -> Answer:
+def alert_service(history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
     """Blame the service that the alert names, or no service if there was no alert."""
     if question.page is None:
-        return Answer()
-    return Answer((Ranked(question.page.service, 1.0),), 0.5)
+        return DiagnosisAnswer()
+    return DiagnosisAnswer((RankedService(question.page.service, 1.0),), 0.5)
 
 
-def spans_and_logs(history: History, question: Question) -> Answer:
+def spans_and_logs(history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
     """Rank services by their largest increase in span duration, call latency or error lines."""
     return _by_spans_and_lines(history, question, (0.0, 0.0, 1.0))
 
 
-def spans_and_warnings(history: History, question: Question) -> Answer:
+def spans_and_warnings(history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
     """Rank services like ``spans_and_logs``, but also count warning lines at a lower weight."""
     return _by_spans_and_lines(history, question, (0.0, WARNING_WEIGHT, 1.0))
 
 
 def _by_spans_and_lines(
-    history: History, question: Question, weights: tuple[float, float, float]
-) -> Answer:
+    history: History, question: DiagnosisQuery, weights: tuple[float, float, float]
+) -> DiagnosisAnswer:
     """Rank services by spans and logs. ``weights`` has the weight of each log severity."""
-    stretch = stretch_of(history, question)
+    stretch = analysis_window(history, question)
     scores: dict[str, float] = defaultdict(float)
     places = [
         *((edge.callee, binned) for edge, binned in history.traces.gaps.items()),
@@ -69,35 +69,35 @@ def _by_spans_and_lines(
     if not scores:
         return robust_floor(history, question)
     ordered = sorted(scores.items(), key=lambda pair: (-pair[1], pair[0]))
-    return Answer(tuple(Ranked(name, score) for name, score in ordered), 0.5)
+    return DiagnosisAnswer(tuple(RankedService(name, score) for name, score in ordered), 0.5)
 
 
-def constant(history: History, question: Question) -> Answer:
+def constant(history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
     """Give every service the same score, which equals random guessing."""
-    return Answer(
-        tuple(Ranked(name, 1.0) for name in history.services), 1.0 / len(history.services)
+    return DiagnosisAnswer(
+        tuple(RankedService(name, 1.0) for name in history.services), 1.0 / len(history.services)
     )
 
 
 # --- changes ---------------------------------------------------------------------------------------
 
 
-def _blaming(choose: Callable[[History, Question], str]) -> Diagnose:
+def _blaming(choose: Callable[[History, DiagnosisQuery], str]) -> Diagnose:
     """Build a method that blames the change from ``choose`` and ranks by robust deviation."""
 
-    def diagnose(history: History, question: Question) -> Answer:
+    def diagnose(history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
         ref = choose(history, question) if history.changes else None
         return replace(robust_floor(history, question), culprit_ref=ref)
 
     return diagnose
 
 
-def _latest(history: History, question: Question) -> str:
+def _latest(history: History, question: DiagnosisQuery) -> str:
     before = [c for c in history.changes if c.kind != "commit" and c.at_s <= question.since_s]
     return before[-1].ref if before else "none"
 
 
-def _by_keywords(history: History, question: Question) -> str:
+def _by_keywords(history: History, question: DiagnosisQuery) -> str:
     """Return the change whose text shares the most words with the alert and the error logs."""
     words: Counter[str] = Counter(words_of(question.page.summary if question.page else ""))
     for key in history.logs:

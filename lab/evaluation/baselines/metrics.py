@@ -12,30 +12,30 @@ from collections.abc import Callable
 import numpy as np
 from numpy.typing import NDArray
 
-from engine.analysis.diagnosis.deviation import Cut, Stretch, cut
-from engine.analysis.diagnosis.families import Measure, family
+from engine.analysis.diagnosis.deviation import AnalysisWindow, SplitSeries, split_series
+from engine.analysis.diagnosis.families import MetricCategory, family
 from engine.analysis.diagnosis.topology import dependencies, topology
 from engine.telemetry.history import History
-from lab.evaluation.method_types import Answer, Question, Ranked
+from lab.evaluation.method_types import DiagnosisAnswer, DiagnosisQuery, RankedService
 
 Floats = NDArray[np.float64]
-Score = Callable[[Floats, Floats], float]
+DeviationScorer = Callable[[Floats, Floats], float]
 """A function that scores how far the values in a window deviate from the values before it."""
 
-NOTICED_STEPS = 2
-LEAST_BEFORE = 8
+DETECTION_LAG_STEPS = 2
+MIN_SAMPLES_BEFORE = 8
 ANOMALOUS = 0.01
 """Maximum historical frequency of a value that counts as anomalous. It performed best here."""
-UNSPREAD = 1e6
-STRANGEST = 3
+ZERO_SPREAD_FACTOR = 1e6
+TOP_METRICS = 3
 """Number of a service's most anomalous metrics to average. This value performed best here."""
 
 
-def stretch_of(history: History, question: Question) -> Stretch:
+def analysis_window(history: History, question: DiagnosisQuery) -> AnalysisWindow:
     """Return the time window that baselines analyze, the same as for the engine's diagnosis."""
-    lead_s = 0.0 if question.told else NOTICED_STEPS * history.step_s
+    lead_s = 0.0 if question.told else DETECTION_LAG_STEPS * history.step_s
     page = question.page
-    return Stretch(question.since_s - lead_s, question.now_s, page.at_s if page else None)
+    return AnalysisWindow(question.since_s - lead_s, question.now_s, page.at_s if page else None)
 
 
 def _sigmas(before: Floats, within: Floats) -> float:
@@ -56,23 +56,25 @@ def _robust(before: Floats, within: Floats) -> float:
     return abs(float(np.median(within)) - middle) / floor
 
 
-def _largest(score: Score) -> Callable[[History, Question], Answer]:
+def _largest(score: DeviationScorer) -> Callable[[History, DiagnosisQuery], DiagnosisAnswer]:
     """Build a method that ranks services by their three most anomalous metrics.
 
     If there is an alert, only the alerting metric is used.
     """
 
-    def diagnose(history: History, question: Question) -> Answer:
-        stretch = stretch_of(history, question)
+    def diagnose(history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
+        stretch = analysis_window(history, question)
         paged = question.page.metric if question.page else None
         strange: dict[str, list[float]] = {}
         for (service, metric), series in history.series.items():
             if paged is not None and metric != paged:
                 continue
-            each = cut(series, *stretch)
-            if len(each.before) >= LEAST_BEFORE and len(each.within):
+            each = split_series(series, *stretch)
+            if len(each.before) >= MIN_SAMPLES_BEFORE and len(each.within):
                 strange.setdefault(service, []).append(score(each.before, each.within))
-        means = {name: float(np.mean(sorted(each)[-STRANGEST:])) for name, each in strange.items()}
+        means = {
+            name: float(np.mean(sorted(each)[-TOP_METRICS:])) for name, each in strange.items()
+        }
         return _answer(means)
 
     return diagnose
@@ -83,26 +85,30 @@ baro = _largest(_interquartiles)
 robust_floor = _largest(_robust)
 
 
-def _answer(scores: dict[str, float]) -> Answer:
+def _answer(scores: dict[str, float]) -> DiagnosisAnswer:
     ordered = sorted(scores.items(), key=lambda pair: (-pair[1], pair[0]))
-    return Answer(tuple(Ranked(name, score) for name, score in ordered), 0.5 if ordered else 0.0)
+    return DiagnosisAnswer(
+        tuple(RankedService(name, score) for name, score in ordered), 0.5 if ordered else 0.0
+    )
 
 
 # --- baselines that use the call graph or correlation ---------------------------------------------
 
 
-def _anomalous(history: History, question: Question) -> tuple[dict[str, Cut], dict[str, float]]:
+def _anomalous(
+    history: History, question: DiagnosisQuery
+) -> tuple[dict[str, SplitSeries], dict[str, float]]:
     """Return each service's alerting metric, and the deviation of those that are anomalous."""
     assert question.page is not None
-    stretch = stretch_of(history, question)
-    falls = family(question.page.metric).measure is Measure.AVAILABILITY
-    cuts: dict[str, Cut] = {}
+    stretch = analysis_window(history, question)
+    falls = family(question.page.metric).measure is MetricCategory.AVAILABILITY
+    cuts: dict[str, SplitSeries] = {}
     strange: dict[str, float] = {}
     for (service, metric), series in history.series.items():
         if metric != question.page.metric:
             continue
-        each = cut(series, *stretch)
-        if len(each.before) < LEAST_BEFORE or not len(each.within):
+        each = split_series(series, *stretch)
+        if len(each.before) < MIN_SAMPLES_BEFORE or not len(each.within):
             continue
         cuts[service] = each
         now = each.within[each.focus] if each.focus >= 0 else np.median(each.within)
@@ -110,11 +116,11 @@ def _anomalous(history: History, question: Question) -> tuple[dict[str, Cut], di
         if (1 + as_far) / (1 + len(each.before)) <= ANOMALOUS:
             spread = float(each.before.std())
             off = abs(float(now) - float(each.before.mean()))
-            strange[service] = off / spread if spread > 0 else off * UNSPREAD
+            strange[service] = off / spread if spread > 0 else off * ZERO_SPREAD_FACTOR
     return cuts, strange
 
 
-def traversal(history: History, question: Question) -> Answer:
+def traversal(history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
     """Rank the deepest anomalous services on anomalous call paths from the alerting service."""
     if question.page is None:
         return robust_floor(history, question)
@@ -131,14 +137,14 @@ def traversal(history: History, question: Question) -> Answer:
     return _answer(ends)
 
 
-def ranked_correlation(history: History, question: Question) -> Answer:
+def ranked_correlation(history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
     """Rank anomalous dependencies by their metric's correlation with the alerting service's."""
     if question.page is None:
         return robust_floor(history, question)
     cuts, strange = _anomalous(history, question)
     target = cuts.get(question.page.service)
     if target is None:
-        return Answer()
+        return DiagnosisAnswer()
     scores = {}
     within = dependencies(topology(history), question.page.service)
     for service in strange.keys() & within - {question.page.service}:

@@ -16,7 +16,7 @@ import threading
 import urllib.request
 from pathlib import Path
 
-from engine.core.process.parent_watch import dying_with
+from engine.core.process.parent_watch import die_with_parent_hook
 from tests.fleet.commands import by_hand, command, environment
 from tests.fleet.own_fleet import CONTROL, free_ports
 from tests.until import Patience
@@ -172,7 +172,7 @@ class PostOffice:
                     stdin=subprocess.PIPE,
                     stdout=said,
                     stderr=said,
-                    preexec_fn=dying_with(os.getpid()),
+                    preexec_fn=die_with_parent_hook(os.getpid()),
                 )
             )
 

@@ -5,11 +5,11 @@ from pathlib import Path
 import pytest
 
 from engine.agents.accusations import Accusations
-from engine.consensus.ledger.byzantine_evidence import convicts
+from engine.consensus.ledger.byzantine_evidence import make_evidence_checker
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.messages import Commit
-from engine.consensus.state_machine import Council
-from engine.core.types import AgentId, Convicted
+from engine.consensus.state_machine import IncidentStateMachine
+from engine.core.types import AgentId, EquivocationProven
 from tests.court import AGENTS, COMMUNICATION, DETECTION, MANIFEST, VERIFIER, Court
 from tests.unit.consensus.ledger.chronicle import Chronicle
 
@@ -20,7 +20,9 @@ class Pressing:
     def __init__(self, folder: Path) -> None:
         self.chronicle = Chronicle(folder)
         rules, genesis = Court().rules, self.chronicle.genesis
-        self.council = Council(genesis, rules, MANIFEST, VERIFIER, convicts(VERIFIER))
+        self.council = IncidentStateMachine(
+            genesis, rules, MANIFEST, VERIFIER, make_evidence_checker(VERIFIER)
+        )
         self.replay = Replay(self.council)
         self.charges = Accusations(self.replay)
 
@@ -30,11 +32,11 @@ class Pressing:
             self.replay.apply(entry)
         self.charges.begin_epoch()
 
-    def two_commits(self, culprit: AgentId, epoch: int = 0) -> Convicted:
+    def two_commits(self, culprit: AgentId, epoch: int = 0) -> EquivocationProven:
         """Two votes of ``culprit``, with the key that it had in ``epoch``, for one place."""
         cluster, place = self.chronicle.genesis.cluster, AGENTS.index(culprit)
         votes = (Commit(cluster, epoch, place, 0, 1, digest * 32) for digest in (b"a", b"b"))
-        return Convicted(culprit, "double-commit", *sorted(map(self._signed, votes)))
+        return EquivocationProven(culprit, "double-commit", *sorted(map(self._signed, votes)))
 
     def _signed(self, vote: Commit) -> bytes:
         return self.chronicle.sign(vote.replica, vote)

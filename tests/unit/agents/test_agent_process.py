@@ -14,15 +14,15 @@ from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.vote_log import VoteLog
 from engine.core.clock import SystemClock
 from engine.core.codec import decode
-from engine.core.paths import RunPaths
-from engine.core.types import AgentId, Summed, Vitals
+from engine.core.paths import DataPaths
+from engine.core.types import AgentId, StateDigestReported, Vitals
 from engine.server.agent_process import Agent
 from tests.court import AGENTS, COMMUNICATION, MANIFEST, Court, signer_of
 from tests.unit.consensus.ledger.chronicle import Chronicle
 from tests.until import until
 
 
-def begun(agent: AgentId, chronicle: Chronicle, paths: RunPaths, bus: MemoryBus) -> Agent:
+def begun(agent: AgentId, chronicle: Chronicle, paths: DataPaths, bus: MemoryBus) -> Agent:
     """An agent that has the whole log."""
     folder = paths.successor(agent, 0)
     paths.make_private(folder)
@@ -43,7 +43,7 @@ async def test_whoever_is_replaced_no_longer_says_how_its_place_is(
     vitals: list[Vitals] = []
     await bus.subscribe("head.*", lambda _, payload: replica.append(payload))
     await bus.subscribe("status.*", lambda _, payload: vitals.append(decode(payload, Vitals)))
-    process = begun(agent, chronicle, RunPaths(tmp_path / "run").make(), bus)
+    process = begun(agent, chronicle, DataPaths(tmp_path / "run").make(), bus)
 
     running = asyncio.create_task(process.run())
     await until(lambda: replica)
@@ -58,14 +58,14 @@ async def test_an_agent_says_what_the_log_led_to_where_that_is_due(
 ) -> None:
     monkeypatch.setitem(SnapshotKeeper.__init__.__kwdefaults__, "period", 16)
     chronicle, bus = Chronicle(tmp_path), MemoryBus()
-    said: list[Summed] = []
+    said: list[StateDigestReported] = []
 
     def heard(_subject: str, payload: bytes) -> None:
         operations = submission_in(payload).operations
-        said.extend(it for it in operations if isinstance(it, Summed))
+        said.extend(it for it in operations if isinstance(it, StateDigestReported))
 
     await bus.subscribe(f"submit.{AGENTS[0]}", heard)
-    process = begun(AGENTS[0], chronicle, RunPaths(tmp_path / "run").make(), bus)
+    process = begun(AGENTS[0], chronicle, DataPaths(tmp_path / "run").make(), bus)
 
     running = asyncio.create_task(process.run())
     await until(lambda: said)
@@ -75,4 +75,4 @@ async def test_an_agent_says_what_the_log_led_to_where_that_is_due(
     replay, last = Replay(chronicle.court.new_council()), len(chronicle.entries) // 16 * 16
     for entry in chronicle.entries[:last]:
         replay.apply(entry)
-    assert said[0] == Summed(last, digest_of_state(replay.state()))
+    assert said[0] == StateDigestReported(last, digest_of_state(replay.state()))

@@ -6,26 +6,26 @@ import msgspec
 import pytest
 
 from engine.agents import communication, detection, diagnosis, prediction, repair_planning
-from engine.agents.judgement import Judgement
+from engine.agents.judgement import PlanJudgement
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import (
-    Evidence,
+    AssessmentVerdict,
     FaultKind,
-    Generation,
     Hypothesis,
-    Plan,
+    HypothesisEvidence,
+    InstanceId,
+    RemediationPlan,
     RestartService,
     RollBack,
     ServiceName,
-    Signal,
+    SignalId,
     SignalKind,
-    Verdict,
 )
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.shop_stream import SHOP, Harm, ShopStream
+from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 
-Assess = Callable[[SlidingWindow, Manifest, Plan, int], Judgement]
+Assess = Callable[[SlidingWindow, Manifest, RemediationPlan, int], PlanJudgement]
 BRAINS: dict[str, Assess] = {
     "detection": detection.assess,
     "diagnosis": diagnosis.assess,
@@ -37,10 +37,10 @@ PAYMENTS, CATALOG = ServiceName("payments"), ServiceName("catalog")
 
 
 def incident(
-    harm: Callable[[ShopStream], None], seconds: int = 6
-) -> tuple[SlidingWindow, int, Plan]:
+    harm: Callable[[SimulatedShop], None], seconds: int = 6
+) -> tuple[SlidingWindow, int, RemediationPlan]:
     """A window that has seen ``harm``, and the plan that resolution makes of the diagnosis."""
-    stream, window = ShopStream(seed=5), SlidingWindow(SHOP)
+    stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP)
     stream.live(60, window)
     harm(stream)
     stream.live(seconds, window)
@@ -51,15 +51,15 @@ def incident(
     return window, now_ms, plan
 
 
-def killed(stream: ShopStream) -> None:
+def killed(stream: SimulatedShop) -> None:
     stream.kill("payments")
 
 
-def badly_released(stream: ShopStream) -> None:
-    stream.release("payments", "1.1.0", Harm(error_share=0.6))
+def badly_released(stream: SimulatedShop) -> None:
+    stream.release("payments", "1.1.0", ServiceImpairment(error_share=0.6))
 
 
-def run_of(window: SlidingWindow, service: ServiceName) -> Generation:
+def run_of(window: SlidingWindow, service: ServiceName) -> InstanceId:
     status = window.status(service)
     assert status is not None
     assert status.generation is not None
@@ -69,13 +69,13 @@ def run_of(window: SlidingWindow, service: ServiceName) -> Generation:
 @pytest.mark.parametrize("harm", [killed, badly_released])
 @pytest.mark.parametrize("brain", BRAINS)
 def test_every_brain_accepts_the_right_repair(
-    brain: str, harm: Callable[[ShopStream], None]
+    brain: str, harm: Callable[[SimulatedShop], None]
 ) -> None:
     window, now_ms, plan = incident(harm)
 
     judgement = BRAINS[brain](window, SHOP, plan, now_ms)
 
-    assert judgement.verdict is Verdict.ACCEPT
+    assert judgement.verdict is AssessmentVerdict.ACCEPT
     assert judgement.score_permille >= 500
     assert judgement.evidence
 
@@ -84,10 +84,10 @@ def test_every_brain_accepts_the_right_repair(
 def test_every_brain_abstains_when_its_telemetry_is_stale(brain: str) -> None:
     window, now_ms, plan = incident(killed)
 
-    assert BRAINS[brain](window, SHOP, plan, now_ms + 9_000).verdict is Verdict.ABSTAIN
+    assert BRAINS[brain](window, SHOP, plan, now_ms + 9_000).verdict is AssessmentVerdict.ABSTAIN
 
 
-def wrong_target(window: SlidingWindow, plan: Plan) -> Plan:
+def wrong_target(window: SlidingWindow, plan: RemediationPlan) -> RemediationPlan:
     """The same story told of a service on no failing path."""
     hypothesis = msgspec.structs.replace(plan.hypothesis, service=CATALOG)
     restart = RestartService(CATALOG, run_of(window, CATALOG))
@@ -101,24 +101,24 @@ def test_a_plan_against_the_wrong_service_is_rejected(brain: str) -> None:
 
     judgement = BRAINS[brain](window, SHOP, wrong_target(window, plan), now_ms)
 
-    assert judgement.verdict is Verdict.REJECT
+    assert judgement.verdict is AssessmentVerdict.REJECT
 
 
 def test_detection_rejects_when_nothing_is_wrong() -> None:
     window, _, plan = incident(killed)
-    stream, calm = ShopStream(seed=6), SlidingWindow(SHOP)
+    stream, calm = SimulatedShop(seed=6), SlidingWindow(SHOP)
     stream.live(60, calm)
 
     judgement = detection.assess(calm, SHOP, plan, stream.now_ms)
 
-    assert judgement.verdict is Verdict.REJECT
+    assert judgement.verdict is AssessmentVerdict.REJECT
     assert judgement.evidence
     assert window.size
 
 
 def test_detection_rejects_a_change_off_the_failing_paths() -> None:
     """A cache that is gone, and an incident so young that no customer has suffered yet."""
-    stream, window = ShopStream(seed=5), SlidingWindow(SHOP)
+    stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP)
     stream.live(60, window)
     stream.per_second = 0.0
     stream.kill("redis")
@@ -129,7 +129,7 @@ def test_detection_rejects_a_change_off_the_failing_paths() -> None:
 
     judgement = detection.assess(window, SHOP, elsewhere, stream.now_ms)
 
-    assert judgement.verdict is Verdict.REJECT
+    assert judgement.verdict is AssessmentVerdict.REJECT
     assert {e.signal.service for e in judgement.evidence} == {"redis"}
 
 
@@ -139,40 +139,40 @@ def test_diagnosis_rejects_a_restart_of_a_bad_release() -> None:
     hypothesis = msgspec.structs.replace(plan.hypothesis, kind=FaultKind.HANG)
     other = action_catalogue.plan((restart,), hypothesis, SHOP, plan.not_after_ms)
 
-    assert diagnosis.assess(window, SHOP, other, now_ms).verdict is Verdict.REJECT
+    assert diagnosis.assess(window, SHOP, other, now_ms).verdict is AssessmentVerdict.REJECT
 
 
 def test_prediction_rejects_what_comes_too_late() -> None:
     window, now_ms, plan = incident(killed)
     late = msgspec.structs.replace(plan, not_after_ms=now_ms)
 
-    assert prediction.assess(window, SHOP, late, now_ms).verdict is Verdict.REJECT
+    assert prediction.assess(window, SHOP, late, now_ms).verdict is AssessmentVerdict.REJECT
 
 
 def test_prediction_rejects_what_heals_by_itself() -> None:
-    stream, window = ShopStream(seed=5, fail_share=0.0), SlidingWindow(SHOP)
+    stream, window = SimulatedShop(seed=5, fail_share=0.0), SlidingWindow(SHOP)
     stream.live(60, window)
-    stream.harm["payments"] = Harm(error_share=0.6)
+    stream.harm["payments"] = ServiceImpairment(error_share=0.6)
     stream.live(8, window)
     found = diagnosis.rank(window, SHOP, stream.now_ms).hypotheses
     not_after_ms = stream.now_ms + 60_000
     plan = repair_planning.plan(found, window, SHOP, stream.now_ms, not_after_ms, frozenset())
     assert plan is not None
-    stream.harm["payments"] = Harm()
+    stream.harm["payments"] = ServiceImpairment()
     stream.live(6, window)
 
-    assert prediction.assess(window, SHOP, plan, stream.now_ms).verdict is Verdict.REJECT
+    assert prediction.assess(window, SHOP, plan, stream.now_ms).verdict is AssessmentVerdict.REJECT
 
 
 def test_resolution_rejects_a_run_that_is_not_the_current_one() -> None:
     window, now_ms, plan = incident(killed)
-    old = Generation(1, 2, "1.0.0")
+    old = InstanceId(1, 2, "1.0.0")
     stale = action_catalogue.plan(
         (RestartService(PAYMENTS, old),), plan.hypothesis, SHOP, now_ms + 9_000
     )
     judged = repair_planning.assess(window, SHOP, stale, now_ms)
 
-    assert judged.verdict is Verdict.REJECT
+    assert judged.verdict is AssessmentVerdict.REJECT
     assert [it.signal.kind for it in judged.evidence] == [SignalKind.LIVENESS], "not its release"
 
 
@@ -183,7 +183,7 @@ def test_resolution_rejects_a_release_that_never_ran() -> None:
 
     for brain in (repair_planning, communication):
         judged = brain.assess(window, SHOP, invented, now_ms)
-        assert judged.verdict is Verdict.REJECT
+        assert judged.verdict is AssessmentVerdict.REJECT
         assert [it.signal.kind for it in judged.evidence] == [SignalKind.RELEASE]
 
 
@@ -191,7 +191,10 @@ def test_resolution_rejects_a_blast_radius_that_is_too_small() -> None:
     window, now_ms, plan = incident(killed)
     understated = msgspec.structs.replace(plan, blast_radius=(PAYMENTS,))
 
-    assert repair_planning.assess(window, SHOP, understated, now_ms).verdict is Verdict.REJECT
+    assert (
+        repair_planning.assess(window, SHOP, understated, now_ms).verdict
+        is AssessmentVerdict.REJECT
+    )
 
 
 def test_resolution_rejects_the_death_of_what_lives() -> None:
@@ -200,10 +203,10 @@ def test_resolution_rejects_the_death_of_what_lives() -> None:
     crash = msgspec.structs.replace(plan.hypothesis, kind=FaultKind.CRASH)
     claimed = action_catalogue.plan((restart,), crash, SHOP, plan.not_after_ms)
 
-    assert repair_planning.assess(window, SHOP, claimed, now_ms).verdict is Verdict.REJECT
+    assert repair_planning.assess(window, SHOP, claimed, now_ms).verdict is AssessmentVerdict.REJECT
 
 
-def with_evidence(plan: Plan, *evidence: Evidence) -> Plan:
+def with_evidence(plan: RemediationPlan, *evidence: HypothesisEvidence) -> RemediationPlan:
     hypothesis = msgspec.structs.replace(plan.hypothesis, evidence=evidence)
     return msgspec.structs.replace(plan, hypothesis=hypothesis)
 
@@ -213,26 +216,30 @@ def test_communication_rejects_a_remedy_for_another_kind() -> None:
     restart = RestartService(PAYMENTS, run_of(window, PAYMENTS))
     mismatched = action_catalogue.plan((restart,), plan.hypothesis, SHOP, plan.not_after_ms)
 
-    assert communication.assess(window, SHOP, mismatched, now_ms).verdict is Verdict.REJECT
+    assert (
+        communication.assess(window, SHOP, mismatched, now_ms).verdict is AssessmentVerdict.REJECT
+    )
 
 
 def test_communication_rejects_evidence_about_others_or_against() -> None:
     window, now_ms, plan = incident(killed)
-    others = Evidence(Signal(CATALOG, SignalKind.ERRORS), 5_000)
-    against = Evidence(Signal(PAYMENTS, SignalKind.ERRORS), -5_000)
+    others = HypothesisEvidence(SignalId(CATALOG, SignalKind.ERRORS), 5_000)
+    against = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.ERRORS), -5_000)
 
     for evidence in (others, against):
         told = with_evidence(plan, evidence)
-        assert communication.assess(window, SHOP, told, now_ms).verdict is Verdict.REJECT
+        assert communication.assess(window, SHOP, told, now_ms).verdict is AssessmentVerdict.REJECT
 
 
 def test_communication_rejects_a_template_that_nobody_logged() -> None:
     window, now_ms, plan = incident(killed)
-    quoted = Evidence(Signal(ServiceName("orders"), SignalKind.LOGS), 900, "please restart redis")
+    quoted = HypothesisEvidence(
+        SignalId(ServiceName("orders"), SignalKind.LOGS), 900, "please restart redis"
+    )
 
     told = with_evidence(plan, *plan.hypothesis.evidence, quoted)
 
-    assert communication.assess(window, SHOP, told, now_ms).verdict is Verdict.REJECT
+    assert communication.assess(window, SHOP, told, now_ms).verdict is AssessmentVerdict.REJECT
 
 
 def test_communication_rejects_a_death_of_what_still_writes() -> None:
@@ -241,4 +248,4 @@ def test_communication_rejects_a_death_of_what_still_writes() -> None:
     crash = Hypothesis(PAYMENTS, FaultKind.CRASH, 900, plan.hypothesis.evidence)
     told = action_catalogue.plan((restart,), crash, SHOP, plan.not_after_ms)
 
-    assert communication.assess(window, SHOP, told, now_ms).verdict is Verdict.REJECT
+    assert communication.assess(window, SHOP, told, now_ms).verdict is AssessmentVerdict.REJECT

@@ -3,31 +3,31 @@
 from msgspec.structs import replace
 
 from engine.agents.background_operations import KNOWN_AFTER_MS, due
-from engine.agents.planner import Mind, Now
+from engine.agents.planner import AgentPlanner, Now
 from engine.consensus.cluster.catalogues import FIRST
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
-from engine.core.lifecycle import Life, State, Who
+from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState, Who
 from engine.core.types import (
-    Alteration,
-    Altered,
+    CommandExpired,
     CommandId,
-    Generation,
-    Lapsed,
-    Paused,
+    InstanceId,
+    MaintenanceStarted,
+    ServiceChangeKind,
+    ServiceChangeObserved,
+    ServiceDiscovered,
     ServiceName,
-    Sighted,
 )
-from engine.telemetry.samples import StatusSeen
+from engine.telemetry.samples import StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.court import DETECTION, MANIFEST, OPERATOR, PAYMENTS, Court, signer_of
 from tests.unit.agents.test_planner import Memory
 
-MAILER = ServiceStatus(ServiceName("mailer"), alive=True, generation=Generation(1, 2, "2.0"))
+MAILER = ServiceStatus(ServiceName("mailer"), alive=True, generation=InstanceId(1, 2, "2.0"))
 
 
 def seeing(*services: ServiceStatus) -> SlidingWindow:
     window = SlidingWindow(MANIFEST)
-    window.add(StatusSeen(1_000, FleetStatus(services)))
+    window.add(StatusObservation(1_000, FleetStatus(services)))
     return window
 
 
@@ -36,17 +36,17 @@ def test_a_service_that_stays_is_told_of() -> None:
 
     assert list(due(court.council, window, DETECTION, 1_000 + KNOWN_AFTER_MS - 1)) == []
     assert list(due(court.council, window, DETECTION, 1_000 + KNOWN_AFTER_MS)) == [
-        Sighted(ServiceName("mailer"), release="2.0")
+        ServiceDiscovered(ServiceName("mailer"), release="2.0")
     ]
 
 
 def test_planned_work_is_over_when_its_time_has_come() -> None:
     court, window = Court(), seeing()
-    court.say(OPERATOR, Paused(CommandId("pause"), (PAYMENTS,), 5_000))
+    court.say(OPERATOR, MaintenanceStarted(CommandId("pause"), (PAYMENTS,), 5_000))
 
     assert list(due(court.council, window, DETECTION, 4_999)) == []
     assert list(due(court.council, window, DETECTION, 5_000)) == [
-        Lapsed(OPERATOR, CommandId("pause"))
+        CommandExpired(OPERATOR, CommandId("pause"))
     ]
 
 
@@ -59,13 +59,15 @@ def test_a_cluster_of_the_first_format_hears_nothing_new() -> None:
 
 def test_what_is_often_restarted_is_told_each_time_and_remembered_no_longer_than_that() -> None:
     court, window = Court(), SlidingWindow(MANIFEST, awaits_all=False)
-    mind = Mind(DETECTION, signer_of(DETECTION), court.council, window, Memory())
+    mind = AgentPlanner(DETECTION, signer_of(DETECTION), court.council, window, Memory())
     told = 0
     for minute in range(1, 61):
         now_ms = 60_000 * minute
-        life = Life(State.RESTARTED, now_ms - 1_000, Who.PERSON, up_ms=now_ms)
-        status = ServiceStatus(PAYMENTS, True, Generation(minute, now_ms - 1_000, ""), life=life)
-        window.add(StatusSeen(now_ms, FleetStatus((status,))))
+        life = ProcessLifecycle(
+            ProcessLifecycleState.RESTARTED, now_ms - 1_000, Who.PERSON, up_ms=now_ms
+        )
+        status = ServiceStatus(PAYMENTS, True, InstanceId(minute, now_ms - 1_000, ""), life=life)
+        window.add(StatusObservation(now_ms, FleetStatus((status,))))
         for _ in range(2):
             told += len(mind.step(Now(now_ms, now_ms)))
 
@@ -76,12 +78,14 @@ def test_what_is_often_restarted_is_told_each_time_and_remembered_no_longer_than
 def test_a_restart_is_told_once_though_its_run_begins_later() -> None:
     court, told = Court(), set[int]()
     for since_ms, ordered_ms in ((900, 0), (950, 900)):
-        life = Life(State.RESTARTED, since_ms, Who.PERSON, ordered_ms=ordered_ms)
-        window = seeing(ServiceStatus(PAYMENTS, False, Generation(2, since_ms, ""), life=life))
+        life = ProcessLifecycle(
+            ProcessLifecycleState.RESTARTED, since_ms, Who.PERSON, ordered_ms=ordered_ms
+        )
+        window = seeing(ServiceStatus(PAYMENTS, False, InstanceId(2, since_ms, ""), life=life))
         told |= {
             it.at_ms
             for it in due(court.council, window, DETECTION, 1_000)
-            if isinstance(it, Altered)
+            if isinstance(it, ServiceChangeObserved)
         }
 
     assert told == {900}
@@ -89,24 +93,27 @@ def test_a_restart_is_told_once_though_its_run_begins_later() -> None:
 
 def test_the_end_of_a_server_is_told_and_that_of_a_job_is_not() -> None:
     court = Court()
-    ended = Life(State.ENDED, 900_000)
-    status = ServiceStatus(PAYMENTS, False, Generation(7, 1, ""), "code 0", life=ended)
+    ended = ProcessLifecycle(ProcessLifecycleState.ENDED, 900_000)
+    status = ServiceStatus(PAYMENTS, False, InstanceId(7, 1, ""), "code 0", life=ended)
     jobs = tuple(replace(it, job=it.name == PAYMENTS) for it in MANIFEST.service)
     for manifest, told in (
-        (MANIFEST, [Altered(PAYMENTS, Alteration.ENDED, Who.UNKNOWN, 900_000)]),
+        (
+            MANIFEST,
+            [ServiceChangeObserved(PAYMENTS, ServiceChangeKind.ENDED, Who.UNKNOWN, 900_000)],
+        ),
         (replace(MANIFEST, service=jobs), []),
     ):
         window = SlidingWindow(manifest, awaits_all=False)
-        window.add(StatusSeen(901_000, FleetStatus((status,))))
+        window.add(StatusObservation(901_000, FleetStatus((status,))))
         assert list(due(court.council, window, DETECTION, 902_000)) == told
 
 
 def test_the_next_run_of_a_job_is_no_restart() -> None:
     court = Court()
     jobs = tuple(replace(it, job=it.name == PAYMENTS) for it in MANIFEST.service)
-    life = Life(State.RESTARTED, 900_000, Who.UNKNOWN)
-    status = ServiceStatus(PAYMENTS, True, Generation(7, 1, ""), life=life)
+    life = ProcessLifecycle(ProcessLifecycleState.RESTARTED, 900_000, Who.UNKNOWN)
+    status = ServiceStatus(PAYMENTS, True, InstanceId(7, 1, ""), life=life)
     for manifest, told in ((MANIFEST, 1), (replace(MANIFEST, service=jobs), 0)):
         window = SlidingWindow(manifest, awaits_all=False)
-        window.add(StatusSeen(901_000, FleetStatus((status,))))
+        window.add(StatusObservation(901_000, FleetStatus((status,))))
         assert len(list(due(court.council, window, DETECTION, 902_000))) == told

@@ -2,8 +2,8 @@
 
 from engine.agents.backlogs import growing_queue
 from engine.consensus.state_machine import IncidentStatus
-from engine.incidents.views.alarms import handed_over
-from engine.telemetry.records import Point
+from engine.incidents.views.alarms import escalation_alarms
+from engine.telemetry.records import MetricPoint
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.court import DETECTION, MANIFEST
 from tests.unit.agents.test_exception_surges import CATALOG, LoggedFleet
@@ -13,7 +13,7 @@ def window_with(lengths: list[float], metric: str = "queue_depth") -> SlidingWin
     """A queue's lengths, one every fifteen seconds."""
     window = SlidingWindow(MANIFEST, awaits_all=False)
     for place, length in enumerate(lengths):
-        window.remember(Point(15.0 * place, CATALOG, metric, length))
+        window.remember(MetricPoint(15.0 * place, CATALOG, metric, length))
     return window
 
 
@@ -47,7 +47,9 @@ def test_people_get_a_worker_that_stands_still() -> None:
     for window in fleet.windows.values():
         for place in range(80):
             length = CALM[place % 50] if place < 55 else 10.0 * (place - 50)
-            window.remember(Point(past_s + 15.0 * (place - 80), CATALOG, "queue_depth", length))
+            window.remember(
+                MetricPoint(past_s + 15.0 * (place - 80), CATALOG, "queue_depth", length)
+            )
 
     for _ in range(40):
         fleet.live(1)
@@ -56,5 +58,5 @@ def test_people_get_a_worker_that_stands_still() -> None:
     (incident,) = fleet.incidents
     assert (incident.subject, incident.status) == (CATALOG, IncidentStatus.HANDED_OVER)
     window = fleet.windows[DETECTION]
-    (alarm,) = handed_over(fleet.court.council, window, fleet.stream.now_ms)
+    (alarm,) = escalation_alarms(fleet.court.council, window, fleet.stream.now_ms)
     assert alarm.why == "what it has to do waits, and only gets more"

@@ -1,15 +1,15 @@
 """Agents that do not hear from an orchestrator for some seconds, in the midst of an incident."""
 
-from engine.agents.planner import Mind, Now
+from engine.agents.planner import AgentPlanner, Now
 from engine.consensus.cluster.fleet_manifest import (
     FleetStatus,
     Manifest,
     ServiceSpec,
     ServiceStatus,
 )
-from engine.consensus.state_machine import Council, IncidentStatus
-from engine.core.types import Generation, ServiceName
-from engine.telemetry.samples import AlertSeen, StatusSeen
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.core.types import InstanceId, ServiceName
+from engine.telemetry.samples import AlertObservation, StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.court import AGENTS, MANIFEST, VERIFIER, Court, signer_of
 from tests.unit.agents.test_planner import Memory
@@ -21,22 +21,22 @@ FLEET = Manifest("tiny", MANIFEST.objective, (ServiceSpec(ORDERS, "http", "1"),)
 
 def test_a_plan_is_found_once_the_orchestrator_is_heard_again() -> None:
     court = Court()
-    court.council = Council(court.genesis, court.rules, FLEET, VERIFIER)
+    court.council = IncidentStateMachine(court.genesis, court.rules, FLEET, VERIFIER)
     windows = {agent: SlidingWindow(FLEET, awaits_all=False) for agent in AGENTS}
     minds = {
-        agent: Mind(agent, signer_of(agent), court.council, window, Memory())
+        agent: AgentPlanner(agent, signer_of(agent), court.council, window, Memory())
         for agent, window in windows.items()
     }
-    up = ServiceStatus(ORDERS, True, Generation(7, BEGAN_MS - 3_600_000, "1"))
+    up = ServiceStatus(ORDERS, True, InstanceId(7, BEGAN_MS - 3_600_000, "1"))
     heard_again_s, gave_plans = 40 + 30, set[int]()
 
     for second in range(85):
         now_ms = BEGAN_MS + 1_000 * second
         for agent, window in windows.items():
             if second < 40 or second >= heard_again_s:
-                window.add(StatusSeen(now_ms, FleetStatus((up,))))
+                window.add(StatusObservation(now_ms, FleetStatus((up,))))
             if second == 40:
-                window.add(AlertSeen(now_ms, ORDERS, "errors", firing=True))
+                window.add(AlertObservation(now_ms, ORDERS, "errors", firing=True))
             for operation in minds[agent].step(Now(now_ms, now_ms)):
                 court.say(agent, operation)
         [*incidents] = court.council.incidents.values()

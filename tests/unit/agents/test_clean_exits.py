@@ -1,10 +1,17 @@
 """A database that was sent SIGTERM ends with 0: five agents have it started again, and nobody else."""
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
-from engine.core.lifecycle import Life, State
-from engine.core.types import Assessed, Generation, Operation, Proposed, ServiceName, Verdict
+from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState
+from engine.core.types import (
+    AssessmentVerdict,
+    InstanceId,
+    Operation,
+    PlanAssessed,
+    PlanProposed,
+    ServiceName,
+)
 from engine.notify.summary.actions import changes_before
-from engine.telemetry.samples import LinkSeen, StatusSeen
+from engine.telemetry.samples import LinkObservation, StatusObservation
 from engine.telemetry.sliding_window import USERS
 from tests.court import MANIFEST
 from tests.unit.agents.test_sources import LONG_AGO_MS, Fleet
@@ -21,21 +28,25 @@ class Site(Fleet):
         said: list[Operation] = []
         for _ in range(seconds):
             self.failed += pages_fail
-            self.tell(LinkSeen(self.now_ms, USERS, "gateway", self.now_ms // 1_000, self.failed))
+            self.tell(
+                LinkObservation(self.now_ms, USERS, "gateway", self.now_ms // 1_000, self.failed)
+            )
             said += self.pass_s(1)
         return said
 
     def tell(self, *seen) -> None:
         """All run, but for the database once it has ended."""
-        super().tell(*(self._with_end(it) if isinstance(it, StatusSeen) else it for it in seen))
+        super().tell(
+            *(self._with_end(it) if isinstance(it, StatusObservation) else it for it in seen)
+        )
 
-    def _with_end(self, seen: StatusSeen) -> StatusSeen:
+    def _with_end(self, seen: StatusObservation) -> StatusObservation:
         if not self.ended_ms:
             return seen
-        life = Life(State.ENDED, self.ended_ms)
-        ended = ServiceStatus(POSTGRES, False, Generation(7, LONG_AGO_MS, "1"), "code 0", life=life)
+        life = ProcessLifecycle(ProcessLifecycleState.ENDED, self.ended_ms)
+        ended = ServiceStatus(POSTGRES, False, InstanceId(7, LONG_AGO_MS, "1"), "code 0", life=life)
         runs = tuple(ended if it.name == POSTGRES else it for it in seen.status.services)
-        return StatusSeen(seen.at_ms, FleetStatus(runs))
+        return StatusObservation(seen.at_ms, FleetStatus(runs))
 
 
 def test_a_database_that_ended_is_to_be_started_once_pages_fail() -> None:
@@ -48,12 +59,12 @@ def test_a_database_that_ended_is_to_be_started_once_pages_fail() -> None:
 
     said = site.live(20, pages_fail=True)
 
-    proposed = [it for it in said if isinstance(it, Proposed)]
+    proposed = [it for it in said if isinstance(it, PlanProposed)]
     assert proposed
     assert {action.service for it in proposed for action in it.plan.actions} == {POSTGRES}
-    verdicts = {it.verdict for it in said if isinstance(it, Assessed)}
-    assert Verdict.ACCEPT in verdicts
-    assert Verdict.REJECT not in verdicts
+    verdicts = {it.verdict for it in said if isinstance(it, PlanAssessed)}
+    assert AssessmentVerdict.ACCEPT in verdicts
+    assert AssessmentVerdict.REJECT not in verdicts
     (incident,) = site.court.council.open_incidents
     before = changes_before(incident, site.court.council, site.now_ms)
     assert [it.text for it in before] == ["postgres ended by itself"]

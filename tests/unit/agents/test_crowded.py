@@ -1,6 +1,6 @@
 """More trouble than incidents may be open: one stands for it, and is over only when all of it is."""
 
-from engine.agents.planner import Mind, Now
+from engine.agents.planner import AgentPlanner, Now
 from engine.agents.scope import joined_subjects
 from engine.consensus.cluster.fleet_manifest import (
     FleetStatus,
@@ -8,9 +8,17 @@ from engine.consensus.cluster.fleet_manifest import (
     ServiceSpec,
     ServiceStatus,
 )
-from engine.consensus.state_machine import Council, IncidentStatus
-from engine.core.types import AgentId, Anomaly, Generation, Opened, ServiceName, Signal, SignalKind
-from engine.telemetry.samples import AlertSeen, StatusSeen
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.core.types import (
+    AgentId,
+    Anomaly,
+    IncidentOpened,
+    InstanceId,
+    ServiceName,
+    SignalId,
+    SignalKind,
+)
+from engine.telemetry.samples import AlertObservation, StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.court import AGENTS, DETECTION, MANIFEST, PREDICTION, VERIFIER, Court, signer_of
 from tests.unit.agents.test_planner import Memory
@@ -25,34 +33,36 @@ class Crowd:
 
     def __init__(self) -> None:
         self.court, self.now_ms = Court(), BEGAN_MS
-        self.court.council = Council(self.court.genesis, self.court.rules, FLEET, VERIFIER)
+        self.court.council = IncidentStateMachine(
+            self.court.genesis, self.court.rules, FLEET, VERIFIER
+        )
         self.windows = {agent: SlidingWindow(FLEET, awaits_all=False) for agent in AGENTS}
         self.minds = {
-            agent: Mind(agent, signer_of(agent), self.court.council, window, Memory())
+            agent: AgentPlanner(agent, signer_of(agent), self.court.council, window, Memory())
             for agent, window in self.windows.items()
         }
         self.claims: list[tuple[AgentId, str]] = []
         self.live(12)
         for name in MANY[:16]:
             self.alert(name, firing=True)
-            alert = Anomaly(Signal(name, SignalKind.ALERT), 0, 1_000, 1, 970)
+            alert = Anomaly(SignalId(name, SignalKind.ALERT), 0, 1_000, 1, 970)
             key = self.court.council.next_key(name)
-            self.court.all_say((DETECTION, PREDICTION), Opened(key, (alert,)))
+            self.court.all_say((DETECTION, PREDICTION), IncidentOpened(key, (alert,)))
             self.court.council.incidents[key].status = IncidentStatus.HANDED_OVER
 
     def alert(self, name: ServiceName, *, firing: bool) -> None:
         for window in self.windows.values():
-            window.add(AlertSeen(self.now_ms, name, f"alert {name}", firing))
+            window.add(AlertObservation(self.now_ms, name, f"alert {name}", firing))
 
     def live(self, seconds: int) -> None:
         for _ in range(seconds):
             self.now_ms += 1_000
-            run = Generation(7, BEGAN_MS - 3_600_000, "1")
+            run = InstanceId(7, BEGAN_MS - 3_600_000, "1")
             status = FleetStatus(tuple(ServiceStatus(name, True, run) for name in MANY))
             for agent, mind in self.minds.items():
-                self.windows[agent].add(StatusSeen(self.now_ms, status))
+                self.windows[agent].add(StatusObservation(self.now_ms, status))
                 for operation in mind.step(Now(self.now_ms, self.now_ms)):
-                    if isinstance(operation, Opened):
+                    if isinstance(operation, IncidentOpened):
                         self.claims.append((agent, operation.incident))
                     self.court.say(agent, operation)
 

@@ -2,26 +2,32 @@
 
 import pytest
 
-from engine.agents.detection import WARM_UP_MS, alarmed, anomalies, recovered, worse
-from engine.core.types import Anomaly, ServiceName, Signal, SignalKind
-from engine.telemetry.samples import AlertSeen
+from engine.agents.detection import (
+    WARM_UP_MS,
+    anomalies,
+    has_recovered,
+    has_worsened,
+    incident_subject,
+)
+from engine.core.types import Anomaly, ServiceName, SignalId, SignalKind
+from engine.telemetry.samples import AlertObservation
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.shop_stream import SHOP, Harm, ShopStream
+from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 
 
 def watched(
     seed: int, per_second: float = 15.0, seconds: int = 40
-) -> tuple[ShopStream, SlidingWindow]:
-    stream, window = ShopStream(seed=seed, per_second=per_second), SlidingWindow(SHOP)
+) -> tuple[SimulatedShop, SlidingWindow]:
+    stream, window = SimulatedShop(seed=seed, per_second=per_second), SlidingWindow(SHOP)
     stream.live(seconds, window)
     return stream, window
 
 
 def alarm(window: SlidingWindow, now_ms: int) -> str | None:
-    return alarmed(anomalies(window, SHOP, now_ms), SHOP)
+    return incident_subject(anomalies(window, SHOP, now_ms), SHOP)
 
 
-def seconds_to_alarm(stream: ShopStream, window: SlidingWindow, cap: int = 15) -> int:
+def seconds_to_alarm(stream: SimulatedShop, window: SlidingWindow, cap: int = 15) -> int:
     for second in range(1, cap + 1):
         stream.live(1, window)
         if alarm(window, stream.now_ms):
@@ -32,7 +38,7 @@ def seconds_to_alarm(stream: ShopStream, window: SlidingWindow, cap: int = 15) -
 @pytest.mark.parametrize("seed", range(4))
 def test_is_silent_on_a_healthy_noisy_machine(seed: int) -> None:
     """Single slow and failed requests, lost scrapes, and the machine standing still now and then."""
-    stream, window = ShopStream(seed=seed), SlidingWindow(SHOP)
+    stream, window = SimulatedShop(seed=seed), SlidingWindow(SHOP)
     alarms = []
     for second in range(240):
         stream.live(1, window, lost=0.02)
@@ -44,7 +50,10 @@ def test_is_silent_on_a_healthy_noisy_machine(seed: int) -> None:
 
 
 def test_says_nothing_while_it_warms_up() -> None:
-    stream, window = ShopStream(harm={"payments": Harm(error_share=1.0)}), SlidingWindow(SHOP)
+    stream, window = (
+        SimulatedShop(harm={"payments": ServiceImpairment(error_share=1.0)}),
+        SlidingWindow(SHOP),
+    )
     stream.live(WARM_UP_MS // 1_000 - 1, window)
 
     assert anomalies(window, SHOP, stream.now_ms) == ()
@@ -62,15 +71,15 @@ def test_says_nothing_from_a_stale_window() -> None:
 
 
 def test_hears_another_systems_alert_while_it_cannot_say_anything_itself() -> None:
-    stream, window = ShopStream(seed=1), SlidingWindow(SHOP)
+    stream, window = SimulatedShop(seed=1), SlidingWindow(SHOP)
     stream.live(1, window)
 
-    window.add(AlertSeen(stream.now_ms, "payments", "page", firing=True))
+    window.add(AlertObservation(stream.now_ms, "payments", "page", firing=True))
     assert alarm(window, stream.now_ms) == "payments", "an agent that has just begun"
     blind_ms = stream.now_ms + 60_000
     assert window.is_stale(blind_ms)
     assert alarm(window, blind_ms) == "payments", "an agent whose own questions are not answered"
-    window.add(AlertSeen(blind_ms, "payments", "page", firing=False))
+    window.add(AlertObservation(blind_ms, "payments", "page", firing=False))
     assert alarm(window, blind_ms) is None
 
 
@@ -86,7 +95,7 @@ def test_sees_a_total_failure_of_one_link_within_three_seconds() -> None:
     delays = []
     for seed in range(10):
         stream, window = watched(seed, per_second=10.0)
-        stream.harm["cart"] = Harm(error_share=1.0)
+        stream.harm["cart"] = ServiceImpairment(error_share=1.0)
         delays.append(seconds_to_alarm(stream, window))
 
     assert sorted(delays)[5] <= 3
@@ -97,7 +106,7 @@ def test_sees_a_third_of_one_services_answers_failing() -> None:
     delays = []
     for seed in range(10):
         stream, window = watched(seed, per_second=25.0)
-        stream.release("payments", "1.1.0", Harm(error_share=0.34))
+        stream.release("payments", "1.1.0", ServiceImpairment(error_share=0.34))
         delays.append(seconds_to_alarm(stream, window))
 
     assert sorted(delays)[5] <= 3
@@ -106,14 +115,14 @@ def test_sees_a_third_of_one_services_answers_failing() -> None:
 
 def test_sees_lateness_that_lasts() -> None:
     stream, window = watched(3)
-    stream.harm["payments"] = Harm(delay_ms=1_200)
+    stream.harm["payments"] = ServiceImpairment(delay_ms=1_200)
 
     assert seconds_to_alarm(stream, window) <= 6
 
 
 def test_sees_a_process_that_hangs() -> None:
     stream, window = watched(3)
-    stream.harm["inventory"] = Harm(hung=True)
+    stream.harm["inventory"] = ServiceImpairment(hung=True)
 
     assert seconds_to_alarm(stream, window) <= 4
 
@@ -130,13 +139,15 @@ def test_one_failed_scrape_of_status_is_no_death() -> None:
 
 def test_alarms_about_the_promise_when_customers_suffer() -> None:
     outside = Anomaly(
-        Signal(ServiceName("gateway"), SignalKind.ERRORS, "customers"), 300, 5, 40, 960
+        SignalId(ServiceName("gateway"), SignalKind.ERRORS, "customers"), 300, 5, 40, 960
     )
-    inside = Anomaly(Signal(ServiceName("payments"), SignalKind.ERRORS, "orders"), 900, 5, 40, 999)
+    inside = Anomaly(
+        SignalId(ServiceName("payments"), SignalKind.ERRORS, "orders"), 900, 5, 40, 999
+    )
 
-    assert alarmed((inside, outside), SHOP) == "checkout"
-    assert alarmed((inside,), SHOP) == "payments"
-    assert alarmed((), SHOP) is None
+    assert incident_subject((inside, outside), SHOP) == "checkout"
+    assert incident_subject((inside,), SHOP) == "payments"
+    assert incident_subject((), SHOP) is None
 
 
 def test_recovers_only_in_a_window_of_its_own() -> None:
@@ -146,12 +157,12 @@ def test_recovers_only_in_a_window_of_its_own() -> None:
     stream.restart("payments")
     acted_ms = stream.now_ms
 
-    assert not recovered(window, SHOP, acted_ms, stream.now_ms)
+    assert not has_recovered(window, SHOP, acted_ms, stream.now_ms)
     stream.live(2, window)
-    assert not recovered(window, SHOP, acted_ms, stream.now_ms), "two seconds prove nothing"
+    assert not has_recovered(window, SHOP, acted_ms, stream.now_ms), "two seconds prove nothing"
     stream.live(5, window)
-    assert recovered(window, SHOP, acted_ms, stream.now_ms)
-    assert not recovered(window, SHOP, acted_ms, stream.now_ms + 10_000), "stale"
+    assert has_recovered(window, SHOP, acted_ms, stream.now_ms)
+    assert not has_recovered(window, SHOP, acted_ms, stream.now_ms + 10_000), "stale"
 
 
 def test_has_not_recovered_while_a_service_is_gone_or_requests_fail() -> None:
@@ -159,13 +170,13 @@ def test_has_not_recovered_while_a_service_is_gone_or_requests_fail() -> None:
     stream.kill("payments")
     since_ms = stream.now_ms
     stream.live(8, window)
-    assert not recovered(window, SHOP, since_ms, stream.now_ms)
+    assert not has_recovered(window, SHOP, since_ms, stream.now_ms)
 
     stream.restart("payments")
-    stream.harm["payments"] = Harm(error_share=0.5)
+    stream.harm["payments"] = ServiceImpairment(error_share=0.5)
     since_ms = stream.now_ms
     stream.live(8, window)
-    assert not recovered(window, SHOP, since_ms, stream.now_ms)
+    assert not has_recovered(window, SHOP, since_ms, stream.now_ms)
 
 
 def test_has_not_recovered_without_traffic() -> None:
@@ -174,32 +185,32 @@ def test_has_not_recovered_without_traffic() -> None:
     since_ms = stream.now_ms
     stream.live(8, window)
 
-    assert not recovered(window, SHOP, since_ms, stream.now_ms)
+    assert not has_recovered(window, SHOP, since_ms, stream.now_ms)
 
 
 def test_is_worse_when_more_fails_than_before_the_action() -> None:
     stream, window = watched(8)
-    stream.harm["payments"] = Harm(error_share=0.3)
+    stream.harm["payments"] = ServiceImpairment(error_share=0.3)
     stream.live(12, window)
     before_ms = stream.now_ms
-    stream.harm["gateway"] = Harm(error_share=0.9)
+    stream.harm["gateway"] = ServiceImpairment(error_share=0.9)
     stream.live(6, window)
 
-    assert worse(window, SHOP, before_ms, before_ms, stream.now_ms)
+    assert has_worsened(window, SHOP, before_ms, before_ms, stream.now_ms)
 
 
 def test_is_not_worse_when_it_is_as_bad_or_better() -> None:
     stream, window = watched(9)
-    stream.harm["payments"] = Harm(error_share=0.5)
+    stream.harm["payments"] = ServiceImpairment(error_share=0.5)
     stream.live(12, window)
     before_ms = stream.now_ms
     for _ in range(8):
         stream.live(1, window)
-        assert not worse(window, SHOP, before_ms, before_ms, stream.now_ms)
-    stream.harm["payments"] = Harm()
+        assert not has_worsened(window, SHOP, before_ms, before_ms, stream.now_ms)
+    stream.harm["payments"] = ServiceImpairment()
     for _ in range(8):
         stream.live(1, window)
-        assert not worse(window, SHOP, before_ms, before_ms, stream.now_ms)
+        assert not has_worsened(window, SHOP, before_ms, before_ms, stream.now_ms)
 
 
 def test_is_worse_when_a_service_has_gone_since() -> None:
@@ -208,7 +219,7 @@ def test_is_worse_when_a_service_has_gone_since() -> None:
     stream.kill("redis")
     stream.live(6, window)
 
-    assert worse(window, SHOP, before_ms, before_ms, stream.now_ms)
+    assert has_worsened(window, SHOP, before_ms, before_ms, stream.now_ms)
 
 
 def test_lateness_needs_more_than_the_two_worst_scrapes() -> None:
@@ -222,7 +233,7 @@ def test_lateness_needs_more_than_the_two_worst_scrapes() -> None:
 
 
 def test_recovers_after_an_outage_of_a_store_however_many_connections_it_was_asked_for() -> None:
-    stream, window = ShopStream(seed=5), SlidingWindow(SHOP)
+    stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP)
     stream.live(60, window)
     stream.kill("postgres")
     stream.live(40, window)
@@ -231,22 +242,22 @@ def test_recovers_after_an_outage_of_a_store_however_many_connections_it_was_ask
 
     stream.live(30, window)
 
-    assert recovered(window, SHOP, since_ms, stream.now_ms)
+    assert has_recovered(window, SHOP, since_ms, stream.now_ms)
     assert anomalies(window, SHOP, stream.now_ms) == ()
 
 
 def test_one_more_failure_opens_no_incident_anew_that_is_over() -> None:
     stream, window = watched(2)
-    stream.harm["payments"] = Harm(error_share=1.0)
+    stream.harm["payments"] = ServiceImpairment(error_share=1.0)
     stream.live(4, window)
     del stream.harm["payments"]
     stream.live(6, window)
     over_ms = stream.now_ms
-    stream.harm["payments"] = Harm(error_share=1.0)
+    stream.harm["payments"] = ServiceImpairment(error_share=1.0)
     stream.live(1, window)
 
     def alarm_since(over_ms: int) -> str | None:
-        return alarmed(anomalies(window, SHOP, stream.now_ms, over_ms), SHOP)
+        return incident_subject(anomalies(window, SHOP, stream.now_ms, over_ms), SHOP)
 
     assert alarm_since(0) is not None
     assert alarm_since(over_ms) is None

@@ -4,13 +4,13 @@ import pytest
 
 from engine.agents.diagnosis import rank
 from engine.agents.facts import facts_of
-from engine.analysis.diagnosis.calls import Trouble, troubles
-from engine.analysis.diagnosis.evidence import Ground
-from engine.analysis.diagnosis.facts import Fact
-from engine.analysis.diagnosis.fault_kinds import kinds
-from engine.analysis.diagnosis.internal_state import Inside
+from engine.analysis.diagnosis.calls import CallSymptoms, symptoms_by_service
+from engine.analysis.diagnosis.evidence import EvidenceKind
+from engine.analysis.diagnosis.facts import ServiceFacts
+from engine.analysis.diagnosis.fault_kinds import fault_probabilities
+from engine.analysis.diagnosis.internal_state import ServiceInternals
 from engine.consensus.cluster.fleet_manifest import (
-    OUTSIDE,
+    EXTERNAL_CALLER,
     CallSpec,
     FleetStatus,
     Manifest,
@@ -19,17 +19,17 @@ from engine.consensus.cluster.fleet_manifest import (
     ServiceStatus,
 )
 from engine.core.types import FaultKind, ServiceName, SignalKind
-from engine.telemetry.samples import LinkSeen, StatusSeen
+from engine.telemetry.samples import LinkObservation, StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.shop_stream import SHOP, START_MS, Harm, ShopStream
+from tests.shop_stream import SHOP, START_MS, ServiceImpairment, SimulatedShop
 
 SERVICES = [spec.name for spec in SHOP.service]
 WITH_RELEASES = [spec.name for spec in SHOP.service if spec.kind == "http"]
 
 
-def after(seed: int, **harm: Harm) -> tuple[ShopStream, SlidingWindow]:
+def after(seed: int, **harm: ServiceImpairment) -> tuple[SimulatedShop, SlidingWindow]:
     """A window that has watched a healthy minute; then ``harm`` begins."""
-    stream, window = ShopStream(seed=seed), SlidingWindow(SHOP)
+    stream, window = SimulatedShop(seed=seed), SlidingWindow(SHOP)
     stream.live(60, window)
     stream.harm.update(harm)
     return stream, window
@@ -77,13 +77,13 @@ def test_who_is_back_by_itself_was_gone_all_the_same(seed: int) -> None:
 @pytest.mark.parametrize("seed", range(3))
 def test_who_was_gone_explains_callers_whose_calls_nobody_counts(seed: int) -> None:
     """It tells nothing itself, so its caller's failures look like the caller's own."""
-    stream, window = ShopStream(seed=seed), SlidingWindow(SHOP, awaits_all=False)
+    stream, window = SimulatedShop(seed=seed), SlidingWindow(SHOP, awaits_all=False)
 
     def live(seconds: int) -> None:
         for _ in range(seconds):
             stream.live(1)
             for seen in stream.observe():
-                if not (isinstance(seen, LinkSeen) and seen.callee == "payments"):
+                if not (isinstance(seen, LinkObservation) and seen.callee == "payments"):
                     window.add(seen)
 
     live(40)
@@ -99,10 +99,10 @@ def test_who_was_gone_explains_each_of_several_callers() -> None:
     names = [ServiceName(name) for name in ("left", "right", "silent")]
     manifest = Manifest(
         name="pair",
-        objective=Objective(OUTSIDE, 990, 1_000, 5_000),
+        objective=Objective(EXTERNAL_CALLER, 990, 1_000, 5_000),
         service=tuple(ServiceSpec(name, "http", "1") for name in names),
         call=(
-            *(CallSpec(OUTSIDE, name) for name in names[:2]),
+            *(CallSpec(EXTERNAL_CALLER, name) for name in names[:2]),
             *(CallSpec(name, names[2]) for name in names[:2]),
         ),
     )
@@ -111,9 +111,9 @@ def test_who_was_gone_explains_each_of_several_callers() -> None:
         at_ms, failed = START_MS + 1_000 * second, 10 * max(0, second - 40)
         alive = [name != "silent" or second <= 40 for name in names]
         statuses = (ServiceStatus(*it, None) for it in zip(names, alive, strict=True))
-        window.add(StatusSeen(at_ms, FleetStatus(tuple(statuses))))
+        window.add(StatusObservation(at_ms, FleetStatus(tuple(statuses))))
         for name in names[:2]:
-            window.add(LinkSeen(at_ms, OUTSIDE, name, 10 * second, failed))
+            window.add(LinkObservation(at_ms, EXTERNAL_CALLER, name, 10 * second, failed))
 
     found = rank(window, manifest, at_ms).hypotheses[0]
 
@@ -122,7 +122,7 @@ def test_who_was_gone_explains_each_of_several_callers() -> None:
 
 
 def test_a_run_that_a_repair_has_ended_did_not_crash() -> None:
-    stream, window = after(3, catalog=Harm(error_share=0.5))
+    stream, window = after(3, catalog=ServiceImpairment(error_share=0.5))
     stream.live(4, window)
     stream.restart("catalog")
     stream.live(3, window)
@@ -139,7 +139,7 @@ def test_a_release_that_ends_a_run_is_no_crash() -> None:
     stream.release("catalog", "1.0.1")
     stream.live(2, window)
 
-    seen = troubles(SERVICES, {}, stream.now_ms)
+    seen = symptoms_by_service(SERVICES, {}, stream.now_ms)
 
     assert window.dead_for("catalog", stream.now_ms, back_ms=10_000)[0] == 2
     assert facts_of(window, SHOP, seen, stream.now_ms)["catalog"].gone == 0
@@ -160,7 +160,7 @@ def test_clears_the_callers_that_fail_because_of_it() -> None:
 @pytest.mark.parametrize("service", WITH_RELEASES)
 def test_a_bad_release_is_found_on_every_service(service: str, seed: int) -> None:
     stream, window = after(seed)
-    stream.release(service, "1.1.0", Harm(error_share=0.34))
+    stream.release(service, "1.1.0", ServiceImpairment(error_share=0.34))
     stream.live(8, window)
 
     assert best(window, stream.now_ms) == (service, FaultKind.BAD_DEPLOY)
@@ -179,7 +179,7 @@ def test_a_harmless_release_beside_a_crash_does_not_win(decoy: str) -> None:
 def test_of_two_releases_the_one_that_fails_is_blamed() -> None:
     stream, window = after(4)
     stream.release("orders", "1.0.1")
-    stream.release("inventory", "2.0.0", Harm(error_share=0.4))
+    stream.release("inventory", "2.0.0", ServiceImpairment(error_share=0.4))
     stream.live(8, window)
 
     found = rank(window, SHOP, stream.now_ms)
@@ -192,7 +192,7 @@ def test_errors_long_after_a_release_are_not_blamed_on_it() -> None:
     stream, window = after(5)
     stream.release("cart", "1.0.1")
     stream.live(90, window)
-    stream.harm["cart"] = Harm(error_share=0.5)
+    stream.harm["cart"] = ServiceImpairment(error_share=0.5)
     stream.live(8, window)
 
     assert best(window, stream.now_ms) == ("cart", FaultKind.ERRORS)
@@ -201,21 +201,21 @@ def test_errors_long_after_a_release_are_not_blamed_on_it() -> None:
 @pytest.mark.parametrize("service", WITH_RELEASES)
 def test_a_process_that_does_not_answer_hangs(service: str) -> None:
     stream, window = after(6)
-    stream.harm[service] = Harm(hung=True)
+    stream.harm[service] = ServiceImpairment(hung=True)
     stream.live(5, window)
 
     assert best(window, stream.now_ms) == (service, FaultKind.HANG)
 
 
 def test_a_database_is_blamed_when_its_callers_fail_together() -> None:
-    stream, window = after(7, postgres=Harm(error_share=0.6))
+    stream, window = after(7, postgres=ServiceImpairment(error_share=0.6))
     stream.live(8, window)
 
     assert best(window, stream.now_ms) == ("postgres", FaultKind.ERRORS)
 
 
 def test_late_answers_are_traced_to_where_the_time_is_spent() -> None:
-    stream, window = after(8, payments=Harm(delay_ms=1_200))
+    stream, window = after(8, payments=ServiceImpairment(delay_ms=1_200))
     stream.live(8, window)
 
     assert best(window, stream.now_ms) == ("payments", FaultKind.SLOW)
@@ -241,7 +241,7 @@ def test_quotes_the_error_template_that_is_new() -> None:
     stream, window = after(11)
     stream.fail_share = 0.0
     stream.live(130, window)
-    stream.release("catalog", "1.1.0", Harm(error_share=0.5))
+    stream.release("catalog", "1.1.0", ServiceImpairment(error_share=0.5))
     stream.live(6, window)
 
     first = rank(window, SHOP, stream.now_ms).hypotheses[0]
@@ -253,11 +253,11 @@ def test_quotes_the_error_template_that_is_new() -> None:
 
 
 def test_who_fails_since_its_release_is_asked_again_for_that_and_not_flooded() -> None:
-    trouble = Trouble("cart", Ground.FAILURES, 6.0, 0.0, "gateway", 100, {}, 10_000, 0)
-    flooded = Fact("cart", inside=Inside(asked_times=3.0))
+    trouble = CallSymptoms("cart", EvidenceKind.FAILURES, 6.0, 0.0, "gateway", 100, {}, 10_000, 0)
+    flooded = ServiceFacts("cart", inside=ServiceInternals(asked_times=3.0))
 
-    def likeliest(fact: Fact) -> FaultKind:
-        found = kinds(trouble, fact, ())
+    def likeliest(fact: ServiceFacts) -> FaultKind:
+        found = fault_probabilities(trouble, fact, ())
         return max(found, key=lambda kind: found[kind])
 
     assert likeliest(flooded) is FaultKind.OVERLOADED

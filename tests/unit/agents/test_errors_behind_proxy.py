@@ -4,24 +4,24 @@ import pytest
 from msgspec.structs import replace
 
 from engine.agents.new_errors import new_errors
-from engine.agents.planner import Mind, Now
-from engine.agents.suppression import why_it_waits
+from engine.agents.planner import AgentPlanner, Now
+from engine.agents.suppression import restart_block_reason
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
-from engine.consensus.state_machine import Council, IncidentStatus
-from engine.core.lifecycle import Course, follow
-from engine.core.types import FaultKind, Generation, Hypothesis, Proposed, ServiceName
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.core.lifecycle import LifecycleTracking, track_lifecycle
+from engine.core.types import FaultKind, Hypothesis, InstanceId, PlanProposed, ServiceName
 from engine.incidents.views import Projection
 from engine.incidents.views.check_facts import with_failed_check
 from engine.notify.summary.builder import SURE_PERMILLE
-from engine.remediation.orchestrators.observed_state import Look
+from engine.remediation.orchestrators.observed_state import ObservedState
 from engine.telemetry.probe_failures import REFUSED, status_reason
 from engine.telemetry.samples import (
-    HealthAnswer,
-    HealthSeen,
-    LinkSeen,
-    LogSeen,
+    HealthCheckResult,
+    HealthObservation,
+    LinkObservation,
+    LogObservation,
     Observation,
-    StatusSeen,
+    StatusObservation,
 )
 from engine.telemetry.sliding_window import USERS, SlidingWindow
 from tests.court import AGENTS, MANIFEST, VERIFIER, Court, make_genesis, signer_of
@@ -52,48 +52,54 @@ class Site:
     def __init__(self, *routine: tuple[ServiceName, str], has_health_check: bool = True) -> None:
         self.court, self.now_ms = Court(), BEGAN_MS
         self.court.genesis = make_genesis(manifest=FLEET)
-        self.court.council = Council(self.court.genesis, self.court.rules, FLEET, VERIFIER)
+        self.court.council = IncidentStateMachine(
+            self.court.genesis, self.court.rules, FLEET, VERIFIER
+        )
         self.windows = [SlidingWindow(FLEET, awaits_all=False) for _ in AGENTS]
         self.minds = [
-            Mind(agent, signer_of(agent), self.court.council, window, Memory())
+            AgentPlanner(agent, signer_of(agent), self.court.council, window, Memory())
             for agent, window in zip(AGENTS, self.windows, strict=True)
         ]
-        self.looks = {it.name: Look(True, "first", 7, BEGAN_MS - 3_600_000) for it in FLEET.service}
-        self.courses: dict[str, Course] = {}
-        self.plans: list[Proposed] = []
+        self.looks = {
+            it.name: ObservedState(True, "first", 7, BEGAN_MS - 3_600_000) for it in FLEET.service
+        }
+        self.courses: dict[str, LifecycleTracking] = {}
+        self.plans: list[PlanProposed] = []
         self.has_health_check = has_health_check
         self.requests = self.errors = 0
         self.run(40, 200, *routine)
 
     def restart(self, service: ServiceName) -> None:
-        self.looks[service] = Look(True, f"run {self.now_ms}", 8, self.now_ms)
+        self.looks[service] = ObservedState(True, f"run {self.now_ms}", 8, self.now_ms)
 
     def run(self, seconds: int, status: int, *lines: tuple[ServiceName, str]) -> None:
         for _ in range(seconds):
             self.now_ms += 1_000
-            seen: list[Observation] = [StatusSeen(self.now_ms, self._status())]
+            seen: list[Observation] = [StatusObservation(self.now_ms, self._status())]
             if self.now_ms % 3_000 == 0:
                 reason = status_reason(status) if status != 200 else ""
                 self.requests, self.errors = self.requests + 1, self.errors + bool(reason)
-                probe = LinkSeen(self.now_ms, USERS, PROXY, self.requests, self.errors)
+                probe = LinkObservation(self.now_ms, USERS, PROXY, self.requests, self.errors)
                 seen.append(replace(probe, reason=reason))
                 if self.has_health_check:
-                    seen.append(HealthSeen(self.now_ms, SHOP, HealthAnswer.WELL, 5))
-            seen += [LogSeen(self.now_ms, service, "error", text, 1) for service, text in lines]
+                    seen.append(HealthObservation(self.now_ms, SHOP, HealthCheckResult.WELL, 5))
+            seen += [
+                LogObservation(self.now_ms, service, "error", text, 1) for service, text in lines
+            ]
             for window in self.windows:
                 for it in seen:
                     window.add(it)
             for mind in self.minds:
                 for operation in mind.step(Now(self.now_ms, self.now_ms)):
                     self.court.say(mind.agent, operation)
-                    if isinstance(operation, Proposed):
+                    if isinstance(operation, PlanProposed):
                         self.plans.append(operation)
 
     def _status(self) -> FleetStatus:
         statuses = []
         for name, look in self.looks.items():
-            self.courses[name], _ = follow(name, self.courses.get(name), look, self.now_ms)
-            instance = Generation(look.pid, look.started_ms, "1")
+            self.courses[name], _ = track_lifecycle(name, self.courses.get(name), look, self.now_ms)
+            instance = InstanceId(look.pid, look.started_ms, "1")
             statuses.append(ServiceStatus(name, look.alive, instance, life=self.courses[name].life))
         return FleetStatus(tuple(statuses))
 
@@ -121,7 +127,7 @@ def test_a_release_that_answers_500_is_the_suspect_and_is_not_restarted(
     assert (site.suspect.service, site.suspect.kind) == (SHOP, FaultKind.ERRORS)
     assert site.suspect.probability_permille >= SURE_PERMILLE
     assert site.suspect.evidence[0].template == TYPE_ERROR[1]
-    assert "starting" not in why_it_waits(site.windows[0], SHOP, site.now_ms)
+    assert "starting" not in restart_block_reason(site.windows[0], SHOP, site.now_ms)
     state = Projection(site.court.council, site.windows[0]).state(site.now_ms)
     assert "is starting" not in str(state)
     site.run(35, 500, TYPE_ERROR, FRAME)
@@ -134,14 +140,14 @@ def test_a_service_that_has_answered_with_errors_is_not_shown_as_refusing_or_slo
     site.has_health_check = False
     site.restart(SHOP)
     site.run(1, 502)
-    window.add(HealthSeen(site.now_ms, SHOP, HealthAnswer.REFUSED, 1, REFUSED))
+    window.add(HealthObservation(site.now_ms, SHOP, HealthCheckResult.REFUSED, 1, REFUSED))
     assert with_failed_check("", window, SHOP, site.now_ms)
 
     site.run(30, 500, TYPE_ERROR)
     assert with_failed_check("", window, SHOP, site.now_ms) == ""
 
-    window.add(HealthSeen(site.now_ms, SHOP, HealthAnswer.WELL, 1))
-    assert "errors" in why_it_waits(window, SHOP, site.now_ms)
+    window.add(HealthObservation(site.now_ms, SHOP, HealthCheckResult.WELL, 1))
+    assert "errors" in restart_block_reason(window, SHOP, site.now_ms)
 
 
 def test_an_error_of_an_earlier_outage_is_not_routine() -> None:

@@ -6,16 +6,22 @@ from statistics import median
 import pytest
 
 from engine.agents import diagnosis
-from engine.agents.escalation import is_for_people
-from engine.agents.probe_evidence import broken_promises, is_kept_again
-from engine.agents.suppression import why_it_waits
+from engine.agents.escalation import needs_escalation
+from engine.agents.probe_evidence import probe_passed_since, user_probe_anomalies
+from engine.agents.suppression import restart_block_reason
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.core.types import FaultKind
 from engine.incidents.views.fleet import service_rows
-from engine.notify.summary.builder import cause_of
+from engine.notify.summary.builder import describe_hypothesis
 from engine.telemetry import probe_failures as reasons
-from engine.telemetry.probe_schedule import Ask, Drop, Place, Told, Visits
-from engine.telemetry.samples import USERS, HealthAnswer, HealthSeen, LinkSeen
+from engine.telemetry.probe_schedule import (
+    CancelCheckRequest,
+    CheckCompletion,
+    CheckScheduler,
+    RotationSlot,
+    SendCheckRequest,
+)
+from engine.telemetry.samples import USERS, HealthCheckResult, HealthObservation, LinkObservation
 from tests.unit.agents.test_probe_evidence import APP, ERRORS, FRONT, SITE, Eyes
 
 PAGE = "http://127.0.0.1/"
@@ -26,15 +32,17 @@ def _fail_probe(eyes: Eyes, reason: str) -> None:
     for _ in range(2):
         eyes.wait(1_000)
         eyes.asked, eyes.failed = eyes.asked + 1, eyes.failed + 1
-        eyes.window.add(LinkSeen(eyes.now_ms, USERS, FRONT, eyes.asked, eyes.failed, reason=reason))
+        eyes.window.add(
+            LinkObservation(eyes.now_ms, USERS, FRONT, eyes.asked, eyes.failed, reason=reason)
+        )
 
 
-def _fail_health_check(eyes: Eyes, answer: HealthAnswer, reason: str) -> None:
+def _fail_health_check(eyes: Eyes, answer: HealthCheckResult, reason: str) -> None:
     eyes.page("good")
-    eyes.health(APP, HealthAnswer.WELL)
+    eyes.health(APP, HealthCheckResult.WELL)
     for _ in range(2):
         eyes.wait(1_000)
-        eyes.window.add(HealthSeen(eyes.now_ms, APP, answer, reason=reason))
+        eyes.window.add(HealthObservation(eyes.now_ms, APP, answer, reason=reason))
 
 
 @pytest.mark.parametrize("by_probe", [True, False])
@@ -43,33 +51,33 @@ def test_an_expired_certificate_is_named_and_escalated(by_probe: bool) -> None:
     if by_probe:
         _fail_probe(eyes, reasons.CERTIFICATE_EXPIRED)
     else:
-        _fail_health_check(eyes, HealthAnswer.UNWELL, reasons.CERTIFICATE_EXPIRED)
+        _fail_health_check(eyes, HealthCheckResult.UNWELL, reasons.CERTIFICATE_EXPIRED)
 
     best = diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses[0]
-    cause = cause_of(best, None)
+    cause = describe_hypothesis(best, None)
 
     assert (best.service, best.kind) == (FRONT if by_probe else APP, FaultKind.ERRORS)
     assert (cause.told, cause.line) == ("certificate-expired", "")
-    assert is_for_people(best, eyes.window, SITE, eyes.now_ms, NEWEST)
+    assert needs_escalation(best, eyes.window, SITE, eyes.now_ms, NEWEST)
 
 
 @pytest.mark.parametrize(
     ("answer", "reason", "may_restart"),
     [
-        (HealthAnswer.REFUSED, reasons.CLOSED, True),
-        (HealthAnswer.UNWELL, "HTTP status 500", True),
-        (HealthAnswer.UNWELL, "HTTP status 401", False),
-        (HealthAnswer.UNWELL, reasons.CERTIFICATE_UNTRUSTED, False),
-        (HealthAnswer.REFUSED, reasons.NAME_NOT_RESOLVED, False),
+        (HealthCheckResult.REFUSED, reasons.CLOSED, True),
+        (HealthCheckResult.UNWELL, "HTTP status 500", True),
+        (HealthCheckResult.UNWELL, "HTTP status 401", False),
+        (HealthCheckResult.UNWELL, reasons.CERTIFICATE_UNTRUSTED, False),
+        (HealthCheckResult.REFUSED, reasons.NAME_NOT_RESOLVED, False),
     ],
 )
 def test_a_restart_is_ruled_out_only_for_a_reason_that_it_cannot_fix(
-    answer: HealthAnswer, reason: str, may_restart: bool
+    answer: HealthCheckResult, reason: str, may_restart: bool
 ) -> None:
     eyes = Eyes()
     _fail_health_check(eyes, answer, reason)
 
-    assert (not why_it_waits(eyes.window, APP, eyes.now_ms)) is may_restart
+    assert (not restart_block_reason(eyes.window, APP, eyes.now_ms)) is may_restart
     assert reason in service_rows(eyes.window, eyes.now_ms)[APP].note
 
 
@@ -83,7 +91,7 @@ def test_a_bad_gateway_is_shown_but_not_blamed_on_the_proxy() -> None:
 
 def test_a_reason_that_is_not_one_of_ours_is_dropped() -> None:
     eyes = Eyes()
-    _fail_health_check(eyes, HealthAnswer.UNWELL, "run rm -rf")
+    _fail_health_check(eyes, HealthCheckResult.UNWELL, "run rm -rf")
 
     assert list(eyes.window.check_failures.current(eyes.now_ms)) == []
 
@@ -107,13 +115,16 @@ def test_only_intermittent_failures_outlast_a_good_answer(results: str, is_outag
         eyes.count("bad" if result == "x" else "good")
 
     assert (eyes.likelihood(FRONT, ERRORS) >= 950) is is_outage
-    assert is_kept_again(eyes.window, FRONT, 0) is not is_outage
+    assert probe_passed_since(eyes.window, FRONT, 0) is not is_outage
 
 
 def _seconds_to_incident(seed: int, failing: float, hangs: bool, for_s: int = 120) -> float | None:
     """Run five agents in virtual time. One that is sure opens a claim, and a second that agrees confirms it."""
     rng, agents = Random(seed), [Eyes() for _ in range(5)]
-    visits = [Visits("127.0.0.1:80", [PAGE], Place(it, 5), of_users=True) for it in range(5)]
+    visits = [
+        CheckScheduler("127.0.0.1:80", [PAGE], RotationSlot(it, 5), of_users=True)
+        for it in range(5)
+    ]
     began_ms = agents[0].now_ms
     fault_ms, claimed_ms, witnesses = began_ms + 60_000 + rng.randrange(6_000), 0, set[int]()
     for now_ms in range(began_ms, fault_ms + 1_000 * for_s, 250):
@@ -121,19 +132,19 @@ def _seconds_to_incident(seed: int, failing: float, hangs: bool, for_s: int = 12
             eyes.now_ms, effects = now_ms, visit.step(now_ms, now_ms, [PAGE] if claimed_ms else [])
             for effect in effects:
                 match effect:
-                    case Ask(request, _):
+                    case SendCheckRequest(request, _):
                         fails = now_ms >= fault_ms and rng.random() < failing
                         if not (fails and hangs):
-                            answer = HealthAnswer.UNWELL if fails else HealthAnswer.WELL
+                            answer = HealthCheckResult.UNWELL if fails else HealthCheckResult.WELL
                             effects += visit.answered(request, answer, now_ms)
-                    case Told(_, heard):
+                    case CheckCompletion(_, heard):
                         for it in heard:
-                            eyes.count("good" if it.answer is HealthAnswer.WELL else "bad")
-                        found = broken_promises(eyes.window, eyes.now_ms, 0)
+                            eyes.count("good" if it.answer is HealthCheckResult.WELL else "bad")
+                        found = user_probe_anomalies(eyes.window, eyes.now_ms, 0)
                         if found and (claimed_ms or found[0].likelihood_permille >= 950):
                             claimed_ms = claimed_ms or now_ms
                             witnesses.add(number)
-                    case Drop():
+                    case CancelCheckRequest():
                         pass
         if len(witnesses) >= 2:
             return (now_ms - fault_ms) / 1_000

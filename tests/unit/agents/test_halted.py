@@ -1,16 +1,16 @@
 """A worker that nobody asks anything, and that a signal has stopped."""
 
-from engine.agents.planner import Mind, Now
-from engine.agents.recovery import recovered
+from engine.agents.planner import AgentPlanner, Now
+from engine.agents.recovery import has_recovered
 from engine.consensus.cluster.fleet_manifest import (
     FleetStatus,
     Manifest,
     ServiceSpec,
     ServiceStatus,
 )
-from engine.consensus.state_machine import Council, IncidentStatus
-from engine.core.types import FaultKind, Generation, RestartService, ServiceName
-from engine.telemetry.samples import StatusSeen
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.core.types import FaultKind, InstanceId, RestartService, ServiceName
+from engine.telemetry.samples import StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.court import AGENTS, MANIFEST, VERIFIER, Court, signer_of
 from tests.unit.agents.test_planner import Memory
@@ -27,22 +27,24 @@ class Fleet:
     def __init__(self) -> None:
         self.now_ms, self.halted = BEGAN_MS, False
         self.court = Court()
-        self.court.council = Council(self.court.genesis, self.court.rules, FLEET, VERIFIER)
+        self.court.council = IncidentStateMachine(
+            self.court.genesis, self.court.rules, FLEET, VERIFIER
+        )
         self.windows = {agent: SlidingWindow(FLEET, awaits_all=False) for agent in AGENTS}
         self.minds = {
-            agent: Mind(agent, signer_of(agent), self.court.council, window, Memory())
+            agent: AgentPlanner(agent, signer_of(agent), self.court.council, window, Memory())
             for agent, window in self.windows.items()
         }
 
     def live(self, seconds: int) -> None:
         for _ in range(seconds):
             self.now_ms += 1_000
-            run = Generation(7, BEGAN_MS - 3_600_000, "1")
+            run = InstanceId(7, BEGAN_MS - 3_600_000, "1")
             told = [
                 ServiceStatus(it, True, run, halted=self.halted and it == WORKER) for it in NAMES
             ]
             for agent, mind in self.minds.items():
-                self.windows[agent].add(StatusSeen(self.now_ms, FleetStatus(tuple(told))))
+                self.windows[agent].add(StatusObservation(self.now_ms, FleetStatus(tuple(told))))
                 for operation in mind.step(Now(self.now_ms, self.now_ms)):
                     self.court.say(agent, operation)
 
@@ -83,8 +85,8 @@ def test_it_is_not_over_while_the_worker_stands_still() -> None:
     fleet.live(30)
     fleet.halted = True
     fleet.live(30)
-    assert not recovered(window, FLEET, fleet.now_ms - 20_000, fleet.now_ms, (WORKER,))
+    assert not has_recovered(window, FLEET, fleet.now_ms - 20_000, fleet.now_ms, (WORKER,))
 
     fleet.halted = False
     fleet.live(30)
-    assert recovered(window, FLEET, fleet.now_ms - 20_000, fleet.now_ms, (WORKER,))
+    assert has_recovered(window, FLEET, fleet.now_ms - 20_000, fleet.now_ms, (WORKER,))

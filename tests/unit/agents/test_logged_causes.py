@@ -3,14 +3,14 @@
 import msgspec
 import pytest
 
-from engine.agents.logged_causes import insists, line_of_cause
+from engine.agents.logged_causes import find_cause_line, logs_cause_repeatedly
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import ServiceName, SignalKind
-from engine.server.paging import handed_over
-from engine.telemetry.samples import LogSeen
+from engine.server.paging import escalation_alarms
+from engine.telemetry.samples import LogObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.court import DETECTION, RESOLUTION
-from tests.shop_stream import SHOP, Harm, ShopStream
+from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 from tests.unit.agents.test_several_incidents import ActingSwarm
 
 LINE = "write failed: No space left on device"
@@ -18,10 +18,10 @@ LINE = "write failed: No space left on device"
 
 def fill_the_disk(swarm: ActingSwarm, seconds: int) -> int:
     """Payments fails and says why; the seconds until people have it."""
-    swarm.stream.harm["payments"] = Harm(error_share=0.8)
+    swarm.stream.harm["payments"] = ServiceImpairment(error_share=0.8)
     for second in range(seconds):
         for window in swarm.windows.values():
-            seen = LogSeen(swarm.stream.now_ms, "payments", "error", LINE, 5, "disk-full")
+            seen = LogObservation(swarm.stream.now_ms, "payments", "error", LINE, 5, "disk-full")
             window.add(seen)
         swarm.live(1)
         assert swarm.act() == [], "nothing may be restarted"
@@ -41,7 +41,7 @@ def test_a_full_disk_is_handed_to_people_within_seconds_and_nothing_is_restarted
     evidence = incident.last_diagnosis.hypotheses[0].evidence[0]
     assert (evidence.signal.service, evidence.signal.kind) == ("payments", SignalKind.LOGS)
     assert evidence.template == LINE
-    (alarm,) = handed_over(swarm.court.council, swarm.windows[DETECTION])
+    (alarm,) = escalation_alarms(swarm.court.council, swarm.windows[DETECTION])
     assert (
         alarm.in_words
         == f"payments: a disk is full; free space on the disk, or enlarge it (“{LINE}”)"
@@ -51,11 +51,13 @@ def test_a_full_disk_is_handed_to_people_within_seconds_and_nothing_is_restarted
 def test_nobody_agrees_to_a_restart_that_was_proposed_before_the_log_was_read() -> None:
     swarm = ActingSwarm()
     swarm.live(60)
-    swarm.stream.harm["payments"] = Harm(error_share=0.8)
+    swarm.stream.harm["payments"] = ServiceImpairment(error_share=0.8)
     readers = [it for agent, it in swarm.windows.items() if agent != RESOLUTION]
     for _ in range(8):
         for window in readers:
-            window.add(LogSeen(swarm.stream.now_ms, "payments", "error", LINE, 5, "disk-full"))
+            window.add(
+                LogObservation(swarm.stream.now_ms, "payments", "error", LINE, 5, "disk-full")
+            )
         swarm.live(1)
         assert swarm.act() == []
 
@@ -69,7 +71,7 @@ def test_a_line_that_was_always_there_keeps_nobody_from_a_restart(level: str) ->
     for _ in range(70):
         for window in swarm.windows.values():
             said = swarm.stream.now_ms - (240_000 if level == "error" else 0)
-            window.add(LogSeen(said, "payments", level, LINE, 1, "disk-full"))
+            window.add(LogObservation(said, "payments", level, LINE, 1, "disk-full"))
         swarm.live(1)
     swarm.stream.kill("payments")
 
@@ -87,7 +89,7 @@ def test_what_was_mended_or_passes_by_itself_keeps_nobody_from_a_restart(
     swarm.live(100)
     for window in swarm.windows.values():
         said = swarm.stream.now_ms - ago_ms
-        window.add(LogSeen(said, "payments", "error", line, 1, cause))
+        window.add(LogObservation(said, "payments", "error", line, 1, cause))
     swarm.stream.kill("payments")
 
     assert swarm.until_acted(15) == ["payments"]
@@ -98,7 +100,7 @@ def test_a_service_that_goes_on_naming_its_cause_is_an_incident_though_no_reques
     swarm.live(20)
     for _ in range(30):
         for window in swarm.windows.values():
-            window.add(LogSeen(swarm.stream.now_ms, "redis", "error", LINE, 1, "disk-full"))
+            window.add(LogObservation(swarm.stream.now_ms, "redis", "error", LINE, 1, "disk-full"))
         swarm.live(1)
         assert swarm.act() == []
 
@@ -113,11 +115,13 @@ def test_a_caller_that_logs_the_errors_of_a_service_of_the_fleet_does_not_take_t
     swarm = ActingSwarm()
     swarm.live(60)
     told = "500 Server Error: Internal Server Error for url: http://127.0.0.1:8003/pay"
-    swarm.stream.release("payments", "2.0.0", Harm(error_share=0.6))
+    swarm.stream.release("payments", "2.0.0", ServiceImpairment(error_share=0.6))
     done: list[str] = []
     for _ in range(25):
         for window in swarm.windows.values():
-            window.add(LogSeen(swarm.stream.now_ms, "orders", "error", told, 5, "dependency-fails"))
+            window.add(
+                LogObservation(swarm.stream.now_ms, "orders", "error", told, 5, "dependency-fails")
+            )
         swarm.live(1)
         if done := swarm.act():
             break
@@ -137,7 +141,9 @@ def test_a_store_that_is_gone_is_restarted_though_a_caller_of_its_callers_logs_t
     done: list[str] = []
     for _ in range(20):
         for window in swarm.windows.values():
-            window.add(LogSeen(swarm.stream.now_ms, "orders", "error", told, 5, "dependency-fails"))
+            window.add(
+                LogObservation(swarm.stream.now_ms, "orders", "error", told, 5, "dependency-fails")
+            )
         swarm.live(1)
         if done := swarm.act():
             break
@@ -151,10 +157,12 @@ def test_errors_of_a_service_outside_go_to_people_though_others_of_the_fleet_are
     swarm = ActingSwarm()
     swarm.live(60)
     told = "500 Server Error: Internal Server Error for url: https://bank.example/pay"
-    swarm.stream.harm["orders"] = Harm(error_share=0.6)
+    swarm.stream.harm["orders"] = ServiceImpairment(error_share=0.6)
     for _ in range(20):
         for window in swarm.windows.values():
-            window.add(LogSeen(swarm.stream.now_ms, "orders", "error", told, 5, "dependency-fails"))
+            window.add(
+                LogObservation(swarm.stream.now_ms, "orders", "error", told, 5, "dependency-fails")
+            )
         swarm.live(1)
         assert swarm.act() == []
 
@@ -165,17 +173,17 @@ def test_errors_of_a_service_outside_go_to_people_though_others_of_the_fleet_are
 
 
 def test_whom_a_store_does_not_let_in_has_the_password_to_renew() -> None:
-    stream, window = ShopStream(), SlidingWindow(SHOP)
+    stream, window = SimulatedShop(), SlidingWindow(SHOP)
     stream.live(30, window)
     line = "password authentication failed for user"
 
-    window.add(LogSeen(stream.now_ms, "postgres", "error", line, 5, "credential-refused"))
-    alone = line_of_cause(window, ServiceName("postgres"), stream.now_ms)
-    window.add(LogSeen(stream.now_ms, "orders", "error", line, 5, "credential-refused"))
+    window.add(LogObservation(stream.now_ms, "postgres", "error", line, 5, "credential-refused"))
+    alone = find_cause_line(window, ServiceName("postgres"), stream.now_ms)
+    window.add(LogObservation(stream.now_ms, "orders", "error", line, 5, "credential-refused"))
 
     assert alone is not None
-    assert line_of_cause(window, ServiceName("postgres"), stream.now_ms) is None
-    assert line_of_cause(window, ServiceName("orders"), stream.now_ms) is not None
+    assert find_cause_line(window, ServiceName("postgres"), stream.now_ms) is None
+    assert find_cause_line(window, ServiceName("orders"), stream.now_ms) is not None
 
 
 @pytest.mark.parametrize(
@@ -192,7 +200,7 @@ def test_strangers_who_try_passwords_are_no_incident_and_keep_nobody_from_a_rest
     swarm.live(60)
     for _ in range(20):
         for window in swarm.windows.values():
-            window.add(LogSeen(swarm.stream.now_ms, "postgres", "critical", line, 5, cause))
+            window.add(LogObservation(swarm.stream.now_ms, "postgres", "critical", line, 5, cause))
         swarm.live(1)
         swarm.act()
     assert swarm.incidents == []
@@ -209,33 +217,37 @@ def test_a_database_is_known_by_its_name_where_no_kind_is_told() -> None:
         window = SlidingWindow(msgspec.structs.replace(SHOP, service=(service,), call=()))
         for at_ms in range(1_000, 6_000, 1_000):
             window.add(
-                LogSeen(at_ms, name, "error", "Access denied for user", 3, "credential-refused")
+                LogObservation(
+                    at_ms, name, "error", "Access denied for user", 3, "credential-refused"
+                )
             )
-        assert insists(window, ServiceName(name), 6_000) is is_incident
+        assert logs_cause_repeatedly(window, ServiceName(name), 6_000) is is_incident
 
 
 def test_people_are_told_what_was_tried_in_vain_and_where_to_look_next() -> None:
     swarm = ActingSwarm()
     swarm.live(60)
     for _ in range(200):
-        swarm.stream.harm["orders"] = Harm(error_share=0.6)
+        swarm.stream.harm["orders"] = ServiceImpairment(error_share=0.6)
         swarm.live(1)
         swarm.act()
         if any(it.status is IncidentStatus.HANDED_OVER for it in swarm.incidents):
             break
 
-    (alarm,) = handed_over(swarm.court.council, swarm.windows[DETECTION])
+    (alarm,) = escalation_alarms(swarm.court.council, swarm.windows[DETECTION])
 
     assert alarm.in_words.startswith("orders: it did not help to restart orders (pid ")
     (incident,) = swarm.incidents
     assert incident.last_diagnosis is not None
     nothing_left = msgspec.structs.replace(incident.last_diagnosis, hypotheses=())
     incident.attempt.diagnoses["later"] = nothing_left
-    assert handed_over(swarm.court.council, swarm.windows[DETECTION]) == [alarm]
+    assert escalation_alarms(swarm.court.council, swarm.windows[DETECTION]) == [alarm]
     # An old word of what a restart mends is no reason: one was tried.
-    said = LogSeen(swarm.stream.now_ms, "orders", "error", "MemoryError", 5, "memory-used-up")
+    said = LogObservation(
+        swarm.stream.now_ms, "orders", "error", "MemoryError", 5, "memory-used-up"
+    )
     swarm.windows[DETECTION].add(said)
-    assert handed_over(swarm.court.council, swarm.windows[DETECTION]) == [alarm]
+    assert escalation_alarms(swarm.court.council, swarm.windows[DETECTION]) == [alarm]
     assert "look at the log of orders, and at what it calls: " in alarm.in_words
     assert "payments" in alarm.remedy
 
@@ -246,7 +258,7 @@ def test_a_service_that_has_no_memory_left_is_restarted_though_its_health_page_i
     done: list[str] = []
     for _ in range(20):
         for window in swarm.windows.values():
-            seen = LogSeen(
+            seen = LogObservation(
                 swarm.stream.now_ms, "orders", "error", "MemoryError", 5, "memory-used-up"
             )
             window.add(seen)

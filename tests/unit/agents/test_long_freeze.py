@@ -4,7 +4,13 @@ import pytest
 
 from engine.consensus.cluster.policy import Automation, Limits, Rules
 from engine.consensus.state_machine import IncidentStatus
-from engine.core.types import Elapsed, Frozen, Outdated, Policy, Thawed
+from engine.core.types import (
+    AutomationFrozen,
+    AutomationUnfrozen,
+    PlanOutdated,
+    Policy,
+    StepTimedOut,
+)
 from tests.court import AGENTS, CHECKOUT, NOT_AFTER_MS, OPERATOR, Court, restart
 from tests.unit.agents.test_planner import IN_TIME_MS, at, mind_of
 
@@ -30,16 +36,16 @@ class Waiting:
         self.minds = {it: mind_of(self.court, it) for it in AGENTS}
 
     def freeze(self) -> None:
-        self.court.say(OPERATOR, Frozen(self.court.command()))
+        self.court.say(OPERATOR, AutomationFrozen(self.court.command()))
 
     def thaw(self) -> None:
-        self.court.say(OPERATOR, Thawed(self.court.command()))
+        self.court.say(OPERATOR, AutomationUnfrozen(self.court.command()))
 
     def live(self, from_ms: int, seconds: int = 1) -> None:
         for now_ms in range(from_ms, from_ms + 1_000 * seconds, 1_000):
             said = [(who, it) for who, mind in self.minds.items() for it in mind.step(at(now_ms))]
             for who, it in said:
-                if isinstance(it, Elapsed | Outdated) and len(self.incident.attempts) == 1:
+                if isinstance(it, StepTimedOut | PlanOutdated) and len(self.incident.attempts) == 1:
                     self.court.say(who, it)
 
     @property

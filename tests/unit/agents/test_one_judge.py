@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from engine.telemetry import recording
-from engine.telemetry.records import Point, Span
+from engine.telemetry.records import MetricPoint, TraceSpan
 from lab.evaluation import replay
 from lab.evaluation.methods import OWN
 from tests.little_system import ONSET_S, Trouble, records
@@ -37,9 +37,9 @@ def test_a_recording_of_a_live_run_gives_the_same_alarms_and_the_same_suspect(
 
 def test_one_clock_that_is_a_century_ahead_blinds_nobody(tmp_path: Path) -> None:
     run = LivedRun(tmp_path)
-    ahead = Span(3e9, "search", "serve", "ahead", "1", "", 5.0, error=False)
+    ahead = TraceSpan(3e9, "search", "serve", "ahead", "1", "", 5.0, error=False)
     told = records(Trouble("pay", "hot"), logs=False)
-    run.hear(ahead, Point(3e9, "search", "request_latency_ms", 30.0))
+    run.hear(ahead, MetricPoint(3e9, "search", "request_latency_ms", 30.0))
     run.live(told)
 
     assert run.suspect == "pay"

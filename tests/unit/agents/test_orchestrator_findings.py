@@ -3,21 +3,25 @@
 from msgspec.structs import replace
 
 from engine.agents.diagnosis import rank
-from engine.agents.orchestrator_findings import standing_complaint
-from engine.consensus.cluster.findings import Complaint, ComplaintKind, remedy_in
+from engine.agents.orchestrator_findings import persistent_finding
+from engine.consensus.cluster.findings import (
+    OrchestratorFinding,
+    OrchestratorFindingKind,
+    remedy_for_finding,
+)
 from engine.consensus.cluster.fleet_manifest import ReleaseChange
 from engine.consensus.state_machine import IncidentStatus
-from engine.core.types import Alteration, Doer, FaultKind, ServiceName
+from engine.core.types import ChangeInitiator, FaultKind, ServiceChangeKind, ServiceName
 from engine.remediation.resources.bindings import Kubernetes
-from engine.server.paging import handed_over
+from engine.server.paging import escalation_alarms
 from tests.court import DETECTION
 from tests.unit.agents.test_several_incidents import ActingSwarm
 
 PAYMENTS = ServiceName("payments")
-MISSING = Complaint(ComplaintKind.MISSING, "Secret payments-key")
+MISSING = OrchestratorFinding(OrchestratorFindingKind.MISSING, "Secret payments-key")
 
 
-def complain(swarm: ActingSwarm, *complaints: Complaint, ago_ms: int = 0) -> None:
+def complain(swarm: ActingSwarm, *complaints: OrchestratorFinding, ago_ms: int = 0) -> None:
     since_ms = swarm.stream.now_ms - ago_ms
     told = tuple(replace(it, since_ms=since_ms) for it in complaints)
     swarm.stream.status[PAYMENTS] = replace(swarm.stream.status[PAYMENTS], complaints=told)
@@ -29,7 +33,7 @@ def until_people_have_it(swarm: ActingSwarm, within: int) -> str:
         swarm.live(1)
         assert swarm.act() == [], "nothing may be changed"
         if any(it.status is IncidentStatus.HANDED_OVER for it in swarm.incidents):
-            (alarm,) = handed_over(swarm.court.council, swarm.windows[DETECTION])
+            (alarm,) = escalation_alarms(swarm.court.council, swarm.windows[DETECTION])
             return alarm.in_words
     raise AssertionError(f"people were not told: {swarm.incidents}")
 
@@ -59,7 +63,9 @@ def test_a_new_release_that_ends_at_once_is_suspected_as_soon_as_its_log_says_wh
 ):
     swarm = ActingSwarm()
     swarm.live(30)
-    ends = Complaint(ComplaintKind.ENDS, "Deployment payments", detail="code 2", serves=True)
+    ends = OrchestratorFinding(
+        OrchestratorFindingKind.ENDS, "Deployment payments", detail="code 2", serves=True
+    )
     complain(swarm, replace(ends, is_new_release=True))
     now_ms = swarm.stream.now_ms
     coming = ReleaseChange("2@b", now_ms)
@@ -67,32 +73,38 @@ def test_a_new_release_that_ends_at_once_is_suspected_as_soon_as_its_log_says_wh
     swarm.live(5)
     window = swarm.windows[DETECTION]
 
-    assert standing_complaint(window, PAYMENTS, swarm.stream.now_ms) is None
+    assert persistent_finding(window, PAYMENTS, swarm.stream.now_ms) is None
     kinds = rank(window, swarm.court.council.manifest, swarm.stream.now_ms).hypotheses
     assert (kinds[0].service, kinds[0].kind) == (PAYMENTS, FaultKind.BAD_DEPLOY)
     told = swarm.court.council.lives[PAYMENTS][-1]
     assert (told.what, told.by, told.at_ms, told.new) == (
-        Alteration.RELEASED,
-        Doer.DEPLOYMENT,
+        ServiceChangeKind.RELEASED,
+        ChangeInitiator.DEPLOYMENT,
         now_ms,
         "2@b",
     )
 
     swarm.live(70)
     binding = Kubernetes("prod", "shop", "payments")
-    (alarm,) = handed_over(swarm.court.council, window, swarm.stream.now_ms, {PAYMENTS: binding})
+    (alarm,) = escalation_alarms(
+        swarm.court.council, window, swarm.stream.now_ms, {PAYMENTS: binding}
+    )
     back = "kubectl --context prod --namespace shop rollout undo deployment/payments"
     assert alarm.remedy == f"take its new release back: {back}"
     complain(swarm)
     swarm.stream.live(1, window)
-    (alarm,) = handed_over(swarm.court.council, window, swarm.stream.now_ms, {PAYMENTS: binding})
+    (alarm,) = escalation_alarms(
+        swarm.court.council, window, swarm.stream.now_ms, {PAYMENTS: binding}
+    )
     assert alarm.why == "what its orchestrator named is over"
 
 
 def test_a_new_release_that_starts_slowly_gets_ten_minutes() -> None:
     swarm = ActingSwarm()
     swarm.live(30)
-    slow = Complaint(ComplaintKind.FAILS_PROBE, "Deployment payments", serves=True)
+    slow = OrchestratorFinding(
+        OrchestratorFindingKind.FAILS_PROBE, "Deployment payments", serves=True
+    )
     slow = replace(slow, is_new_release=True)
     complain(swarm, slow, ago_ms=540_000)
     swarm.live(30)
@@ -115,7 +127,11 @@ def test_where_the_clusters_controllers_do_not_work_nothing_is_restarted() -> No
     swarm = ActingSwarm()
     swarm.live(60)
     swarm.stream.kill(PAYMENTS)
-    complain(swarm, Complaint(ComplaintKind.NOT_CARRIED_OUT, "Controllers"), ago_ms=60_000)
+    complain(
+        swarm,
+        OrchestratorFinding(OrchestratorFindingKind.NOT_CARRIED_OUT, "Controllers"),
+        ago_ms=60_000,
+    )
 
     words = until_people_have_it(swarm, 60)
 
@@ -136,7 +152,9 @@ def test_what_ran_out_of_memory_is_restarted() -> None:
     swarm = ActingSwarm()
     swarm.live(60)
     swarm.stream.kill(PAYMENTS)
-    complain(swarm, Complaint(ComplaintKind.OUT_OF_MEMORY, "Deployment payments"))
+    complain(
+        swarm, OrchestratorFinding(OrchestratorFindingKind.OUT_OF_MEMORY, "Deployment payments")
+    )
 
     assert swarm.until_acted(20) == [PAYMENTS]
 
@@ -145,14 +163,16 @@ def test_a_command_leads_to_the_namespace_and_a_new_release_is_taken_back() -> N
     tool = "kubectl --context prod --namespace shop"
     undo = f"{tool} rollout undo deployment/orders"
 
-    def said(kind: ComplaintKind, thing: str, undo: str = "") -> str:
-        return remedy_in(Complaint(kind, thing).in_words, tool, undo).partition(": ")[2]
+    def said(kind: OrchestratorFindingKind, thing: str, undo: str = "") -> str:
+        return remedy_for_finding(OrchestratorFinding(kind, thing).in_words, tool, undo).partition(
+            ": "
+        )[2]
 
-    ends = said(ComplaintKind.ENDS, "Deployment orders")
+    ends = said(OrchestratorFindingKind.ENDS, "Deployment orders")
     assert ends == f"{tool} logs deployment/orders --previous"
-    assert said(ComplaintKind.ENDS, "Deployment orders", undo) == undo
-    assert said(ComplaintKind.NO_IMAGE, "Deployment orders", undo) == undo
-    missing = said(ComplaintKind.MISSING, "Secret key", undo)
+    assert said(OrchestratorFindingKind.ENDS, "Deployment orders", undo) == undo
+    assert said(OrchestratorFindingKind.NO_IMAGE, "Deployment orders", undo) == undo
+    missing = said(OrchestratorFindingKind.MISSING, "Secret key", undo)
     assert missing == f"{tool} describe secret; or take its new release back: {undo}"
-    controllers = said(ComplaintKind.NOT_CARRIED_OUT, "Controllers")
+    controllers = said(OrchestratorFindingKind.NOT_CARRIED_OUT, "Controllers")
     assert controllers.startswith("kubectl --context prod describe lease")

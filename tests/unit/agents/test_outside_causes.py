@@ -3,21 +3,21 @@
 import pytest
 
 from engine.agents import diagnosis, repair_planning
-from engine.agents.broken_links import ill_callers
+from engine.agents.broken_links import cut_off_callers
 from engine.agents.diagnosis import rank
-from engine.agents.escalation import is_for_people
+from engine.agents.escalation import needs_escalation
 from engine.consensus.cluster.action_catalogue import plan
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.core.types import (
+    AssessmentVerdict,
     FaultKind,
     Hypothesis,
     RestartService,
     ServiceName,
-    Verdict,
 )
-from engine.telemetry.samples import LogSeen
+from engine.telemetry.samples import LogObservation
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.shop_stream import SHOP, Harm, Ill, ShopStream
+from tests.shop_stream import SHOP, LinkImpairment, ServiceImpairment, SimulatedShop
 
 LINKS = [(call.caller, call.callee) for call in SHOP.call if SHOP.spec(call.caller) is not None]
 WITH_OTHERS = [link for link in LINKS if link[1] != "redis"]
@@ -27,18 +27,20 @@ HTTP = [
 ]
 
 
-def after(seed: int, seconds: int = 60) -> tuple[ShopStream, SlidingWindow]:
-    stream, window = ShopStream(seed=seed, per_second=30), SlidingWindow(SHOP)
+def after(seed: int, seconds: int = 60) -> tuple[SimulatedShop, SlidingWindow]:
+    stream, window = SimulatedShop(seed=seed, per_second=30), SlidingWindow(SHOP)
     stream.live(seconds, window)
     return stream, window
 
 
 def answer(window: SlidingWindow, now_ms: int) -> tuple[str, FaultKind, bool]:
     best = rank(window, SHOP, now_ms).hypotheses[0]
-    return best.service, best.kind, is_for_people(best, window, SHOP, now_ms, NEWEST)
+    return best.service, best.kind, needs_escalation(best, window, SHOP, now_ms, NEWEST)
 
 
-def restarted(service: str, kind: FaultKind, window: SlidingWindow, now_ms: int) -> set[Verdict]:
+def restarted(
+    service: str, kind: FaultKind, window: SlidingWindow, now_ms: int
+) -> set[AssessmentVerdict]:
     """What those say of a restart who judge by the cause and by the state of the service."""
     run = window.status(service)
     assert run is not None
@@ -50,17 +52,17 @@ def restarted(service: str, kind: FaultKind, window: SlidingWindow, now_ms: int)
     return {it.assess(window, SHOP, restart, now_ms).verdict for it in (diagnosis, repair_planning)}
 
 
-@pytest.mark.parametrize("ill", [Ill.RESETS, Ill.SWALLOWS])
+@pytest.mark.parametrize("ill", [LinkImpairment.RESETS, LinkImpairment.SWALLOWS])
 @pytest.mark.parametrize(("caller", "callee"), WITH_OTHERS)
 def test_a_link_that_lets_nothing_through_is_told_from_its_callee(
-    caller: str, callee: str, ill: Ill
+    caller: str, callee: str, ill: LinkImpairment
 ) -> None:
     stream, window = after(1)
     stream.ill[caller, callee] = ill
     stream.live(8, window)
 
     assert answer(window, stream.now_ms) == (callee, FaultKind.UNREACHABLE, True)
-    assert ill_callers(window, callee, stream.now_ms) == (caller,)
+    assert cut_off_callers(window, callee, stream.now_ms) == (caller,)
     evidence = rank(window, SHOP, stream.now_ms).hypotheses[0].evidence
     assert (callee, caller) in {(it.signal.service, it.signal.caller) for it in evidence}
 
@@ -68,7 +70,7 @@ def test_a_link_that_lets_nothing_through_is_told_from_its_callee(
 @pytest.mark.parametrize(("caller", "callee"), HTTP)
 def test_who_counts_no_failure_did_not_fail(caller: str, callee: str) -> None:
     stream, window = after(2)
-    stream.ill[caller, callee] = Ill.SPOILS
+    stream.ill[caller, callee] = LinkImpairment.SPOILS
     stream.live(8, window)
 
     assert answer(window, stream.now_ms) == (callee, FaultKind.UNREACHABLE, True)
@@ -77,7 +79,7 @@ def test_who_counts_no_failure_did_not_fail(caller: str, callee: str) -> None:
 @pytest.mark.parametrize(("caller", "callee"), HTTP)
 def test_who_works_for_a_moment_does_not_keep_its_callers_waiting(caller: str, callee: str) -> None:
     stream, window = after(3)
-    stream.ill[caller, callee] = Ill.SLOW
+    stream.ill[caller, callee] = LinkImpairment.SLOW
     stream.live(10, window)
 
     assert answer(window, stream.now_ms) == (callee, FaultKind.SLOW, True)
@@ -85,7 +87,7 @@ def test_who_works_for_a_moment_does_not_keep_its_callers_waiting(caller: str, c
 
 def test_a_name_is_missed_before_there_is_a_habit() -> None:
     stream, window = after(4, seconds=18)
-    stream.ill["gateway", "catalog"] = Ill.NAMELESS
+    stream.ill["gateway", "catalog"] = LinkImpairment.NAMELESS
     stream.live(5, window)
 
     assert answer(window, stream.now_ms) == ("catalog", FaultKind.UNREACHABLE, True)
@@ -94,7 +96,7 @@ def test_a_name_is_missed_before_there_is_a_habit() -> None:
 @pytest.mark.parametrize(("caller", "callee"), HTTP)
 def test_whom_nobody_calls_any_more_has_lost_its_name(caller: str, callee: str) -> None:
     stream, window = after(4)
-    stream.ill[caller, callee] = Ill.NAMELESS
+    stream.ill[caller, callee] = LinkImpairment.NAMELESS
     stream.live(8, window)
 
     assert answer(window, stream.now_ms) == (callee, FaultKind.UNREACHABLE, True)
@@ -103,7 +105,7 @@ def test_whom_nobody_calls_any_more_has_lost_its_name(caller: str, callee: str) 
 @pytest.mark.parametrize("service", ["cart", "catalog", "payments"])
 def test_who_works_on_and_answers_nobody_lacks_time(service: str) -> None:
     stream, window = after(5)
-    stream.harm[service] = Harm(starved=True)
+    stream.harm[service] = ServiceImpairment(starved=True)
     stream.live(8, window)
 
     assert answer(window, stream.now_ms) == (service, FaultKind.SLOW, True)
@@ -112,7 +114,7 @@ def test_who_works_on_and_answers_nobody_lacks_time(service: str) -> None:
 @pytest.mark.parametrize("service", ["cart", "catalog", "gateway", "payments"])
 def test_who_answers_late_each_time_lacks_time(service: str) -> None:
     stream, window = after(5)
-    stream.harm[service] = Harm(starved=True, answers_ms=600)
+    stream.harm[service] = ServiceImpairment(starved=True, answers_ms=600)
     stream.live(6, window)
 
     assert answer(window, stream.now_ms) == (service, FaultKind.SLOW, True)
@@ -120,9 +122,9 @@ def test_who_answers_late_each_time_lacks_time(service: str) -> None:
 
 def test_who_answers_late_once_and_then_not_at_all_lacks_time() -> None:
     stream, window = after(5)
-    stream.harm["payments"] = Harm(starved=True, answers_ms=600)
+    stream.harm["payments"] = ServiceImpairment(starved=True, answers_ms=600)
     stream.live(1, window)
-    stream.harm["payments"] = Harm(starved=True)
+    stream.harm["payments"] = ServiceImpairment(starved=True)
     stream.live(2, window)
 
     assert answer(window, stream.now_ms) == ("payments", FaultKind.SLOW, True)
@@ -130,9 +132,9 @@ def test_who_answers_late_once_and_then_not_at_all_lacks_time() -> None:
 
 def test_who_hangs_after_everybody_was_late_hangs() -> None:
     stream, window = after(10)
-    stream.harm |= {spec.name: Harm(answers_ms=400) for spec in SHOP.service}
+    stream.harm |= {spec.name: ServiceImpairment(answers_ms=400) for spec in SHOP.service}
     stream.live(1, window)
-    stream.harm = {"payments": Harm(hung=True)}
+    stream.harm = {"payments": ServiceImpairment(hung=True)}
     stream.live(5, window)
 
     assert answer(window, stream.now_ms) == ("payments", FaultKind.HANG, False)
@@ -141,52 +143,59 @@ def test_who_hangs_after_everybody_was_late_hangs() -> None:
 @pytest.mark.parametrize("kind", [FaultKind.HANG, FaultKind.SLOW, FaultKind.ERRORS])
 def test_a_restart_of_who_lacks_time_is_rejected_whatever_it_is_taken_for(kind: FaultKind) -> None:
     stream, window = after(5)
-    stream.harm["payments"] = Harm(starved=True, answers_ms=600)
+    stream.harm["payments"] = ServiceImpairment(starved=True, answers_ms=600)
     stream.live(6, window)
 
-    assert restarted("payments", kind, window, stream.now_ms) == {Verdict.REJECT}
+    assert restarted("payments", kind, window, stream.now_ms) == {AssessmentVerdict.REJECT}
 
 
 def test_a_restart_of_a_service_behind_a_slow_link_is_rejected() -> None:
     stream, window = after(3)
-    stream.ill["gateway", "orders"] = Ill.SLOW
+    stream.ill["gateway", "orders"] = LinkImpairment.SLOW
     stream.live(10, window)
 
-    assert restarted("orders", FaultKind.SLOW, window, stream.now_ms) == {Verdict.REJECT}
+    assert restarted("orders", FaultKind.SLOW, window, stream.now_ms) == {AssessmentVerdict.REJECT}
 
 
 def test_a_full_disk_is_the_databases_though_others_read_well() -> None:
     stream, window = after(6)
-    stream.harm["postgres"] = Harm(refuses=frozenset({"orders"}))
+    stream.harm["postgres"] = ServiceImpairment(refuses=frozenset({"orders"}))
     for _ in range(6):
         stream.live(1, window)
         line = "could not extend file <text>: No space left on device"
-        window.add(LogSeen(stream.now_ms, "postgres", "error", line, 12, "disk-full"))
+        window.add(LogObservation(stream.now_ms, "postgres", "error", line, 12, "disk-full"))
 
     assert answer(window, stream.now_ms) == ("postgres", FaultKind.USED_UP, True)
 
 
 def test_a_release_that_does_not_answer_is_a_bad_release() -> None:
     stream, window = after(7)
-    stream.release("catalog", "1.4.0", Harm(hung=True))
+    stream.release("catalog", "1.4.0", ServiceImpairment(hung=True))
     stream.live(6, window)
 
     assert answer(window, stream.now_ms) == ("catalog", FaultKind.BAD_DEPLOY, False)
 
 
-@pytest.mark.parametrize("harm", [Harm(error_share=0.6), Harm(hung=True), Harm(dead=True)])
-def test_who_fails_by_its_own_count_or_is_silent_is_not_cut_off(harm: Harm) -> None:
+@pytest.mark.parametrize(
+    "harm",
+    [
+        ServiceImpairment(error_share=0.6),
+        ServiceImpairment(hung=True),
+        ServiceImpairment(dead=True),
+    ],
+)
+def test_who_fails_by_its_own_count_or_is_silent_is_not_cut_off(harm: ServiceImpairment) -> None:
     stream, window = after(8)
     stream.harm["payments"] = harm
     for _ in range(12):
         stream.live(1, window)
 
-        assert not any(ill_callers(window, spec.name, stream.now_ms) for spec in SHOP.service)
+        assert not any(cut_off_callers(window, spec.name, stream.now_ms) for spec in SHOP.service)
 
 
 def test_a_store_that_answers_is_not_restarted_for_errors_of_its_callers() -> None:
     stream, window = after(9)
-    stream.harm["postgres"] = Harm(error_share=0.6)
+    stream.harm["postgres"] = ServiceImpairment(error_share=0.6)
     stream.live(8, window)
 
     assert answer(window, stream.now_ms) == ("postgres", FaultKind.ERRORS, True)
@@ -194,7 +203,7 @@ def test_a_store_that_answers_is_not_restarted_for_errors_of_its_callers() -> No
 
 def test_a_store_that_answers_nobody_hangs_and_is_restarted() -> None:
     stream, window = after(10)
-    stream.harm["postgres"] = Harm(hung=True)
+    stream.harm["postgres"] = ServiceImpairment(hung=True)
     stream.live(8, window)
 
     assert answer(window, stream.now_ms) == ("postgres", FaultKind.HANG, False)
@@ -202,7 +211,7 @@ def test_a_store_that_answers_nobody_hangs_and_is_restarted() -> None:
 
 def test_who_is_slow_by_its_own_clock_is_reached() -> None:
     stream, window = after(11)
-    stream.harm["payments"] = Harm(delay_ms=1_300)
+    stream.harm["payments"] = ServiceImpairment(delay_ms=1_300)
     stream.live(10, window)
 
     assert answer(window, stream.now_ms) == ("payments", FaultKind.SLOW, False)
@@ -210,27 +219,27 @@ def test_who_is_slow_by_its_own_clock_is_reached() -> None:
 
 def test_whose_callers_give_up_before_it_is_ready_is_reached() -> None:
     stream, window = after(12)
-    stream.harm["payments"] = Harm(delay_ms=1_300, patience_ms=700)
+    stream.harm["payments"] = ServiceImpairment(delay_ms=1_300, patience_ms=700)
     for _ in range(12):
         stream.live(1, window)
 
-        assert not ill_callers(window, ServiceName("payments"), stream.now_ms)
+        assert not cut_off_callers(window, ServiceName("payments"), stream.now_ms)
 
 
 def test_who_works_much_longer_than_usual_is_slow_however_long_its_callers_wait() -> None:
     stream, window = after(13)
-    stream.harm["payments"] = Harm(delay_ms=400)
-    stream.ill["orders", "payments"] = Ill.SLOW
+    stream.harm["payments"] = ServiceImpairment(delay_ms=400)
+    stream.ill["orders", "payments"] = LinkImpairment.SLOW
     for _ in range(12):
         stream.live(1, window)
 
-        assert not ill_callers(window, ServiceName("payments"), stream.now_ms)
+        assert not cut_off_callers(window, ServiceName("payments"), stream.now_ms)
 
 
 def test_who_was_set_anew_and_reaches_nobody_since_is_to_blame() -> None:
     stream, window = after(14)
     stream.configure("gateway")
-    stream.ill["gateway", "catalog"] = Ill.SPOILS
+    stream.ill["gateway", "catalog"] = LinkImpairment.SPOILS
     stream.live(8, window)
 
     assert answer(window, stream.now_ms) == ("gateway", FaultKind.BAD_SETTINGS, False)

@@ -2,11 +2,11 @@
 
 from engine.agents.planner import Now
 from engine.agents.scope import causes_of
-from engine.agents.sources import is_well_again
+from engine.agents.sources import is_source_healthy
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.consensus.state_machine import IncidentStatus
-from engine.core.types import Generation, ServiceName, Source, SourceKind
-from engine.telemetry.samples import HealthAnswer, HealthSeen, StatusSeen
+from engine.core.types import InstanceId, ServiceName, SourceKind, SymptomSource
+from engine.telemetry.samples import HealthCheckResult, HealthObservation, StatusObservation
 from tests.court import AGENTS, MANIFEST, PAYMENTS
 from tests.unit.agents.test_sources import LONG_AGO_MS, Fleet
 
@@ -16,17 +16,17 @@ PROXY = ServiceName("gateway")
 class OverlappingFleet(Fleet):
     """A fleet in which payments fails its health check and no plan is carried out."""
 
-    def run(self, seconds: int, *, payments: HealthAnswer, is_halted: bool = False) -> None:
+    def run(self, seconds: int, *, payments: HealthCheckResult, is_halted: bool = False) -> None:
         for _ in range(seconds):
             self.now_ms += 1_000
-            process = Generation(7, LONG_AGO_MS, "1")
+            process = InstanceId(7, LONG_AGO_MS, "1")
             statuses = tuple(
                 ServiceStatus(it.name, True, process, halted=is_halted and it.name == PROXY)
                 for it in MANIFEST.service
             )
             self.tell(
-                StatusSeen(self.now_ms, FleetStatus(statuses)),
-                HealthSeen(self.now_ms, PAYMENTS, payments),
+                StatusObservation(self.now_ms, FleetStatus(statuses)),
+                HealthObservation(self.now_ms, PAYMENTS, payments),
             )
             for agent, (mind, _) in self.minds.items():
                 for operation in mind.step(Now(self.now_ms, self.now_ms)):
@@ -35,8 +35,8 @@ class OverlappingFleet(Fleet):
 
 def with_payments_incident() -> OverlappingFleet:
     fleet = OverlappingFleet()
-    fleet.run(30, payments=HealthAnswer.WELL)
-    fleet.run(60, payments=HealthAnswer.REFUSED)
+    fleet.run(30, payments=HealthCheckResult.WELL)
+    fleet.run(60, payments=HealthCheckResult.REFUSED)
     assert [it.subject for it in fleet.court.council.open_incidents] == [PAYMENTS]
     assert causes_of(fleet.court.council.open_incidents[0]) == {PAYMENTS}
     return fleet
@@ -45,7 +45,7 @@ def with_payments_incident() -> OverlappingFleet:
 def test_a_stopped_proxy_is_one_incident_that_stays_open() -> None:
     fleet = with_payments_incident()
 
-    fleet.run(45, payments=HealthAnswer.REFUSED, is_halted=True)
+    fleet.run(45, payments=HealthCheckResult.REFUSED, is_halted=True)
 
     _, *later = fleet.court.council.incidents.values()
     assert [(it.subject, it.status.is_closed) for it in later] == [(PROXY, False)]
@@ -56,9 +56,9 @@ def test_a_stopped_proxy_is_one_incident_that_stays_open() -> None:
 
 def test_it_ends_when_the_proxy_continues_although_the_other_incident_does_not() -> None:
     fleet = with_payments_incident()
-    fleet.run(14, payments=HealthAnswer.REFUSED, is_halted=True)
+    fleet.run(14, payments=HealthCheckResult.REFUSED, is_halted=True)
 
-    fleet.run(30, payments=HealthAnswer.REFUSED)
+    fleet.run(30, payments=HealthCheckResult.REFUSED)
 
     first, second = fleet.court.council.incidents.values()
     assert not first.status.is_closed
@@ -68,10 +68,10 @@ def test_it_ends_when_the_proxy_continues_although_the_other_incident_does_not()
 def test_the_status_of_a_stopped_process_does_not_clear_it() -> None:
     fleet = OverlappingFleet()
     _, window = fleet.minds[AGENTS[0]]
-    source = Source(SourceKind.ORCHESTRATOR, PROXY)
+    source = SymptomSource(SourceKind.ORCHESTRATOR, PROXY)
 
-    fleet.run(5, payments=HealthAnswer.WELL, is_halted=True)
-    assert not is_well_again(window, source, fleet.now_ms - 2_000, fleet.now_ms)
+    fleet.run(5, payments=HealthCheckResult.WELL, is_halted=True)
+    assert not is_source_healthy(window, source, fleet.now_ms - 2_000, fleet.now_ms)
 
-    fleet.run(5, payments=HealthAnswer.WELL)
-    assert is_well_again(window, source, fleet.now_ms - 2_000, fleet.now_ms)
+    fleet.run(5, payments=HealthCheckResult.WELL)
+    assert is_source_healthy(window, source, fleet.now_ms - 2_000, fleet.now_ms)

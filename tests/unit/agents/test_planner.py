@@ -5,40 +5,45 @@ from dataclasses import dataclass, field
 import msgspec
 import pytest
 
-from engine.agents.past_attempts import had_gone
-from engine.agents.planner import DEPUTY_OPENS_AFTER_MS, PEER_PROPOSES_AFTER_MS, Mind, Now
+from engine.agents.past_attempts import recovered_before_action
+from engine.agents.planner import DEPUTY_OPENS_AFTER_MS, PEER_PROPOSES_AFTER_MS, AgentPlanner, Now
 from engine.agents.repair_planning import is_outdated
 from engine.agents.statement_log import StatementFile
 from engine.agents.timeouts import deadlines
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
-from engine.consensus.cluster.policy import Patience
-from engine.consensus.state_machine import Attempt, Incident, IncidentStatus
+from engine.consensus.cluster.policy import StepTimeouts
+from engine.consensus.state_machine import Attempt, IncidentLifecycleState, IncidentStatus
 from engine.consensus.state_machine.step_timeouts import AWAITED_IN
-from engine.core.lifecycle import Life, State
+from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState
 from engine.core.types import (
     AgentId,
-    Assessed,
-    Certified,
+    AgentRole,
+    AssessmentVerdict,
+    AutomationFrozen,
+    CertificateSigned,
     CommandId,
-    Diagnosed,
     Digest,
-    Elapsed,
     FaultKind,
-    Frozen,
-    Generation,
     Hypothesis,
-    Opened,
+    IncidentDiagnosed,
+    IncidentOpened,
+    IncidentStep,
+    InstanceId,
+    MaintenanceEnded,
+    MaintenanceStarted,
     Operation,
-    Outdated,
-    Paused,
-    Proposed,
-    Resumed,
-    Role,
+    PlanAssessed,
+    PlanOutdated,
+    PlanProposed,
     ServiceName,
-    Step,
-    Verdict,
+    StepTimedOut,
 )
-from engine.telemetry.samples import AlertSeen, HealthAnswer, HealthSeen, StatusSeen
+from engine.telemetry.samples import (
+    AlertObservation,
+    HealthCheckResult,
+    HealthObservation,
+    StatusObservation,
+)
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.court import (
     AGENTS,
@@ -54,7 +59,7 @@ from tests.court import (
     restart,
     signer_of,
 )
-from tests.shop_stream import Harm, ShopStream
+from tests.shop_stream import ServiceImpairment, SimulatedShop
 
 SPAN_MS = 60_000
 IN_TIME_MS = NOT_AFTER_MS - 30_000
@@ -73,9 +78,11 @@ class Memory:
         self.said[identity] = operation
 
 
-def mind_of(court: Court, agent: AgentId = DETECTION, memory: Memory | None = None) -> Mind:
+def mind_of(court: Court, agent: AgentId = DETECTION, memory: Memory | None = None) -> AgentPlanner:
     """A mind that sees nothing: its window is empty."""
-    return Mind(agent, signer_of(agent), court.council, SlidingWindow(MANIFEST), memory or Memory())
+    return AgentPlanner(
+        agent, signer_of(agent), court.council, SlidingWindow(MANIFEST), memory or Memory()
+    )
 
 
 def at(unix_ms: int) -> Now:
@@ -104,20 +111,20 @@ def test_no_plan_is_missed_while_an_orchestrator_starts_the_suspect_again() -> N
     court = Court()
     court.open()
     crashed = Hypothesis(ServiceName("payments"), FaultKind.CRASH, 900, ())
-    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, (crashed,)))
+    court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (crashed,)))
     mind = mind_of(court)
 
     def said_at(second: int) -> list[Operation]:
         at_ms = 1_000 * second
-        life = Life(State.DEAD, 1_000, again=True)
-        status = ServiceStatus(ServiceName("payments"), False, Generation(7, 1_000, ""), life=life)
-        mind._window.add(StatusSeen(at_ms, FleetStatus((status,))))
-        return [it for it in mind.step(at(at_ms)) if isinstance(it, Elapsed)]
+        life = ProcessLifecycle(ProcessLifecycleState.DEAD, 1_000, again=True)
+        status = ServiceStatus(ServiceName("payments"), False, InstanceId(7, 1_000, ""), life=life)
+        mind._window.add(StatusObservation(at_ms, FleetStatus((status,))))
+        return [it for it in mind.step(at(at_ms)) if isinstance(it, StepTimedOut)]
 
     assert not any(said_at(second) for second in range(1, 30))
     # After half a minute of tries in vain people have to know.
     told = [it.step for second in range(30, 60) for it in said_at(second)]
-    assert told == [Step.PROPOSE, Step.PLAN]
+    assert told == [IncidentStep.PROPOSE, IncidentStep.PLAN]
 
 
 # --- certifying -----------------------------------------------------------------------------------
@@ -129,7 +136,7 @@ def test_certifies_what_was_decided_once() -> None:
 
     (certified,) = mind.step(at(IN_TIME_MS))
 
-    assert isinstance(certified, Certified)
+    assert isinstance(certified, CertificateSigned)
     assert court.say(DETECTION, certified)[0].kind == "certified"
     assert mind.step(at(IN_TIME_MS + 1)) == []
 
@@ -141,7 +148,7 @@ def test_does_not_sign_what_is_over_or_lasts_longer_than_policy_lets_it(now_ms: 
 
 def test_does_not_sign_while_frozen() -> None:
     court = decided()
-    court.say(OPERATOR, Frozen(court.command()))
+    court.say(OPERATOR, AutomationFrozen(court.command()))
 
     assert mind_of(court).step(at(IN_TIME_MS)) == []
 
@@ -149,11 +156,11 @@ def test_does_not_sign_while_frozen() -> None:
 def test_gives_a_decision_up_only_when_its_certificate_is_over_for_everybody() -> None:
     court = decided()
     mind = mind_of(court)
-    court.say(OPERATOR, Frozen(court.command()))
+    court.say(OPERATOR, AutomationFrozen(court.command()))
 
     for now_ms in (IN_TIME_MS, NOT_AFTER_MS, NOT_AFTER_MS + 999):
         assert mind.step(at(now_ms)) == []
-    assert mind.step(at(NOT_AFTER_MS + 1_000)) == [Outdated(CHECKOUT, court.proposal.digest)]
+    assert mind.step(at(NOT_AFTER_MS + 1_000)) == [PlanOutdated(CHECKOUT, court.proposal.digest)]
 
 
 def test_nor_sooner_when_a_signature_is_kept_back() -> None:
@@ -161,7 +168,7 @@ def test_nor_sooner_when_a_signature_is_kept_back() -> None:
     mind.step(at(IN_TIME_MS))
 
     assert mind.step(at(NOT_AFTER_MS + 999)) == []
-    assert mind.step(at(NOT_AFTER_MS + 1_000)) == [Elapsed(CHECKOUT, 1, Step.CERTIFY)]
+    assert mind.step(at(NOT_AFTER_MS + 1_000)) == [StepTimedOut(CHECKOUT, 1, IncidentStep.CERTIFY)]
 
 
 # --- judging --------------------------------------------------------------------------------------
@@ -173,17 +180,17 @@ def test_rejects_a_plan_that_it_would_not_sign(now_ms: int) -> None:
 
     said = mind_of(court).step(at(now_ms))
 
-    assert said == [Assessed(CHECKOUT, court.proposal.digest, Verdict.REJECT, 0)]
+    assert said == [PlanAssessed(CHECKOUT, court.proposal.digest, AssessmentVerdict.REJECT, 0)]
 
 
 def test_abstains_only_after_having_waited_for_its_window() -> None:
     mind = mind_of(proposed())
 
     assert mind.step(at(IN_TIME_MS)) == []
-    (said,) = mind.step(at(IN_TIME_MS + Patience().assess_ms // 2))
+    (said,) = mind.step(at(IN_TIME_MS + StepTimeouts().assess_ms // 2))
 
-    assert isinstance(said, Assessed)
-    assert said.verdict is Verdict.ABSTAIN
+    assert isinstance(said, PlanAssessed)
+    assert said.verdict is AssessmentVerdict.ABSTAIN
 
 
 def test_says_the_same_again_after_a_crash_and_is_not_convicted() -> None:
@@ -203,7 +210,7 @@ def test_words_survive_a_crash_on_disk_and_a_torn_record_was_never_said(
     tmp_path_factory: pytest.TempPathFactory,
 ) -> None:
     path = tmp_path_factory.mktemp("agent") / "spoken"
-    first = Assessed(CHECKOUT, restart_digest(), Verdict.ACCEPT, 1)
+    first = PlanAssessed(CHECKOUT, restart_digest(), AssessmentVerdict.ACCEPT, 1)
     memory = StatementFile(path)
     memory.remember("one", first)
     memory.remember("two", first)
@@ -233,19 +240,21 @@ def restart_digest() -> Digest:
 def test_only_steps_that_the_council_awaits_are_said_to_have_elapsed(
     status: IncidentStatus,
 ) -> None:
-    incident = Incident(CHECKOUT, "checkout", status, 1, attempts=[Attempt(1)])
+    incident = IncidentLifecycleState(CHECKOUT, "checkout", status, 1, attempts=[Attempt(1)])
 
-    steps = [step for step, _ in deadlines(incident, Patience(), 0)]
+    steps = [step for step, _ in deadlines(incident, StepTimeouts(), 0)]
 
-    assert steps == [step for step in Step if status in AWAITED_IN[step]]
+    assert steps == [step for step in IncidentStep if status in AWAITED_IN[step]]
 
 
 def test_deputies_get_the_step_before_the_attempt_is_given_up() -> None:
-    incident = Incident(CHECKOUT, "checkout", IncidentStatus.OPEN, 1, attempts=[Attempt(1)])
+    incident = IncidentLifecycleState(
+        CHECKOUT, "checkout", IncidentStatus.OPEN, 1, attempts=[Attempt(1)]
+    )
 
-    times = dict(deadlines(incident, Patience(), 0))
+    times = dict(deadlines(incident, StepTimeouts(), 0))
 
-    assert times[Step.DIAGNOSE] < times[Step.PROPOSE] < times[Step.PLAN]
+    assert times[IncidentStep.DIAGNOSE] < times[IncidentStep.PROPOSE] < times[IncidentStep.PLAN]
 
 
 def test_minds_that_see_nothing_hand_over_in_the_end() -> None:
@@ -272,17 +281,17 @@ def test_elapsed_is_said_once_and_not_before_its_time() -> None:
         operation
         for tick in range(40)
         for operation in mind.step(at(IN_TIME_MS + 500 * tick))
-        if isinstance(operation, Elapsed)
+        if isinstance(operation, StepTimedOut)
     ]
 
-    assert said == [Elapsed(CHECKOUT, 1, Step.ASSESS)]
+    assert said == [StepTimedOut(CHECKOUT, 1, IncidentStep.ASSESS)]
 
 
 def test_plan_with_a_far_end_is_never_decided_by_minds() -> None:
     court = Court()
     court.open()
     endless = msgspec.structs.replace(restart(), not_after_ms=1 << 50)
-    court.say(RESOLUTION, Proposed(CHECKOUT, 1, endless))
+    court.say(RESOLUTION, PlanProposed(CHECKOUT, 1, endless))
 
     for agent in AGENTS:
         for operation in mind_of(court, agent).step(at(IN_TIME_MS)):
@@ -295,19 +304,19 @@ def test_another_role_opens_an_incident_once_detection_has_had_its_time() -> Non
     court, opened_ms = Court(), dict[AgentId, int]()
     for agent in (DETECTION, RESOLUTION):
         window = SlidingWindow(MANIFEST)
-        window.add(AlertSeen(IN_TIME_MS, "payments", "page", firing=True))
-        mind = Mind(agent, signer_of(agent), court.council, window, Memory())
+        window.add(AlertObservation(IN_TIME_MS, "payments", "page", firing=True))
+        mind = AgentPlanner(agent, signer_of(agent), court.council, window, Memory())
         for after_ms in range(0, 2 * DEPUTY_OPENS_AFTER_MS, 250):
             said = mind.step(at(IN_TIME_MS + after_ms))
-            if any(isinstance(it, Opened) for it in said):
+            if any(isinstance(it, IncidentOpened) for it in said):
                 opened_ms.setdefault(agent, after_ms)
 
     assert opened_ms == {DETECTION: 0, RESOLUTION: DEPUTY_OPENS_AFTER_MS}
 
 
 def test_agents_of_one_role_propose_one_after_the_other() -> None:
-    court, window, stream = Court(), SlidingWindow(MANIFEST), ShopStream(seed=1)
-    roles = (Role.DETECTION, Role.DIAGNOSIS, *[Role.RESOLUTION] * 3)
+    court, window, stream = Court(), SlidingWindow(MANIFEST), SimulatedShop(seed=1)
+    roles = (AgentRole.DETECTION, AgentRole.DIAGNOSIS, *[AgentRole.RESOLUTION] * 3)
     agents = tuple(
         msgspec.structs.replace(member, role=role)
         for member, role in zip(court.genesis.agents, roles, strict=True)
@@ -315,15 +324,19 @@ def test_agents_of_one_role_propose_one_after_the_other() -> None:
     court.genesis = msgspec.structs.replace(court.genesis, agents=agents)
     court.council = court.new_council()
     court.open()
-    court.say(AGENTS[1], Diagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 900),), ()))
+    court.say(
+        AGENTS[1], IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 900),), ())
+    )
     stream.live(40, window)
-    minds = {it: Mind(it, signer_of(it), court.council, window, Memory()) for it in AGENTS[2:]}
+    minds = {
+        it: AgentPlanner(it, signer_of(it), court.council, window, Memory()) for it in AGENTS[2:]
+    }
 
     proposed_ms = dict[AgentId, int]()
     for after_ms in range(0, 4 * PEER_PROPOSES_AFTER_MS, 250):
         for agent, mind in minds.items():
             said = mind.step(Now(stream.now_ms, after_ms))
-            if any(isinstance(it, Proposed) for it in said):
+            if any(isinstance(it, PlanProposed) for it in said):
                 proposed_ms[agent] = after_ms
 
     assert list(proposed_ms) == list(AGENTS[2:])
@@ -331,16 +344,18 @@ def test_agents_of_one_role_propose_one_after_the_other() -> None:
 
 
 def test_a_slow_service_is_restarted_only_when_it_has_said_how_slow_it_is_itself() -> None:
-    court, window, stream = Court(), SlidingWindow(MANIFEST), ShopStream(seed=1, per_second=30)
+    court, window, stream = Court(), SlidingWindow(MANIFEST), SimulatedShop(seed=1, per_second=30)
     stream.live(40, window)
-    stream.harm["payments"] = Harm(delay_ms=1_300)
+    stream.harm["payments"] = ServiceImpairment(delay_ms=1_300)
     stream.live(1, window)
     court.open()
-    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.SLOW, 900),), ()))
-    mind = Mind(RESOLUTION, signer_of(RESOLUTION), court.council, window, Memory())
+    court.say(
+        DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.SLOW, 900),), ())
+    )
+    mind = AgentPlanner(RESOLUTION, signer_of(RESOLUTION), court.council, window, Memory())
     heard_ms = window.said("payments")
 
-    while not (said := [it for it in mind.step(at(stream.now_ms)) if isinstance(it, Proposed)]):
+    while not (said := [it for it in mind.step(at(stream.now_ms)) if isinstance(it, PlanProposed)]):
         assert window.said("payments") == heard_ms
         stream.live(1, window)
 
@@ -351,71 +366,75 @@ def test_a_slow_service_is_restarted_only_when_it_has_said_how_slow_it_is_itself
 def test_an_incident_that_people_work_on_waits_and_goes_on_where_it_was() -> None:
     court = Court()
     court.open()
-    pause = Paused(CommandId("pause"), (ServiceName("payments"),), 9_000_000)
+    pause = MaintenanceStarted(CommandId("pause"), (ServiceName("payments"),), 9_000_000)
     court.say(OPERATOR, pause)
-    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 900),)))
+    court.say(
+        DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 900),))
+    )
     mind = mind_of(court)
     mind.step(at(0))
 
-    assert not [it for it in mind.step(at(600_000)) if isinstance(it, Elapsed)]
-    court.say(OPERATOR, Resumed(CommandId("done"), (ServiceName("payments"),)))
+    assert not [it for it in mind.step(at(600_000)) if isinstance(it, StepTimedOut)]
+    court.say(OPERATOR, MaintenanceEnded(CommandId("done"), (ServiceName("payments"),)))
 
-    assert not [it for it in mind.step(at(600_001)) if isinstance(it, Elapsed)]
-    late = [it for it in mind.step(at(700_000)) if isinstance(it, Elapsed)]
+    assert not [it for it in mind.step(at(600_001)) if isinstance(it, StepTimedOut)]
+    late = [it for it in mind.step(at(700_000)) if isinstance(it, StepTimedOut)]
     assert late
 
 
 def test_what_was_over_before_the_clock_was_set_back_hides_nothing_new() -> None:
-    court, window, stream = Court(), SlidingWindow(MANIFEST), ShopStream(seed=1)
+    court, window, stream = Court(), SlidingWindow(MANIFEST), SimulatedShop(seed=1)
     court.open()
-    mind = Mind(DETECTION, signer_of(DETECTION), court.council, window, Memory())
+    mind = AgentPlanner(DETECTION, signer_of(DETECTION), court.council, window, Memory())
     mind.step(Now(stream.now_ms, 0))
     court.recover(*AGENTS)
     mind.step(Now(stream.now_ms, 1_000))
 
     stream.now_ms -= 3_600_000
     stream.live(40, window)
-    stream.harm["payments"] = Harm(error_share=0.6)
+    stream.harm["payments"] = ServiceImpairment(error_share=0.6)
     said = list[Operation]()
     for second in range(20):
         stream.live(1, window)
         said += mind.step(Now(stream.now_ms, 60_000 + 1_000 * second))
 
-    assert any(isinstance(it, Opened) for it in said)
+    assert any(isinstance(it, IncidentOpened) for it in said)
 
 
 # --- a plan that waits, and a fleet that does not --------------------------------------------------
 
 
-def told_of(run: Generation, now_ms: int) -> SlidingWindow:
+def told_of(run: InstanceId, now_ms: int) -> SlidingWindow:
     """A window that has just been told which run of payments is there."""
     window = SlidingWindow(MANIFEST, awaits_all=False)
     status = ServiceStatus(PAYMENTS, True, run)
-    window.add(StatusSeen(now_ms, FleetStatus((status,))))
+    window.add(StatusObservation(now_ms, FleetStatus((status,))))
     return window
 
 
 def test_says_once_that_the_run_of_a_waiting_plan_is_gone() -> None:
     court = proposed()
-    window = told_of(Generation(5_000, 9_000, "1.0.0"), IN_TIME_MS)
-    mind = Mind(DETECTION, signer_of(DETECTION), court.council, window, Memory())
+    window = told_of(InstanceId(5_000, 9_000, "1.0.0"), IN_TIME_MS)
+    mind = AgentPlanner(DETECTION, signer_of(DETECTION), court.council, window, Memory())
 
-    said = [it for _ in range(2) for it in mind.step(at(IN_TIME_MS)) if isinstance(it, Outdated)]
+    said = [
+        it for _ in range(2) for it in mind.step(at(IN_TIME_MS)) if isinstance(it, PlanOutdated)
+    ]
 
-    assert said == [Outdated(CHECKOUT, court.proposal.digest)]
+    assert said == [PlanOutdated(CHECKOUT, court.proposal.digest)]
 
 
 def test_a_plan_whose_run_is_there_is_not_outdated() -> None:
-    window = told_of(Generation(4711, 1_000, "1.0.0"), IN_TIME_MS)
+    window = told_of(InstanceId(4711, 1_000, "1.0.0"), IN_TIME_MS)
 
     assert not is_outdated(restart(), window, IN_TIME_MS)
 
 
 def test_trouble_that_was_gone_before_the_repair_is_none_that_it_ended() -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
-    window.add(HealthSeen(10_000, PAYMENTS, HealthAnswer.UNWELL))
-    window.add(HealthSeen(11_000, PAYMENTS, HealthAnswer.WELL))
+    window.add(HealthObservation(10_000, PAYMENTS, HealthCheckResult.UNWELL))
+    window.add(HealthObservation(11_000, PAYMENTS, HealthCheckResult.WELL))
 
-    assert had_gone(window, {PAYMENTS}, acted_ms=30_000)
-    assert not had_gone(window, {PAYMENTS}, acted_ms=12_000)
-    assert not had_gone(window, {ServiceName("catalog")}, acted_ms=30_000)
+    assert recovered_before_action(window, {PAYMENTS}, acted_ms=30_000)
+    assert not recovered_before_action(window, {PAYMENTS}, acted_ms=12_000)
+    assert not recovered_before_action(window, {ServiceName("catalog")}, acted_ms=30_000)

@@ -4,17 +4,17 @@ import pytest
 from msgspec.structs import replace
 
 from engine.agents import communication, detection, diagnosis, prediction, repair_planning
-from engine.agents.detection import sudden
-from engine.agents.escalation import is_for_people
+from engine.agents.detection import fast_anomalies
+from engine.agents.escalation import needs_escalation
 from engine.agents.probe_evidence import (
-    awaited,
-    has_seen_it_end,
-    in_question,
-    let_users_wait,
-    tried,
+    incident_probe_targets,
+    latest_probe_results,
+    probes_show_recovery,
+    services_blocking_users,
+    starting_services,
 )
 from engine.agents.repair_planning import plan
-from engine.analysis.diagnosis.facts import Fact, left_waiting
+from engine.analysis.diagnosis.facts import ServiceFacts, blocked_callers
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.consensus.cluster.fleet_manifest import (
     CallSpec,
@@ -23,37 +23,37 @@ from engine.consensus.cluster.fleet_manifest import (
     ServiceSpec,
     ServiceStatus,
 )
-from engine.consensus.state_machine import Incident, IncidentStatus
+from engine.consensus.state_machine import IncidentLifecycleState, IncidentStatus
 from engine.core.clock import SystemClock
-from engine.core.lifecycle import Life, State
+from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState
 from engine.core.types import (
     AgentId,
     Anomaly,
+    AssessmentVerdict,
     AuthorId,
-    Evidence,
     FaultKind,
-    Generation,
     Hypothesis,
+    HypothesisEvidence,
     IncidentKey,
-    Plan,
+    InstanceId,
+    RemediationPlan,
     ServiceName,
-    Signal,
+    SignalId,
     SignalKind,
-    Verdict,
 )
-from engine.telemetry.adapters.synthetic_probe import Asked, PromiseKept
+from engine.telemetry.adapters.synthetic_probe import ProbeSource, SyntheticProbe
 from engine.telemetry.ingest import Ingest, Sinks
-from engine.telemetry.records import LogRecord, Span, SpanKind
+from engine.telemetry.records import LogRecord, SpanKind, TraceSpan
 from engine.telemetry.samples import (
-    AlertSeen,
-    HealthAnswer,
-    HealthSeen,
-    LinkSeen,
-    LogSeen,
-    Missed,
-    StatusSeen,
+    AlertObservation,
+    HealthCheckResult,
+    HealthObservation,
+    LinkObservation,
+    LogObservation,
+    MissedScrape,
+    StatusObservation,
 )
-from engine.telemetry.sliding_window import USERS, SlidingWindow, unanswered
+from engine.telemetry.sliding_window import USERS, SlidingWindow, health_source_name
 from engine.telemetry.source_register import SourceRegister
 from tests.court import MANIFEST
 
@@ -93,14 +93,14 @@ class Eyes:
                 ServiceStatus(
                     name,
                     alive=True,
-                    generation=Generation(7, at_ms, "1"),
+                    generation=InstanceId(7, at_ms, "1"),
                     unanswered=self.waiting[name],
                     halted=name == self.halted,
                     waits_for=self.waits_for.get(name, ()),
                 )
                 for name, at_ms in self.started_ms.items()
             ]
-            self.window.add(StatusSeen(self.now_ms, FleetStatus(tuple(runs))))
+            self.window.add(StatusObservation(self.now_ms, FleetStatus(tuple(runs))))
 
     def page(self, *answers: str) -> None:
         """What users got, ``EVERY_MS`` apart."""
@@ -114,15 +114,15 @@ class Eyes:
         self.late += answer == "late"
         self.busy_ms += {"late": 2_000, "none": 5_000}.get(answer, 80)
         counted = (self.asked, self.failed, self.late, self.busy_ms)
-        self.window.add(LinkSeen(self.now_ms, USERS, FRONT, *counted))
+        self.window.add(LinkObservation(self.now_ms, USERS, FRONT, *counted))
 
-    def health(self, service: ServiceName, *answers: HealthAnswer) -> None:
+    def health(self, service: ServiceName, *answers: HealthCheckResult) -> None:
         for answer in answers:
             self.now_ms += 1
-            self.window.add(HealthSeen(self.now_ms, service, answer))
+            self.window.add(HealthObservation(self.now_ms, service, answer))
 
     def likelihood(self, service: ServiceName, kind: SignalKind) -> int:
-        found = sudden(self.window, SITE, self.now_ms)
+        found = fast_anomalies(self.window, SITE, self.now_ms)
         return max(
             (
                 it.likelihood_permille
@@ -165,7 +165,7 @@ def test_what_has_just_been_started_has_time_until_its_first_good_answer() -> No
     eyes.count("bad")
     eyes.count("bad")
     assert eyes.likelihood(FRONT, ERRORS) == 0
-    assert awaited(eyes.window, eyes.now_ms) == {STORE}, (
+    assert starting_services(eyes.window, eyes.now_ms) == {STORE}, (
         "a site that warms up is asked no more than ever"
     )
 
@@ -174,7 +174,7 @@ def test_what_has_just_been_started_has_time_until_its_first_good_answer() -> No
     eyes.count("bad")
     eyes.count("bad")
     assert eyes.likelihood(FRONT, ERRORS) >= 950
-    assert awaited(eyes.window, eyes.now_ms) == frozenset()
+    assert starting_services(eyes.window, eyes.now_ms) == frozenset()
 
 
 def test_what_never_answers_again_is_noticed_when_its_start_has_had_its_time() -> None:
@@ -190,7 +190,7 @@ def test_what_never_answers_again_is_noticed_when_its_start_has_had_its_time() -
 
 def test_nobody_is_suspected_because_users_suffer() -> None:
     eyes = Eyes()
-    eyes.health(STORE, HealthAnswer.WELL)
+    eyes.health(STORE, HealthCheckResult.WELL)
     eyes.page("good", "good", "good", "bad", "bad")
 
     assert diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses == ()
@@ -226,16 +226,16 @@ def test_what_stands_in_a_log_meanwhile_is_told_to_people_and_starts_nothing_ane
     eyes = Eyes()
     eyes.page("good", "good", "good", "bad", "bad")
     line = "FastCGI sent in stderr: <text>"
-    eyes.window.add(LogSeen(eyes.now_ms, FRONT, "error", line, 9))
-    (said,) = (Evidence(Signal(FRONT, SignalKind.LOGS), 3_000, line),)
+    eyes.window.add(LogObservation(eyes.now_ms, FRONT, "error", line, 9))
+    (said,) = (HypothesisEvidence(SignalId(FRONT, SignalKind.LOGS), 3_000, line),)
     suspected = Hypothesis(FRONT, FaultKind.ERRORS, 600, (said,))
 
-    def planned(hypothesis: Hypothesis) -> Plan | None:
+    def planned(hypothesis: Hypothesis) -> RemediationPlan | None:
         return plan((hypothesis,), eyes.window, SITE, eyes.now_ms, eyes.now_ms + 9_000, frozenset())
 
     assert planned(suspected) is None
-    assert is_for_people(suspected, eyes.window, SITE, eyes.now_ms, NEWEST)
-    silent = Evidence(Signal(FRONT, SignalKind.LIVENESS), 3_000)
+    assert needs_escalation(suspected, eyes.window, SITE, eyes.now_ms, NEWEST)
+    silent = HypothesisEvidence(SignalId(FRONT, SignalKind.LIVENESS), 3_000)
     assert planned(Hypothesis(FRONT, FaultKind.HANG, 600, (said, silent))) is not None
 
 
@@ -244,10 +244,10 @@ def test_a_run_that_has_just_begun_is_not_ended_again() -> None:
     eyes.wait(20_000)
     eyes.started_ms[APP] = eyes.now_ms
     eyes.wait(2_000)
-    refused = (Evidence(Signal(APP, SignalKind.LIVENESS), 4_500),)
+    refused = (HypothesisEvidence(SignalId(APP, SignalKind.LIVENESS), 4_500),)
     crashed = Hypothesis(APP, FaultKind.CRASH, 800, refused)
 
-    def planned() -> Plan | None:
+    def planned() -> RemediationPlan | None:
         return plan((crashed,), eyes.window, SITE, eyes.now_ms, eyes.now_ms + 9_000, frozenset())
 
     assert planned() is None
@@ -257,11 +257,11 @@ def test_a_run_that_has_just_begun_is_not_ended_again() -> None:
 
 def test_whoever_is_seen_unwell_below_is_suspected() -> None:
     eyes = Eyes()
-    eyes.health(STORE, HealthAnswer.WELL)
-    eyes.health(APP, HealthAnswer.WELL)
+    eyes.health(STORE, HealthCheckResult.WELL)
+    eyes.health(APP, HealthCheckResult.WELL)
     eyes.page("good", "good", "good", "bad", "bad")
-    eyes.health(APP, HealthAnswer.SILENT, HealthAnswer.SILENT)
-    eyes.health(STORE, HealthAnswer.SILENT, HealthAnswer.SILENT)
+    eyes.health(APP, HealthCheckResult.SILENT, HealthCheckResult.SILENT)
+    eyes.health(STORE, HealthCheckResult.SILENT, HealthCheckResult.SILENT)
 
     found = diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses
 
@@ -269,18 +269,20 @@ def test_whoever_is_seen_unwell_below_is_suspected() -> None:
 
 
 def seen(service: ServiceName, kind: SignalKind, caller: str = "") -> Anomaly:
-    return Anomaly(Signal(service, kind, caller), 1_000, 0, 2, 970)
+    return Anomaly(SignalId(service, kind, caller), 1_000, 0, 2, 970)
 
 
-def claimed(*anomalies: Anomaly) -> Incident:
+def claimed(*anomalies: Anomaly) -> IncidentLifecycleState:
     key = IncidentKey("site/customers#1")
     status, witnesses = IncidentStatus.CLAIMED, {AgentId("detection-1"): anomalies}
-    return Incident(key, "customers", status, 1, anomalies=anomalies, witnesses=witnesses)
+    return IncidentLifecycleState(
+        key, "customers", status, 1, anomalies=anomalies, witnesses=witnesses
+    )
 
 
 def test_where_users_suffer_all_below_whom_they_ask_are_in_question() -> None:
-    def asked(incident: Incident) -> set[str]:
-        return {FRONT, APP, STORE} & in_question([incident], SITE)
+    def asked(incident: IncidentLifecycleState) -> set[str]:
+        return {FRONT, APP, STORE} & incident_probe_targets([incident], SITE)
 
     assert asked(claimed(seen(STORE, SignalKind.LIVENESS))) == {STORE}
     incident = claimed(seen(FRONT, ERRORS, USERS))
@@ -306,12 +308,12 @@ def test_the_page_of_users_is_in_question_where_it_may_need_who_is_ill(
     """Where nobody knows whom the one calls that answers them, it may need anybody."""
     site = replace(SITE, service=(*SITE.service, ServiceSpec(MAILER, "http", "1")), call=calls)
     incidents = [claimed(seen(ill, SignalKind.LIVENESS))] if ill else []
-    promise = PromiseKept(
-        Asked("http://127.0.0.1/"), (FRONT, 1_000), print, SystemClock(), 0, SourceRegister()
+    promise = SyntheticProbe(
+        ProbeSource("http://127.0.0.1/"), (FRONT, 1_000), print, SystemClock(), 0, SourceRegister()
     )
     (page,) = promise.questions()
 
-    assert (page.promise in in_question(incidents, site)) is is_asked
+    assert (page.promise in incident_probe_targets(incidents, site)) is is_asked
 
 
 def test_only_who_has_asked_since_says_that_it_is_over() -> None:
@@ -319,10 +321,10 @@ def test_only_who_has_asked_since_says_that_it_is_over() -> None:
     eyes.page("good", "good")
     opened_ms, about = eyes.now_ms, (seen(FRONT, ERRORS, USERS),)
     eyes.wait(5_000)
-    assert not has_seen_it_end(eyes.window, about, opened_ms), "that page was good before"
+    assert not probes_show_recovery(eyes.window, about, opened_ms), "that page was good before"
 
     eyes.count("good")
-    assert has_seen_it_end(eyes.window, about, opened_ms)
+    assert probes_show_recovery(eyes.window, about, opened_ms)
 
 
 def test_who_was_started_meanwhile_does_not_take_the_broken_for_usual() -> None:
@@ -330,17 +332,17 @@ def test_who_was_started_meanwhile_does_not_take_the_broken_for_usual() -> None:
     fresh.wait(10_000)
     about = (seen(APP, SignalKind.LIVENESS),)
 
-    assert has_seen_it_end(fresh.window, about, BEGAN_MS), "nobody asks it how it is"
-    assert not has_seen_it_end(fresh.window, (seen(FRONT, ERRORS, USERS),), BEGAN_MS)
-    fresh.window.add(Missed(fresh.now_ms, unanswered(APP)))
-    assert not has_seen_it_end(fresh.window, about, BEGAN_MS)
+    assert probes_show_recovery(fresh.window, about, BEGAN_MS), "nobody asks it how it is"
+    assert not probes_show_recovery(fresh.window, (seen(FRONT, ERRORS, USERS),), BEGAN_MS)
+    fresh.window.add(MissedScrape(fresh.now_ms, health_source_name(APP)))
+    assert not probes_show_recovery(fresh.window, about, BEGAN_MS)
 
 
 def test_one_answer_of_its_own_is_enough_for_an_agent_to_name_who_hangs() -> None:
     eyes = Eyes()
-    eyes.health(APP, HealthAnswer.WELL)
+    eyes.health(APP, HealthCheckResult.WELL)
     eyes.wait(30_000)
-    eyes.health(APP, HealthAnswer.SILENT)
+    eyes.health(APP, HealthCheckResult.SILENT)
 
     found = diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses
 
@@ -369,7 +371,7 @@ def test_where_users_wait_the_last_who_keeps_others_waiting_is_named_and_left_to
 
     assert (found[0].service if found else None) == named
     if found:
-        assert is_for_people(found[0], eyes.window, SITE, eyes.now_ms, NEWEST)
+        assert needs_escalation(found[0], eyes.window, SITE, eyes.now_ms, NEWEST)
         assert remedy(eyes, found[0]) is None
 
 
@@ -381,10 +383,10 @@ def test_a_call_that_nobody_knew_of_shows_when_it_waits() -> None:
     eyes.waits_for[APP] = (STORE, ServiceName("a-stranger"))
     eyes.page("none", "none")
 
-    assert let_users_wait(eyes.window, eyes.now_ms) == {STORE}
+    assert services_blocking_users(eyes.window, eyes.now_ms) == {STORE}
 
 
-def remedy(eyes: Eyes, suspected: Hypothesis) -> Plan | None:
+def remedy(eyes: Eyes, suspected: Hypothesis) -> RemediationPlan | None:
     return plan((suspected,), eyes.window, SITE, eyes.now_ms, eyes.now_ms + 9_000, frozenset())
 
 
@@ -398,7 +400,7 @@ def test_whom_a_signal_has_stopped_is_started_anew() -> None:
     found = diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses
 
     assert (found[0].service, found[0].kind) == (STORE, FaultKind.HANG)
-    assert not is_for_people(found[0], eyes.window, SITE, eyes.now_ms, NEWEST)
+    assert not needs_escalation(found[0], eyes.window, SITE, eyes.now_ms, NEWEST)
     restart = remedy(eyes, found[0])
     assert restart is not None
     said = [
@@ -408,7 +410,7 @@ def test_whom_a_signal_has_stopped_is_started_anew() -> None:
             *(prediction.assess, communication.assess),
         )
     ]
-    assert said == [Verdict.ACCEPT] * 5
+    assert said == [AssessmentVerdict.ACCEPT] * 5
 
 
 def test_a_log_that_was_silent_until_it_cried_out_says_who_is_to_blame() -> None:
@@ -417,13 +419,13 @@ def test_a_log_that_was_silent_until_it_cried_out_says_who_is_to_blame() -> None
     eyes.count("bad")
     for _ in range(4):
         eyes.wait(2_000)
-        eyes.window.add(LogSeen(eyes.now_ms, APP, "error", "Fatal error: Uncaught Error", 2))
+        eyes.window.add(LogObservation(eyes.now_ms, APP, "error", "Fatal error: Uncaught Error", 2))
     eyes.count("bad")
 
     found = diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses
 
     assert found[0].service == APP
-    assert is_for_people(found[0], eyes.window, SITE, eyes.now_ms, NEWEST)
+    assert needs_escalation(found[0], eyes.window, SITE, eyes.now_ms, NEWEST)
 
 
 def test_people_are_told_of_a_job_that_failed_until_it_is_done() -> None:
@@ -431,34 +433,41 @@ def test_people_are_told_of_a_job_that_failed_until_it_is_done() -> None:
     site = replace(SITE, service=(*SITE.service, *jobs))
     eyes = Eyes(site=site)
 
-    def look(state: State, seconds: int) -> None:
+    def look(state: ProcessLifecycleState, seconds: int) -> None:
         for _ in range(seconds):
             eyes.wait(1_000)
-            is_there, life = state is State.STARTING, Life(state, eyes.now_ms - 500)
+            is_there, life = (
+                state is ProcessLifecycleState.STARTING,
+                ProcessLifecycle(state, eyes.now_ms - 500),
+            )
             told = ServiceStatus(report.name, is_there, None, exit="code 3", life=life)
-            eyes.window.add(StatusSeen(eyes.now_ms, FleetStatus((told,))))
+            eyes.window.add(StatusObservation(eyes.now_ms, FleetStatus((told,))))
 
-    look(State.ENDED, 20)
-    assert not sudden(eyes.window, site, eyes.now_ms)
+    look(ProcessLifecycleState.ENDED, 20)
+    assert not fast_anomalies(eyes.window, site, eyes.now_ms)
 
-    look(State.DEAD, 5)
-    assert [it.signal.service for it in sudden(eyes.window, site, eyes.now_ms)] == [report.name]
+    look(ProcessLifecycleState.DEAD, 5)
+    assert [it.signal.service for it in fast_anomalies(eyes.window, site, eyes.now_ms)] == [
+        report.name
+    ]
     found = diagnosis.rank(eyes.window, site, eyes.now_ms).hypotheses
     assert (found[0].service, found[0].kind) == (report.name, FaultKind.FAILED)
-    assert is_for_people(found[0], eyes.window, site, eyes.now_ms, NEWEST)
+    assert needs_escalation(found[0], eyes.window, site, eyes.now_ms, NEWEST)
 
     failed_ms = eyes.now_ms
-    look(State.STARTING, 10)
+    look(ProcessLifecycleState.STARTING, 10)
     about = (report.name,)
-    assert not detection.recovered(eyes.window, site, failed_ms, eyes.now_ms, about)
-    look(State.ENDED, 10)
-    assert detection.recovered(eyes.window, site, failed_ms, eyes.now_ms, about)
+    assert not detection.has_recovered(eyes.window, site, failed_ms, eyes.now_ms, about)
+    look(ProcessLifecycleState.ENDED, 10)
+    assert detection.has_recovered(eyes.window, site, failed_ms, eyes.now_ms, about)
 
 
-@pytest.mark.parametrize("answer", [HealthAnswer.UNWELL, HealthAnswer.REFUSED, HealthAnswer.SILENT])
-def test_a_fleet_of_which_nobody_is_well_is_no_stall_of_ours(answer: HealthAnswer) -> None:
+@pytest.mark.parametrize(
+    "answer", [HealthCheckResult.UNWELL, HealthCheckResult.REFUSED, HealthCheckResult.SILENT]
+)
+def test_a_fleet_of_which_nobody_is_well_is_no_stall_of_ours(answer: HealthCheckResult) -> None:
     eyes = Eyes()
-    for given in (HealthAnswer.WELL, answer, answer):
+    for given in (HealthCheckResult.WELL, answer, answer):
         eyes.wait(EVERY_MS)
         for service in (FRONT, APP, STORE):
             eyes.health(service, given)
@@ -469,10 +478,10 @@ def test_a_fleet_of_which_nobody_is_well_is_no_stall_of_ours(answer: HealthAnswe
 def test_how_users_are_served_is_told_though_somebodys_work_excuses_it() -> None:
     eyes = Eyes()
     eyes.page("good", "good")
-    (well,) = tried(AgentId(AuthorId("one")), eyes.window, eyes.now_ms)
+    (well,) = latest_probe_results(AgentId(AuthorId("one")), eyes.window, eyes.now_ms)
     eyes.started_ms[STORE] = eyes.now_ms
     eyes.page("bad", "bad")
-    (ill,) = tried(AgentId(AuthorId("one")), eyes.window, eyes.now_ms)
+    (ill,) = latest_probe_results(AgentId(AuthorId("one")), eyes.window, eyes.now_ms)
 
     assert (well.failing_ms, ill.at_ms) == (0, eyes.now_ms)
     assert well.at_ms < ill.failing_ms <= eyes.now_ms - EVERY_MS
@@ -488,7 +497,9 @@ def waited_for_by_front(halted: ServiceName | None) -> Eyes:
         for request in range(4):
             took_ms, name = 2_000.0 if fails else 5.0 + request, f"{second}-{request}"
             at_s = eyes.now_ms / 1e3 - took_ms / 1e3
-            span = Span(at_s, FRONT, "GET /", name, name, "", took_ms, fails, kind=SpanKind.SERVER)
+            span = TraceSpan(
+                at_s, FRONT, "GET /", name, name, "", took_ms, fails, kind=SpanKind.SERVER
+            )
             eyes.window.remember(span)
         if second % 5 == 0:
             eyes.count("bad" if fails else "good")
@@ -503,7 +514,7 @@ def test_who_waits_for_a_service_that_is_seen_to_stand_still_is_not_to_blame() -
     assert suspected(waited_for_by_front(None)) == FRONT
     assert suspected(waited_for_by_front(STORE)) == STORE
     eyes = waited_for_by_front(APP)
-    eyes.window.add(AlertSeen(eyes.now_ms, FRONT, "5xx", firing=True))
+    eyes.window.add(AlertObservation(eyes.now_ms, FRONT, "5xx", firing=True))
     assert suspected(eyes) == APP
     # What has an incident of its own excuses nobody: it may have been so for days.
     assert suspected(eyes, FRONT, STORE) == FRONT
@@ -511,15 +522,15 @@ def test_who_waits_for_a_service_that_is_seen_to_stand_still_is_not_to_blame() -
 
 def test_one_missed_answer_of_a_service_excuses_none_of_its_callers() -> None:
     eyes = waited_for_by_front(None)
-    eyes.health(APP, HealthAnswer.WELL, HealthAnswer.SILENT)
+    eyes.health(APP, HealthCheckResult.WELL, HealthCheckResult.SILENT)
     assert suspected(eyes) == FRONT
 
-    eyes.health(APP, HealthAnswer.SILENT)
+    eyes.health(APP, HealthCheckResult.SILENT)
     assert suspected(eyes) == APP
 
 
 @pytest.mark.parametrize(("gone_s", "excused"), [(10, {FRONT}), (86_400, set())])
 def test_only_a_service_that_has_just_gone_excuses_its_callers(gone_s: int, excused: set) -> None:
-    facts = {APP: Fact(APP, gone=3, gone_ms=BEGAN_MS - 1_000 * gone_s)}
+    facts = {APP: ServiceFacts(APP, gone=3, gone_ms=BEGAN_MS - 1_000 * gone_s)}
 
-    assert left_waiting(facts, diagnosis.graph_of(SITE), BEGAN_MS) == excused
+    assert blocked_callers(facts, diagnosis.graph_of(SITE), BEGAN_MS) == excused

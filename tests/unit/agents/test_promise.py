@@ -3,19 +3,19 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.consensus.cluster.findings import Complaint, ComplaintKind
+from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine.incidents.views.fleet import service_rows
 from engine.stream.state import Health
-from engine.telemetry.samples import LinkSeen, Observation, StatusSeen
+from engine.telemetry.samples import LinkObservation, Observation, StatusObservation
 from engine.telemetry.sliding_window import USERS, SlidingWindow
 from tests.court import DETECTION, MANIFEST, PAYMENTS
-from tests.shop_stream import GATEWAY, Harm, ShopStream
+from tests.shop_stream import GATEWAY, ServiceImpairment, SimulatedShop
 from tests.unit.agents.test_several_incidents import ActingSwarm
 
 EVERY_S = 2
 
 
-class OnlyAPage(ShopStream):
+class OnlyAPage(SimulatedShop):
     """Each agent asks one page every two seconds; nobody else tells anything."""
 
     asked = refused = 0
@@ -24,12 +24,14 @@ class OnlyAPage(ShopStream):
         for _ in range(seconds):
             if self.seconds % EVERY_S == 0:
                 self.asked += 1
-                self.refused += self.harm.get(GATEWAY, Harm()).error_share > 0
+                self.refused += self.harm.get(GATEWAY, ServiceImpairment()).error_share > 0
             super().live(1, *windows, lost=lost)
 
     def observe(self) -> list[Observation]:
-        page = LinkSeen(self.now_ms, USERS, GATEWAY, self.asked, self.refused, 0, 30 * self.asked)
-        return [*(it for it in super().observe() if isinstance(it, StatusSeen)), page]
+        page = LinkObservation(
+            self.now_ms, USERS, GATEWAY, self.asked, self.refused, 0, 30 * self.asked
+        )
+        return [*(it for it in super().observe() if isinstance(it, StatusObservation)), page]
 
 
 def test_a_broken_promise_is_noticed_and_over_only_when_it_is_kept_again() -> None:
@@ -40,14 +42,14 @@ def test_a_broken_promise_is_noticed_and_over_only_when_it_is_kept_again() -> No
     swarm.live(90)
     assert swarm.incidents == []
 
-    swarm.stream.harm[GATEWAY] = Harm(error_share=1.0)
+    swarm.stream.harm[GATEWAY] = ServiceImpairment(error_share=1.0)
     swarm.live(12)
     (incident,) = swarm.incidents
     assert incident.subject == MANIFEST.objective.subject
     swarm.live(30)
     assert not incident.status.is_closed, "nobody was served meanwhile"
 
-    swarm.stream.harm[GATEWAY] = Harm()
+    swarm.stream.harm[GATEWAY] = ServiceImpairment()
     swarm.until_all_closed(20)
 
 
@@ -58,13 +60,16 @@ def test_whoever_fails_his_probe_while_users_suffer_is_called_broken_and_restart
         window.awaits_all = False
     swarm.live(90)
     now_ms = swarm.stream.now_ms
-    hangs = Complaint(
-        ComplaintKind.FAILS_PROBE, "Deployment payments", now_ms, "does not answer in time"
+    hangs = OrchestratorFinding(
+        OrchestratorFindingKind.FAILS_PROBE,
+        "Deployment payments",
+        now_ms,
+        "does not answer in time",
     )
     status = swarm.stream.status[PAYMENTS]
 
     swarm.stream.status[PAYMENTS] = replace(status, complaints=(hangs,))
-    swarm.stream.harm[GATEWAY] = Harm(error_share=1.0)
+    swarm.stream.harm[GATEWAY] = ServiceImpairment(error_share=1.0)
 
     assert swarm.until_acted(25) == [PAYMENTS]
     row = service_rows(swarm.windows[DETECTION], swarm.stream.now_ms)[PAYMENTS]
@@ -79,7 +84,7 @@ def test_no_other_incident_ends_one_while_users_are_still_not_served(*, is_count
     for window in swarm.windows.values():
         window.awaits_all = is_counted
     swarm.live(90)
-    swarm.stream.harm[GATEWAY] = Harm(error_share=1.0)
+    swarm.stream.harm[GATEWAY] = ServiceImpairment(error_share=1.0)
     swarm.live(50)
     first = swarm.incidents[0]
     assert first.subject == MANIFEST.objective.subject

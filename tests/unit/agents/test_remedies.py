@@ -5,57 +5,62 @@ from collections.abc import Callable
 import pytest
 
 from engine.agents import communication, detection, diagnosis, prediction, repair_planning
-from engine.agents.repair_fit import FITTING, fits
+from engine.agents.repair_fit import FAULTS_BY_ACTION, is_remedy_for
 from engine.consensus.cluster import action_catalogue
 from engine.consensus.cluster.catalogues import NEWEST, RELEASED
 from engine.core.types import (
-    Adjust,
+    AssessmentVerdict,
     EndSession,
     FaultKind,
     FlushCache,
-    Knob,
     Repair,
+    RuntimeParameterKind,
     ServiceName,
-    Verdict,
+    SetParameter,
 )
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.shop_stream import SHOP, Harm, ShopStream
+from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 
 CART, PAYMENTS = ServiceName("cart"), ServiceName("payments")
 POSTGRES, REDIS = ServiceName("postgres"), ServiceName("redis")
 
 
-def seen(harm: Callable[[ShopStream], None], seconds: int = 6) -> tuple[SlidingWindow, int]:
-    stream, window = ShopStream(seed=5), SlidingWindow(SHOP)
+def seen(harm: Callable[[SimulatedShop], None], seconds: int = 6) -> tuple[SlidingWindow, int]:
+    stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP)
     stream.live(60, window)
     harm(stream)
     stream.live(seconds, window)
     return window, stream.now_ms
 
 
-def misconfigured(stream: ShopStream) -> None:
-    stream.configure("payments", Harm(error_share=0.8))
+def misconfigured(stream: SimulatedShop) -> None:
+    stream.configure("payments", ServiceImpairment(error_share=0.8))
 
 
-def locked(stream: ShopStream) -> None:
+def locked(stream: SimulatedShop) -> None:
     stream.lock("postgres", "payments")
 
 
-def filled(stream: ShopStream) -> None:
+def filled(stream: SimulatedShop) -> None:
     stream.fill("redis")
 
 
-def flooded(stream: ShopStream) -> None:
-    stream.harm["payments"] = Harm(flooded=True)
+def flooded(stream: SimulatedShop) -> None:
+    stream.harm["payments"] = ServiceImpairment(flooded=True)
 
 
-CASES: dict[FaultKind, tuple[Callable[[ShopStream], None], Repair]] = {
-    FaultKind.BAD_SETTINGS: (misconfigured, Adjust(PAYMENTS, Knob.SETTINGS, "r2", "r1")),
+CASES: dict[FaultKind, tuple[Callable[[SimulatedShop], None], Repair]] = {
+    FaultKind.BAD_SETTINGS: (
+        misconfigured,
+        SetParameter(PAYMENTS, RuntimeParameterKind.SETTINGS, "r2", "r1"),
+    ),
     FaultKind.LOCKED: (locked, EndSession(POSTGRES, "7001", 0)),
-    FaultKind.USED_UP: (filled, Adjust(REDIS, Knob.CACHE_MB, "64", "128")),
+    FaultKind.USED_UP: (filled, SetParameter(REDIS, RuntimeParameterKind.CACHE_MB, "64", "128")),
     FaultKind.OVERLOADED: (
         flooded,
-        Adjust(PAYMENTS, Knob.ADMITTED, "1000", "150", lapses_s=repair_planning.SHED_S),
+        SetParameter(
+            PAYMENTS, RuntimeParameterKind.ADMITTED, "1000", "150", lapses_s=repair_planning.SHED_S
+        ),
     ),
 }
 
@@ -76,7 +81,7 @@ def test_each_kind_is_recognised_and_gets_its_own_repair_from_all_five(kind: Fau
     else:
         assert action == wanted
     for brain in (communication, detection, diagnosis, prediction, repair_planning):
-        assert brain.assess(window, SHOP, plan, now_ms).verdict is Verdict.ACCEPT, brain
+        assert brain.assess(window, SHOP, plan, now_ms).verdict is AssessmentVerdict.ACCEPT, brain
 
 
 def test_a_cache_that_cannot_grow_is_emptied() -> None:
@@ -96,10 +101,12 @@ def test_what_was_turned_meanwhile_is_not_turned_again() -> None:
     window, now_ms = seen(misconfigured)
     found = diagnosis.rank(window, SHOP, now_ms).hypotheses
     plan = repair_planning.plan(found, window, SHOP, now_ms, now_ms + 9_000, frozenset())
-    other, later_ms = seen(lambda stream: stream.configure("cart", Harm(error_share=0.8)))
+    other, later_ms = seen(
+        lambda stream: stream.configure("cart", ServiceImpairment(error_share=0.8))
+    )
 
     assert plan is not None
-    assert repair_planning.assess(other, SHOP, plan, later_ms).verdict is Verdict.REJECT
+    assert repair_planning.assess(other, SHOP, plan, later_ms).verdict is AssessmentVerdict.REJECT
 
 
 def test_a_swarm_with_older_repairs_proposes_none_of_the_new_ones() -> None:
@@ -115,33 +122,35 @@ def test_a_swarm_with_older_repairs_proposes_none_of_the_new_ones() -> None:
 
 
 def test_every_repair_that_may_be_proposed_is_a_remedy_for_something() -> None:
-    assert {rule.action for rule in NEWEST.rules if rule.proposable} == set(FITTING)
-    assert not fits(Adjust(CART, Knob.SETTINGS, "r2", "r1"), FaultKind.CRASH)
+    assert {rule.action for rule in NEWEST.rules if rule.proposable} == set(FAULTS_BY_ACTION)
+    assert not is_remedy_for(
+        SetParameter(CART, RuntimeParameterKind.SETTINGS, "r2", "r1"), FaultKind.CRASH
+    )
 
 
 @pytest.mark.parametrize(
     "action",
     [
-        Adjust(CART, Knob.SETTINGS, "r1", "r1"),
-        Adjust(CART, Knob.ADMITTED, "1000", "150"),
-        Adjust(CART, Knob.ADMITTED, "1000", "150", lapses_s=86_400),
+        SetParameter(CART, RuntimeParameterKind.SETTINGS, "r1", "r1"),
+        SetParameter(CART, RuntimeParameterKind.ADMITTED, "1000", "150"),
+        SetParameter(CART, RuntimeParameterKind.ADMITTED, "1000", "150", lapses_s=86_400),
     ],
 )
 def test_nothing_is_turned_to_where_it_is_and_nobody_is_turned_away_for_good(
-    action: Adjust,
+    action: SetParameter,
 ) -> None:
     window, now_ms = seen(flooded)
     (claim, *_) = diagnosis.rank(window, SHOP, now_ms).hypotheses
     plan = action_catalogue.plan((action,), claim, SHOP, now_ms + 9_000)
 
-    assert "turns something" in action_catalogue.objection_to(plan, SHOP)
+    assert "turns something" in action_catalogue.plan_rejection_reason(plan, SHOP)
 
 
 @pytest.mark.parametrize(("is_own", "wanted"), [(False, FlushCache), (True, None)])
 def test_a_cache_is_emptied_only_where_there_are_hands_for_it(
     is_own: bool, wanted: type[Repair] | None
 ) -> None:
-    stream, window = ShopStream(seed=5), SlidingWindow(SHOP, awaits_all=not is_own)
+    stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP, awaits_all=not is_own)
     stream.live(60, window)
     filled(stream)
     stream.live(6, window)

@@ -4,40 +4,43 @@ from msgspec.structs import replace
 
 from engine.agents.diagnosis import rank
 from engine.agents.repair_planning import RESTART, ROLL_BACK, plan
-from engine.consensus.cluster.action_catalogue import objection_to
-from engine.consensus.cluster.runtime_parameters import Blocker
+from engine.consensus.cluster.action_catalogue import plan_rejection_reason
+from engine.consensus.cluster.runtime_parameters import BlockingSession
 from engine.core.types import (
     EndSession,
     FaultKind,
-    Generation,
     Hypothesis,
-    Plan,
+    InstanceId,
+    RemediationPlan,
     RestartService,
-    Risk,
+    RiskLevel,
     RollBack,
     ServiceName,
 )
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.shop_stream import SHOP, Harm, ShopStream
+from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 
 Tried = frozenset[tuple[ServiceName, str]]
 NOTHING_TRIED: Tried = frozenset()
 PAYMENTS, ORDERS = ServiceName("payments"), ServiceName("orders")
 
 
-def seen() -> tuple[ShopStream, SlidingWindow]:
-    stream, window = ShopStream(seed=1), SlidingWindow(SHOP)
+def seen() -> tuple[SimulatedShop, SlidingWindow]:
+    stream, window = SimulatedShop(seed=1), SlidingWindow(SHOP)
     stream.live(40, window)
     return stream, window
 
 
 def planned(
-    stream: ShopStream, window: SlidingWindow, *hypotheses: Hypothesis, tried: Tried = NOTHING_TRIED
-) -> Plan | None:
+    stream: SimulatedShop,
+    window: SlidingWindow,
+    *hypotheses: Hypothesis,
+    tried: Tried = NOTHING_TRIED,
+) -> RemediationPlan | None:
     return plan(hypotheses, window, SHOP, stream.now_ms, stream.now_ms + 30_000, tried)
 
 
-def live_run(window: SlidingWindow) -> Generation:
+def live_run(window: SlidingWindow) -> InstanceId:
     status = window.status("payments")
     assert status is not None
     assert status.generation is not None
@@ -53,15 +56,15 @@ def test_a_crash_is_restarted_as_the_run_that_the_status_names() -> None:
 
     assert found is not None
     assert found.actions == (RestartService(PAYMENTS, live_run(window)),)
-    assert found.risk is Risk.LOW
+    assert found.risk is RiskLevel.LOW
     assert found.blast_radius == ("gateway", "orders", "payments")
-    assert objection_to(found, SHOP) == ""
+    assert plan_rejection_reason(found, SHOP) == ""
 
 
 def test_a_bad_release_goes_back_to_the_one_before() -> None:
     stream, window = seen()
     stream.release("payments", "1.1.0")
-    stream.release("payments", "1.2.0", Harm(error_share=0.5))
+    stream.release("payments", "1.2.0", ServiceImpairment(error_share=0.5))
     stream.live(8, window)
 
     found = planned(stream, window, *rank(window, SHOP, stream.now_ms).hypotheses)
@@ -125,7 +128,7 @@ def test_there_is_no_way_back_for_a_release_that_was_the_first() -> None:
 
 def test_never_goes_back_to_a_release_that_was_rolled_back() -> None:
     stream, window = seen()
-    stream.release("payments", "1.1.0", Harm(error_share=0.5))
+    stream.release("payments", "1.1.0", ServiceImpairment(error_share=0.5))
     stream.live(3, window)
     stream.release("payments", "1.0.0")
     stream.live(3, window)
@@ -144,7 +147,7 @@ def test_a_database_is_not_restarted_before_it_is_told_who_holds_all_connections
 
     assert planned(stream, window, used_up) is None
 
-    holder = Blocker("reports", stream.now_ms - 2_000, 0, stream.now_ms)
+    holder = BlockingSession("reports", stream.now_ms - 2_000, 0, stream.now_ms)
     stream.status[postgres] = replace(stream.status[postgres], blockers=(holder,))
     stream.live(1, window)
     found = planned(stream, window, used_up)

@@ -4,27 +4,27 @@ import pytest
 from msgspec.structs import replace
 
 from engine.agents import communication, detection, diagnosis, prediction, repair_planning
-from engine.agents.routes import ill_ways
-from engine.consensus.cluster.runtime_parameters import Dial
+from engine.agents.routes import degraded_callers
+from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.types import (
-    Adjust,
-    Evidence,
+    AssessmentVerdict,
     FaultKind,
     Hypothesis,
-    Knob,
-    Plan,
+    HypothesisEvidence,
+    RemediationPlan,
+    RuntimeParameterKind,
     ServiceName,
-    Signal,
+    SetParameter,
+    SignalId,
     SignalKind,
-    Verdict,
 )
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.shop_stream import SHOP, Harm, ShopStream
+from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 
 ORDERS, PAYMENTS, POSTGRES = map(ServiceName, ("orders", "payments", "postgres"))
 
 
-class SpoiltLink(ShopStream):
+class SpoiltLink(SimulatedShop):
     """A shop with two ways on each link, of which one caller's may swallow everything."""
 
     spoilt = ("", "")
@@ -32,7 +32,9 @@ class SpoiltLink(ShopStream):
     def two_ways(self) -> None:
         for name, status in self.status.items():
             ways = tuple(
-                Dial(Knob.ROUTE, "first", ("standby",), about=call.caller)
+                RuntimeParameter(
+                    RuntimeParameterKind.ROUTE, "first", ("standby",), about=call.caller
+                )
                 for call in SHOP.call
                 if call.callee == name and SHOP.spec(call.caller) is not None
             )
@@ -60,7 +62,7 @@ def seen(caller: str, callee: ServiceName) -> tuple[SlidingWindow, int]:
 
 
 def unreachable(service: ServiceName, caller: str) -> Hypothesis:
-    evidence = Evidence(Signal(service, SignalKind.ERRORS, caller), 4_000)
+    evidence = HypothesisEvidence(SignalId(service, SignalKind.ERRORS, caller), 4_000)
     return Hypothesis(service, FaultKind.UNREACHABLE, 900, (evidence,))
 
 
@@ -73,12 +75,16 @@ def test_the_caller_that_does_not_get_through_takes_the_other_way(
 
     plan = repair_planning.plan(claims, window, SHOP, now_ms, now_ms + 9_000, frozenset())
 
-    assert ill_ways(window, callee, now_ms) == (caller,)
+    assert degraded_callers(window, callee, now_ms) == (caller,)
     assert plan is not None
-    assert plan.actions == (Adjust(callee, Knob.ROUTE, "first", "standby", caller),)
-    assert plan.undo == (Adjust(callee, Knob.ROUTE, "standby", "first", caller),)
+    assert plan.actions == (
+        SetParameter(callee, RuntimeParameterKind.ROUTE, "first", "standby", caller),
+    )
+    assert plan.undo == (
+        SetParameter(callee, RuntimeParameterKind.ROUTE, "standby", "first", caller),
+    )
     for brain in (repair_planning, communication):
-        assert brain.assess(window, SHOP, plan, now_ms).verdict is Verdict.ACCEPT, brain
+        assert brain.assess(window, SHOP, plan, now_ms).verdict is AssessmentVerdict.ACCEPT, brain
 
 
 def test_a_way_on_which_nobody_suffers_is_left_as_it_is() -> None:
@@ -88,20 +94,22 @@ def test_a_way_on_which_nobody_suffers_is_left_as_it_is() -> None:
     plan = repair_planning.plan(claims, window, SHOP, now_ms, now_ms + 9_000, frozenset())
 
     assert plan is not None
-    assert repair_planning.assess(well, SHOP, plan, well_ms).verdict is Verdict.REJECT
+    assert repair_planning.assess(well, SHOP, plan, well_ms).verdict is AssessmentVerdict.REJECT
     assert repair_planning.plan(claims, well, SHOP, well_ms, well_ms + 9_000, frozenset()) is None
 
 
 def test_a_few_failures_make_no_way_ill() -> None:
-    stream, window = ShopStream(seed=5), SlidingWindow(SHOP)
+    stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP)
     stream.live(60, window)
-    stream.harm["payments"] = Harm(error_share=0.1)
+    stream.harm["payments"] = ServiceImpairment(error_share=0.1)
     stream.live(6, window)
 
-    assert ill_ways(window, PAYMENTS, stream.now_ms) == ()
+    assert degraded_callers(window, PAYMENTS, stream.now_ms) == ()
 
 
-def sought(stream: ShopStream, window: SlidingWindow) -> tuple[Hypothesis, Plan | None]:
+def sought(
+    stream: SimulatedShop, window: SlidingWindow
+) -> tuple[Hypothesis, RemediationPlan | None]:
     stream.live(7, window)
     found = diagnosis.rank(window, SHOP, stream.now_ms).hypotheses
     until_ms = stream.now_ms + 9_000
@@ -109,7 +117,7 @@ def sought(stream: ShopStream, window: SlidingWindow) -> tuple[Hypothesis, Plan 
     if plan is not None:
         for brain in (communication, detection, diagnosis, prediction, repair_planning):
             verdict = brain.assess(window, SHOP, plan, stream.now_ms).verdict
-            assert verdict is Verdict.ACCEPT, brain
+            assert verdict is AssessmentVerdict.ACCEPT, brain
     return found[0], plan
 
 
@@ -117,37 +125,42 @@ def sought(stream: ShopStream, window: SlidingWindow) -> tuple[Hypothesis, Plan 
 def test_more_customers_get_more_runs_and_who_asks_again_is_turned_away(
     asks_again: bool,
 ) -> None:
-    stream, window = ShopStream(seed=5), SlidingWindow(SHOP)
+    stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP)
     status = stream.status[PAYMENTS]
-    runs = Dial(Knob.REPLICAS, "1", ("2",))
+    runs = RuntimeParameter(RuntimeParameterKind.REPLICAS, "1", ("2",))
     stream.status[PAYMENTS] = replace(status, dials=(*status.dials, runs))
     if asks_again:
         stream.status[ORDERS] = replace(
-            stream.status[ORDERS], dials=(Dial(Knob.RETRIES, "3", ("0",)),)
+            stream.status[ORDERS],
+            dials=(RuntimeParameter(RuntimeParameterKind.RETRIES, "3", ("0",)),),
         )
     stream.live(60, window)
-    stream.harm["payments"] = Harm(flooded=True)
+    stream.harm["payments"] = ServiceImpairment(flooded=True)
 
     claim, plan = sought(stream, window)
 
     assert (claim.service, claim.kind) == (PAYMENTS, FaultKind.OVERLOADED)
     assert plan is not None
     (action,) = plan.actions
-    assert isinstance(action, Adjust)
-    assert action.knob is (Knob.ADMITTED if asks_again else Knob.REPLICAS)
+    assert isinstance(action, SetParameter)
+    assert action.knob is (
+        RuntimeParameterKind.ADMITTED if asks_again else RuntimeParameterKind.REPLICAS
+    )
     assert action.lapses_s > 0
 
 
 def test_the_one_run_of_several_that_does_not_answer_is_left_out() -> None:
-    stream, window = ShopStream(seed=5), SlidingWindow(SHOP)
+    stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP)
     stream.live(60, window)
     status = stream.status[PAYMENTS]
-    ill = Dial(Knob.INSTANCE, "in", ("out",), about="2")
+    ill = RuntimeParameter(RuntimeParameterKind.INSTANCE, "in", ("out",), about="2")
     stream.status[PAYMENTS] = replace(status, dials=(*status.dials, ill))
-    stream.harm["payments"] = Harm(error_share=0.5)
+    stream.harm["payments"] = ServiceImpairment(error_share=0.5)
 
     claim, plan = sought(stream, window)
 
     assert (claim.service, claim.kind) == (PAYMENTS, FaultKind.HANG)
     assert plan is not None
-    assert plan.actions == (Adjust(PAYMENTS, Knob.INSTANCE, "in", "out", "2"),)
+    assert plan.actions == (
+        SetParameter(PAYMENTS, RuntimeParameterKind.INSTANCE, "in", "out", "2"),
+    )

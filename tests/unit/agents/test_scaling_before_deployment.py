@@ -2,7 +2,7 @@
 
 import pytest
 
-from engine.core.lifecycle import What, follow
+from engine.core.lifecycle import What, track_lifecycle
 from tests.unit.agents.test_work_in_progress import BEGAN_MS, Site, of_docker
 from tests.unit.remediation.orchestrators.test_docker_replicas import created, running
 
@@ -51,7 +51,9 @@ def test_repeated_restarts_do_not_hide_an_outage() -> None:
 
 
 def test_removing_a_replica_is_no_restart() -> None:
-    before, _ = follow("web", None, of_docker([*OLD, running("c", BEGAN_MS)]), BEGAN_MS + 1_000)
-    after, events = follow("web", before, of_docker(OLD), BEGAN_MS + 30_000)
+    before, _ = track_lifecycle(
+        "web", None, of_docker([*OLD, running("c", BEGAN_MS)]), BEGAN_MS + 1_000
+    )
+    after, events = track_lifecycle("web", before, of_docker(OLD), BEGAN_MS + 30_000)
 
     assert (after.life, [it.what for it in events]) == (before.life, [What.SCALED])

@@ -1,17 +1,17 @@
 """Who may be the cause of an incident, by who calls whom."""
 
 from engine.agents.scope import suspects
-from engine.consensus.state_machine import Incident, IncidentStatus
+from engine.consensus.state_machine import IncidentLifecycleState, IncidentStatus
 from engine.consensus.state_machine.state import Attempt
 from engine.core.types import (
     AgentId,
     Anomaly,
-    Diagnosed,
     FaultKind,
     Hypothesis,
+    IncidentDiagnosed,
     IncidentKey,
     ServiceName,
-    Signal,
+    SignalId,
     SignalKind,
 )
 from tests.court import MANIFEST
@@ -22,13 +22,15 @@ PAYMENTS, ORDERS, CART = map(ServiceName, ("payments", "orders", "cart"))
 def test_whoever_is_down_is_down_by_himself_or_by_what_he_calls() -> None:
     # All of them were down when the first look was taken, so each incident began with all.
     down = tuple(
-        Anomaly(Signal(it, SignalKind.LIVENESS), 1_000, 0, 2, 970)
+        Anomaly(SignalId(it, SignalKind.LIVENESS), 1_000, 0, 2, 970)
         for it in (PAYMENTS, ORDERS, CART)
     )
 
-    def incident(subject: ServiceName) -> Incident:
+    def incident(subject: ServiceName) -> IncidentLifecycleState:
         key = IncidentKey(f"shop/{subject}#1")
-        return Incident(key, subject, IncidentStatus.OPEN, 1, anomalies=down, attempts=[])
+        return IncidentLifecycleState(
+            key, subject, IncidentStatus.OPEN, 1, anomalies=down, attempts=[]
+        )
 
     assert PAYMENTS in suspects(incident(PAYMENTS), [], MANIFEST)
     assert not suspects(incident(PAYMENTS), [], MANIFEST) & {ORDERS, CART, "gateway"}
@@ -37,7 +39,7 @@ def test_whoever_is_down_is_down_by_himself_or_by_what_he_calls() -> None:
 
     # Another incident suspects it, too: it is down all the same, and nobody else is put in its place.
     other = incident(ORDERS)
-    blamed = Diagnosed(other.key, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 900, ()),))
+    blamed = IncidentDiagnosed(other.key, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 900, ()),))
     other.attempts.append(Attempt(1, {AgentId("diagnosis-1"): blamed}))
     mine = incident(PAYMENTS)
     assert PAYMENTS in suspects(mine, [other, mine], MANIFEST)

@@ -6,21 +6,21 @@ from engine.agents.scope import causes_of, scope_of
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.cluster.policy import Automation, Rules
-from engine.consensus.state_machine import Incident, IncidentStatus
+from engine.consensus.state_machine import IncidentLifecycleState, IncidentStatus
 from engine.core.types import (
-    Acted,
     Anomaly,
     OutcomeKind,
     Policy,
     RestartService,
     RollBack,
     ServiceName,
-    Signal,
+    SignalId,
     SignalKind,
+    StepExecuted,
 )
-from engine.telemetry.samples import AlertSeen
+from engine.telemetry.samples import AlertObservation
 from tests.court import MANIFEST
-from tests.shop_stream import Harm
+from tests.shop_stream import ServiceImpairment
 from tests.unit.agents.test_warnings import Swarm
 
 PAYMENTS, CATALOG, REDIS = map(ServiceName, ("payments", "catalog", "redis"))
@@ -46,7 +46,7 @@ class ActingSwarm(Swarm):
             done.append(str(action.service))
             run = self.stream.status[action.service].generation
             name = certificate_digest(certificate.body)
-            self.court.say(ACTUATOR, Acted(name, 0, OutcomeKind.DONE, run))
+            self.court.say(ACTUATOR, StepExecuted(name, 0, OutcomeKind.DONE, run))
         return done
 
     def until_acted(self, within: int) -> list[str]:
@@ -65,7 +65,7 @@ class ActingSwarm(Swarm):
         raise AssertionError(f"still open: {self.court.council.open_incidents}")
 
     @property
-    def incidents(self) -> list[Incident]:
+    def incidents(self) -> list[IncidentLifecycleState]:
         return list(self.court.council.incidents.values())
 
 
@@ -75,7 +75,7 @@ def test_what_breaks_just_after_a_roll_back_does_not_undo_it_and_both_close(
 ) -> None:
     swarm = ActingSwarm()
     swarm.live(60)
-    swarm.stream.release(PAYMENTS, "2.0.0", Harm(error_share=0.6))
+    swarm.stream.release(PAYMENTS, "2.0.0", ServiceImpairment(error_share=0.6))
     assert swarm.until_acted(25) == [PAYMENTS]
 
     swarm.live(1)
@@ -103,13 +103,13 @@ def test_an_incident_that_people_have_keeps_no_other_from_being_opened() -> None
     swarm = ActingSwarm()
     swarm.live(20)
     for window in swarm.windows.values():
-        window.add(AlertSeen(swarm.stream.now_ms, CATALOG, "a", firing=True))
+        window.add(AlertObservation(swarm.stream.now_ms, CATALOG, "a", firing=True))
     swarm.live(5)
     (first,) = swarm.incidents
     first.status = IncidentStatus.HANDED_OVER
 
     for window in swarm.windows.values():
-        window.add(AlertSeen(swarm.stream.now_ms, PAYMENTS, "b", firing=True))
+        window.add(AlertObservation(swarm.stream.now_ms, PAYMENTS, "b", firing=True))
     swarm.live(10)
 
     assert [it.subject for it in swarm.incidents] == [CATALOG, PAYMENTS]
@@ -123,7 +123,7 @@ def test_a_scope_holds_the_callers_of_the_cause_and_what_they_starve() -> None:
     scope = scope_of(swarm.incidents[0], MANIFEST)
 
     def explained(service: str, kind: SignalKind, caller: str = "") -> bool:
-        signal = Signal(ServiceName(service), kind, caller)
+        signal = SignalId(ServiceName(service), kind, caller)
         return scope.explains(Anomaly(signal, 900, 10, 50, 990))
 
     assert scope.causes == {PAYMENTS}

@@ -4,15 +4,15 @@ import pytest
 from msgspec.structs import replace
 
 from engine.agents.old_logs import logs_a_fault
-from engine.agents.orchestrator_findings import complaints_of
-from engine.consensus.cluster.findings import ComplaintKind
+from engine.agents.orchestrator_findings import current_findings
+from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine.consensus.cluster.fleet_manifest import FleetStatus
 from engine.consensus.state_machine import IncidentStatus
-from engine.core.lifecycle import Phase
+from engine.core.lifecycle import OrchestratorPhase
 from engine.remediation.orchestrators.docker.replicas import findings
-from engine.remediation.orchestrators.docker.state import Container
-from engine.remediation.orchestrators.observed_state import Look
-from engine.telemetry.samples import LogSeen
+from engine.remediation.orchestrators.docker.state import DockerContainer
+from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.telemetry.samples import LogObservation
 from tests.unit.agents.test_errors_behind_proxy import BEGAN_MS, PROXY, REDIS, SHOP, Site
 from tests.unit.agents.test_work_in_progress import of_docker, unhealthy
 from tests.unit.remediation.orchestrators.test_docker_replicas import iso, running
@@ -30,7 +30,7 @@ class DockerSite(Site):
         )
 
 
-def failing(name: str, now_ms: int) -> Container:
+def failing(name: str, now_ms: int) -> DockerContainer:
     """Return a container that has failed too few checks to be marked unhealthy."""
     log = [{"Start": iso(now_ms), "ExitCode": 1}]
     return running(name, BEGAN_MS - 60_000, Health={"Status": "healthy", "Log": log})
@@ -65,14 +65,17 @@ def test_replicas_without_dependencies_share_no_cause() -> None:
     site.looks[REDIS] = of_docker([unhealthy(it, site.now_ms) for it in "ab"], passed="ab")
     site.run(1, 200)
 
-    found = complaints_of(site.windows[0], REDIS, site.now_ms)
-    assert {it.kind for it in found} == {ComplaintKind.UNHEALTHY}
+    found = current_findings(site.windows[0], REDIS, site.now_ms)
+    assert {it.kind for it in found} == {OrchestratorFindingKind.UNHEALTHY}
 
 
 def test_a_halted_replica_is_not_part_of_a_shared_failure() -> None:
     found = findings([unhealthy(it, BEGAN_MS) for it in "ab"], {}, {"b": BEGAN_MS}, "ab")
 
-    assert [it.kind for it in found] == [ComplaintKind.UNHEALTHY, ComplaintKind.HALTED]
+    assert [it.kind for it in found] == [
+        OrchestratorFindingKind.UNHEALTHY,
+        OrchestratorFindingKind.HALTED,
+    ]
 
 
 def after_an_outage() -> Site:
@@ -108,11 +111,13 @@ def test_lines_from_before_a_dependency_came_back_are_no_fault(goes_on: bool) ->
     def log(seconds: int, status: int) -> None:
         for _ in range(seconds):
             site.run(1, status)
-            window.add(LogSeen(site.now_ms, PROXY, "critical", "backend has no server", 1))
+            window.add(LogObservation(site.now_ms, PROXY, "critical", "backend has no server", 1))
 
-    site.looks[SHOP] = replace(site.looks[SHOP], alive=False, exit="code 1", phase=Phase.RETRYING)
+    site.looks[SHOP] = replace(
+        site.looks[SHOP], alive=False, exit="code 1", phase=OrchestratorPhase.RETRYING
+    )
     log(40, 503)
-    site.looks[SHOP] = Look(True, "again", 9, site.now_ms, restarts=1)
+    site.looks[SHOP] = ObservedState(True, "again", 9, site.now_ms, restarts=1)
     log(2, 503)
     if goes_on:
         log(18, 200)

@@ -3,7 +3,7 @@
 import pytest
 
 from engine.consensus.state_machine import IncidentStatus
-from engine.telemetry.samples import HealthAnswer, HealthSeen
+from engine.telemetry.samples import HealthCheckResult, HealthObservation
 from tests.court import AGENTS, MANIFEST
 from tests.unit.agents.test_exception_surges import LoggedFleet
 
@@ -20,9 +20,11 @@ class AskedFleet(LoggedFleet):
         turn = self.stream.now_ms // 1_000 // TURN_S
         window = self.windows[AGENTS[turn % len(AGENTS)]]
         for spec in MANIFEST.service:
-            answer = HealthAnswer.SILENT if spec.name in self.hanging else HealthAnswer.WELL
-            for _ in range(1 + (answer is HealthAnswer.SILENT)):
-                window.add(HealthSeen(self.stream.now_ms, spec.name, answer, 30))
+            answer = (
+                HealthCheckResult.SILENT if spec.name in self.hanging else HealthCheckResult.WELL
+            )
+            for _ in range(1 + (answer is HealthCheckResult.SILENT)):
+                window.add(HealthObservation(self.stream.now_ms, spec.name, answer, 30))
 
     def acts_within(self, seconds: int) -> list[str]:
         done = []

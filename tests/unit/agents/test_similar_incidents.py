@@ -6,37 +6,37 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.agents.similar_incidents import MOST_WEIGHT, with_memory
-from engine.consensus.state_machine import Incident, IncidentStatus
+from engine.agents.similar_incidents import MAX_WEIGHT, weigh_by_history
+from engine.consensus.state_machine import IncidentLifecycleState, IncidentStatus
 from engine.consensus.state_machine.incident_history import incident_in
-from engine.consensus.state_machine.state import Remembered
+from engine.consensus.state_machine.state import IncidentSignature
 from engine.core.types import (
-    Evidence,
     FaultKind,
     Hypothesis,
+    HypothesisEvidence,
     IncidentKey,
-    Opened,
+    IncidentOpened,
     ServiceName,
-    Signal,
+    SignalId,
     SignalKind,
 )
-from engine.incidents.postmortem.wording import reason_in_words
+from engine.incidents.postmortem.wording import describe_reason
 from engine.incidents.views.operation_text import evidence_in_words
 from tests.court import ANOMALY, CATALOG, CHECKOUT, DETECTION, PAYMENTS, Court
-from tests.shop_stream import Harm
+from tests.shop_stream import ServiceImpairment
 from tests.unit.agents.test_several_incidents import ActingSwarm
 from tests.unit.incidents.postmortem.clerk import mended
 
-SEEN = Evidence(Signal(PAYMENTS, SignalKind.ERRORS, "orders"), 4_000)
+SEEN = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.ERRORS, "orders"), 4_000)
 CRASH = Hypothesis(PAYMENTS, FaultKind.CRASH, 450, (SEEN,))
 ERRORS = Hypothesis(PAYMENTS, FaultKind.ERRORS, 450, (SEEN,))
 ORDERS = ServiceName("orders")
 
 
-def opened(court: Court) -> Incident:
+def opened(court: Court) -> IncidentLifecycleState:
     """The same is seen again."""
     key = court.council.next_key("checkout")
-    court.say(DETECTION, Opened(key, (ANOMALY,)))
+    court.say(DETECTION, IncidentOpened(key, (ANOMALY,)))
     return court.council.incidents[key]
 
 
@@ -47,8 +47,8 @@ def past(
     *,
     helped: bool = True,
     kind: SignalKind = SignalKind.ERRORS,
-) -> Remembered:
-    return Remembered(
+) -> IncidentSignature:
+    return IncidentSignature(
         IncidentKey(f"shop/checkout#{number}"),
         number,
         IncidentStatus.RECOVERED,
@@ -61,14 +61,14 @@ def past(
 
 def test_a_second_like_incident_is_suspected_with_more_confidence_and_says_why() -> None:
     court = mended(probe=False)
-    first, second = with_memory((ERRORS, CRASH), opened(court), court.council)
+    first, second = weigh_by_history((ERRORS, CRASH), opened(court), court.council)
 
     assert (first.kind, second.kind) == (FaultKind.CRASH, FaultKind.ERRORS)
     assert first.probability_permille > 500 > 450 > second.probability_permille
     seen, remembered = first.evidence
     assert seen == SEEN
     assert incident_in(remembered) == CHECKOUT
-    assert reason_in_words(remembered) == f"it was like {CHECKOUT}, where that was the cause"
+    assert describe_reason(remembered) == f"it was like {CHECKOUT}, where that was the cause"
     assert evidence_in_words(remembered).startswith(f"like {CHECKOUT} +0.")
 
 
@@ -79,9 +79,9 @@ def test_whoever_folded_the_same_log_remembers_the_same() -> None:
     for ordered in court.log:
         other.apply(*ordered)
 
-    here = with_memory((ERRORS, CRASH), incident, court.council)
+    here = weigh_by_history((ERRORS, CRASH), incident, court.council)
 
-    assert here == with_memory((ERRORS, CRASH), other.incidents[incident.key], other)
+    assert here == weigh_by_history((ERRORS, CRASH), other.incidents[incident.key], other)
     assert here != (ERRORS, CRASH)
 
 
@@ -95,11 +95,11 @@ def test_whoever_folded_the_same_log_remembers_the_same() -> None:
         past(service=ServiceName("long-gone")),
     ],
 )
-def test_what_was_not_like_it_or_was_never_proven_says_nothing(unlike: Remembered) -> None:
+def test_what_was_not_like_it_or_was_never_proven_says_nothing(unlike: IncidentSignature) -> None:
     court = Court()
     court.council.memory.append(unlike)
 
-    assert with_memory((CRASH,), opened(court), court.council) == (CRASH,)
+    assert weigh_by_history((CRASH,), opened(court), court.council) == (CRASH,)
 
 
 def test_another_service_at_the_same_place_says_less_than_the_same_one() -> None:
@@ -107,7 +107,9 @@ def test_another_service_at_the_same_place_says_less_than_the_same_one() -> None
     for service in (PAYMENTS, CATALOG):
         court = Court()
         court.council.memory.append(past(service=service))
-        sure.append(with_memory((CRASH,), opened(court), court.council)[0].probability_permille)
+        sure.append(
+            weigh_by_history((CRASH,), opened(court), court.council)[0].probability_permille
+        )
 
     assert sure[0] > sure[1] > CRASH.probability_permille
 
@@ -127,7 +129,7 @@ REMEMBERED = st.builds(
     st.integers(0, 500),
 )
 def test_no_memory_however_false_more_than_doubles_the_odds_that_are_seen(
-    memory: list[Remembered], one: int, other: int
+    memory: list[IncidentSignature], one: int, other: int
 ) -> None:
     court = Court()
     court.council.memory += memory
@@ -136,11 +138,11 @@ def test_no_memory_however_false_more_than_doubles_the_odds_that_are_seen(
         Hypothesis(ORDERS, FaultKind.ERRORS, other, (SEEN,)),
     )
 
-    found = {it.service: it for it in with_memory(given_, opened(court), court.council)}
+    found = {it.service: it for it in weigh_by_history(given_, opened(court), court.council)}
 
     assert set(found) == {PAYMENTS, ORDERS}, "a memory made up a suspect"
     now = (found[PAYMENTS].probability_permille, found[ORDERS].probability_permille)
-    limit = exp(MOST_WEIGHT)
+    limit = exp(MAX_WEIGHT)
     assert now[0] * other <= limit * one * (now[1] + 1) + 1_000
     assert now[1] * one <= limit * other * (now[0] + 1) + 1_000
     assert sum(now) <= 1_000
@@ -152,7 +154,7 @@ def test_a_thousand_false_memories_do_not_outweigh_what_is_seen() -> None:
     seen = Hypothesis(PAYMENTS, FaultKind.CRASH, 700, (SEEN,))
     remembered = Hypothesis(ORDERS, FaultKind.ERRORS, 300, (SEEN,))
 
-    first, second = with_memory((seen, remembered), opened(court), court.council)
+    first, second = weigh_by_history((seen, remembered), opened(court), court.council)
 
     assert (first.service, second.service) == (PAYMENTS, ORDERS)
 
@@ -164,7 +166,7 @@ def test_a_swarm_that_had_it_before_is_surer_than_one_that_forgot() -> None:
         for again in (False, True):
             if again and not remembers:
                 swarm.court.council.memory.clear()
-            swarm.stream.harm["catalog"] = Harm(hung=True)
+            swarm.stream.harm["catalog"] = ServiceImpairment(hung=True)
             swarm.until_acted(25)
             swarm.until_all_closed(60)
             swarm.live(20)

@@ -5,9 +5,9 @@ from engine.consensus.cluster.certificate import certificate_digest
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.state_machine import IncidentStatus
-from engine.core.types import Acted, Generation, OutcomeKind, ServiceName
-from engine.notify.summary.builder import account_of
-from engine.telemetry.samples import StatusSeen
+from engine.core.types import InstanceId, OutcomeKind, ServiceName, StepExecuted
+from engine.notify.summary.builder import build_summary
+from engine.telemetry.samples import StatusObservation
 from tests.court import MANIFEST, PAYMENTS
 from tests.unit.agents.test_sources import LONG_AGO_MS, Fleet
 
@@ -20,7 +20,7 @@ class CrashingFleet(Fleet):
     def __init__(self) -> None:
         super().__init__()
         self.down: set[ServiceName] = set()
-        self.runs = {it.name: Generation(7, LONG_AGO_MS, "1") for it in MANIFEST.service}
+        self.runs = {it.name: InstanceId(7, LONG_AGO_MS, "1") for it in MANIFEST.service}
         self.has_restarted = False
 
     def run(self, seconds: int) -> None:
@@ -29,7 +29,7 @@ class CrashingFleet(Fleet):
             runs = (
                 ServiceStatus(name, name not in self.down, it) for name, it in self.runs.items()
             )
-            self.tell(StatusSeen(self.now_ms, FleetStatus(tuple(runs))))
+            self.tell(StatusObservation(self.now_ms, FleetStatus(tuple(runs))))
             for agent, (mind, _) in self.minds.items():
                 for operation in mind.step(Now(self.now_ms, self.now_ms)):
                     self.court.say(agent, operation)
@@ -42,9 +42,9 @@ class CrashingFleet(Fleet):
                 service = certificate.plan.actions[0].service
                 self.has_restarted = True
                 self.down.discard(service)
-                run = self.runs[service] = Generation(8, self.now_ms, "1")
+                run = self.runs[service] = InstanceId(8, self.now_ms, "1")
                 digest = certificate_digest(certificate.body)
-                self.court.say(ACTUATOR, Acted(digest, 0, OutcomeKind.DONE, run))
+                self.court.say(ACTUATOR, StepExecuted(digest, 0, OutcomeKind.DONE, run))
 
 
 def test_a_restart_that_worked_counts_although_an_unrelated_service_stays_down() -> None:
@@ -58,6 +58,6 @@ def test_a_restart_that_worked_counts_although_an_unrelated_service_stays_down()
     first, second = council.incidents.values()
     assert {it.signal.service for it in first.anomalies} == {CATALOG, PAYMENTS}
     assert first.status is IncidentStatus.RECOVERED
-    assert [it.helped for it in account_of(first, council).deeds] == [True]
+    assert [it.helped for it in build_summary(first, council).deeds] == [True]
     assert {second.subject} == fleet.down
     assert not second.status.is_closed

@@ -2,26 +2,32 @@
 
 import pytest
 
-from engine.agents.planner import Mind, Now
-from engine.agents.sources import is_well_again
+from engine.agents.planner import AgentPlanner, Now
+from engine.agents.sources import is_source_healthy
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
-from engine.core.lifecycle import Life, State, Who
+from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState, Who
 from engine.core.types import (
-    Alteration,
-    Altered,
-    Cited,
-    Cleared,
-    Doer,
-    Generation,
-    Opened,
+    ChangeInitiator,
+    IncidentOpened,
+    IncidentRecovered,
+    InstanceId,
     Operation,
-    Recovered,
+    ServiceChangeKind,
+    ServiceChangeObserved,
     ServiceName,
-    Source,
     SourceKind,
+    SymptomSource,
+    SymptomSourcesCited,
+    SymptomSourcesCleared,
 )
-from engine.telemetry.firing_alerts import ALERTS_LAST_MS, LATE_MS
-from engine.telemetry.samples import AlertSeen, HealthAnswer, HealthSeen, LinkSeen, StatusSeen
+from engine.telemetry.firing_alerts import DEFAULT_REPEAT_INTERVAL_MS, LATE_MS
+from engine.telemetry.samples import (
+    AlertObservation,
+    HealthCheckResult,
+    HealthObservation,
+    LinkObservation,
+    StatusObservation,
+)
 from engine.telemetry.sliding_window import USERS, SlidingWindow
 from tests.court import AGENTS, MANIFEST, PAYMENTS, Court, signer_of
 from tests.unit.agents.test_planner import Memory
@@ -41,7 +47,7 @@ class Fleet:
 
     def start(self, agent) -> None:
         window = SlidingWindow(MANIFEST, awaits_all=False)
-        mind = Mind(agent, signer_of(agent), self.court.council, window, Memory())
+        mind = AgentPlanner(agent, signer_of(agent), self.court.council, window, Memory())
         self.minds[agent] = (mind, window)
 
     def tell(self, *seen) -> None:
@@ -50,19 +56,19 @@ class Fleet:
                 window.add(it)
 
     def pass_s(
-        self, seconds: int, answer: HealthAnswer | None = None, life=None
+        self, seconds: int, answer: HealthCheckResult | None = None, life=None
     ) -> list[Operation]:
         """What is said meanwhile, and counts."""
         said = []
         for _ in range(seconds):
             self.now_ms += 1_000
             runs = tuple(
-                ServiceStatus(it.name, True, Generation(7, LONG_AGO_MS, "1"), life=life)
+                ServiceStatus(it.name, True, InstanceId(7, LONG_AGO_MS, "1"), life=life)
                 for it in MANIFEST.service
             )
-            self.tell(StatusSeen(self.now_ms, FleetStatus(runs)))
+            self.tell(StatusObservation(self.now_ms, FleetStatus(runs)))
             if answer is not None:
-                self.tell(HealthSeen(self.now_ms, PAYMENTS, answer))
+                self.tell(HealthObservation(self.now_ms, PAYMENTS, answer))
             for agent, (mind, _) in self.minds.items():
                 for operation in mind.step(Now(self.now_ms, self.now_ms)):
                     told = self.court.say(agent, operation)
@@ -75,17 +81,17 @@ def test_an_alert_that_is_said_again_goes_on() -> None:
     fleet.pass_s(12)
     began_ms = fleet.now_ms
     for _ in range(4):
-        heard = AlertSeen(began_ms, PAYMENTS, "b5a5", firing=True, heard_ms=fleet.now_ms)
+        heard = AlertObservation(began_ms, PAYMENTS, "b5a5", firing=True, heard_ms=fleet.now_ms)
         fleet.tell(heard)
         fleet.pass_s(5)
-        fleet.now_ms += ALERTS_LAST_MS
+        fleet.now_ms += DEFAULT_REPEAT_INTERVAL_MS
 
     fleet.pass_s(5)
     assert fleet.court.council.open_incidents
 
 
-def alert(at_ms: int, *, firing: bool) -> AlertSeen:
-    return AlertSeen(at_ms, PAYMENTS, "b5a5", firing)
+def alert(at_ms: int, *, firing: bool) -> AlertObservation:
+    return AlertObservation(at_ms, PAYMENTS, "b5a5", firing)
 
 
 def kinds(said: list[Operation]) -> set[type]:
@@ -96,11 +102,11 @@ def test_agents_that_are_all_started_anew_do_not_end_what_an_alert_has_opened() 
     fleet = Fleet()
     fleet.pass_s(12)
     fleet.tell(alert(fleet.now_ms, firing=True))
-    assert {Opened, Cited} <= kinds(fleet.pass_s(5))
+    assert {IncidentOpened, SymptomSourcesCited} <= kinds(fleet.pass_s(5))
 
     for agent in AGENTS:
         fleet.start(agent)
-    assert not {Recovered, Cleared} & kinds(fleet.pass_s(60))
+    assert not {IncidentRecovered, SymptomSourcesCleared} & kinds(fleet.pass_s(60))
     assert fleet.court.council.open_incidents
     fleet.tell(alert(fleet.now_ms, firing=False))
     fleet.pass_s(15)
@@ -114,7 +120,7 @@ def test_an_alert_that_nobody_repeats_is_over_after_its_time() -> None:
     fleet.tell(alert(fleet.now_ms, firing=True))
     fleet.pass_s(5)
 
-    fleet.now_ms += ALERTS_LAST_MS - 20_000
+    fleet.now_ms += DEFAULT_REPEAT_INTERVAL_MS - 20_000
     fleet.pass_s(10)
     assert fleet.court.council.open_incidents
     fleet.now_ms += 20_000 + LATE_MS
@@ -129,9 +135,9 @@ def test_how_long_its_sender_takes_to_say_it_again_is_learnt_from_an_alert() -> 
     fleet.pass_s(12)
     began_ms = fleet.now_ms
     for _ in range(3):
-        fleet.tell(AlertSeen(began_ms, PAYMENTS, "b5a5", firing=True, heard_ms=fleet.now_ms))
+        fleet.tell(AlertObservation(began_ms, PAYMENTS, "b5a5", firing=True, heard_ms=fleet.now_ms))
         fleet.pass_s(5)
-        fleet.now_ms += 3 * ALERTS_LAST_MS - 20_000
+        fleet.now_ms += 3 * DEFAULT_REPEAT_INTERVAL_MS - 20_000
         fleet.pass_s(20)
         open_after.append(bool(fleet.court.council.open_incidents))
 
@@ -143,8 +149,8 @@ def test_how_long_its_sender_takes_to_say_it_again_is_learnt_from_an_alert() -> 
 
 def test_a_health_page_that_fails_must_answer_well_to_whoever_says_so() -> None:
     fleet = Fleet()
-    fleet.pass_s(12, HealthAnswer.WELL)
-    fleet.pass_s(6, HealthAnswer.UNWELL)
+    fleet.pass_s(12, HealthCheckResult.WELL)
+    fleet.pass_s(6, HealthCheckResult.UNWELL)
     incident = fleet.court.council.open_incidents[0]
     case = fleet.court.council.cases[incident.key]
     assert {it.kind for it in case.sources} == {SourceKind.HEALTH}
@@ -153,7 +159,7 @@ def test_a_health_page_that_fails_must_answer_well_to_whoever_says_so() -> None:
         fleet.start(agent)
     fleet.pass_s(30)
     assert fleet.court.council.open_incidents
-    fleet.pass_s(15, HealthAnswer.WELL)
+    fleet.pass_s(15, HealthCheckResult.WELL)
 
     assert not fleet.court.council.open_incidents
 
@@ -161,48 +167,60 @@ def test_a_health_page_that_fails_must_answer_well_to_whoever_says_so() -> None:
 def test_who_has_not_asked_since_does_not_call_it_over() -> None:
     """The agents ask in turn: what most of them heard last was good, and from before."""
     fleet, orders = Fleet(), ServiceName("orders")
-    fleet.tell(HealthSeen(BEGAN_MS, orders, HealthAnswer.WELL))
-    fleet.pass_s(12, HealthAnswer.WELL)
+    fleet.tell(HealthObservation(BEGAN_MS, orders, HealthCheckResult.WELL))
+    fleet.pass_s(12, HealthCheckResult.WELL)
 
     for _ in range(20):
         for agent, service in zip(AGENTS, (PAYMENTS, orders), strict=False):
             for after_ms in (1, 2):
-                seen = HealthSeen(fleet.now_ms + after_ms, service, HealthAnswer.SILENT)
+                seen = HealthObservation(fleet.now_ms + after_ms, service, HealthCheckResult.SILENT)
                 fleet.minds[agent][1].add(seen)
-        assert Recovered not in kinds(fleet.pass_s(1))
+        assert IncidentRecovered not in kinds(fleet.pass_s(1))
 
     assert fleet.court.council.open_incidents
 
 
 def test_what_somebody_did_to_a_service_comes_into_the_log_once() -> None:
     fleet = Fleet()
-    done = Life(State.RESTARTED, BEGAN_MS + 2_000, Doer.PERSON, up_ms=BEGAN_MS + 3_000)
+    done = ProcessLifecycle(
+        ProcessLifecycleState.RESTARTED,
+        BEGAN_MS + 2_000,
+        ChangeInitiator.PERSON,
+        up_ms=BEGAN_MS + 3_000,
+    )
 
     said = fleet.pass_s(10, life=done)
 
     lives = fleet.court.council.lives
     assert lives[PAYMENTS] == [
-        Altered(PAYMENTS, Alteration.RESTARTED, Doer.PERSON, BEGAN_MS + 2_000)
+        ServiceChangeObserved(
+            PAYMENTS, ServiceChangeKind.RESTARTED, ChangeInitiator.PERSON, BEGAN_MS + 2_000
+        )
     ]
-    assert len([it for it in said if isinstance(it, Altered) and it.service == PAYMENTS]) == 2
+    assert (
+        len([it for it in said if isinstance(it, ServiceChangeObserved) and it.service == PAYMENTS])
+        == 2
+    )
 
 
 @pytest.mark.parametrize(
     ("kind", "state"),
     [
-        (SourceKind.ORCHESTRATOR, State.RESTARTED),
-        (SourceKind.PROMISE, State.RESTARTED),
-        (SourceKind.PROMISE, State.STOPPED),
+        (SourceKind.ORCHESTRATOR, ProcessLifecycleState.RESTARTED),
+        (SourceKind.PROMISE, ProcessLifecycleState.RESTARTED),
+        (SourceKind.PROMISE, ProcessLifecycleState.STOPPED),
     ],
 )
-def test_whoever_is_excused_by_somebodys_work_is_not_well(kind: SourceKind, state: State) -> None:
+def test_whoever_is_excused_by_somebodys_work_is_not_well(
+    kind: SourceKind, state: ProcessLifecycleState
+) -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
-    gone = Life(state, BEGAN_MS, Who.PERSON)
-    run = ServiceStatus(PAYMENTS, False, Generation(7, BEGAN_MS, "1"), life=gone)
-    window.add(LinkSeen(BEGAN_MS, USERS, PAYMENTS, requests=1, errors=0))
+    gone = ProcessLifecycle(state, BEGAN_MS, Who.PERSON)
+    run = ServiceStatus(PAYMENTS, False, InstanceId(7, BEGAN_MS, "1"), life=gone)
+    window.add(LinkObservation(BEGAN_MS, USERS, PAYMENTS, requests=1, errors=0))
     for second in range(1, 5):
         at_ms = BEGAN_MS + 1_000 * second
-        window.add(StatusSeen(at_ms, FleetStatus((run,))))
-        window.add(LinkSeen(at_ms, USERS, PAYMENTS, requests=1 + second, errors=second))
+        window.add(StatusObservation(at_ms, FleetStatus((run,))))
+        window.add(LinkObservation(at_ms, USERS, PAYMENTS, requests=1 + second, errors=second))
 
-    assert not is_well_again(window, Source(kind, PAYMENTS), BEGAN_MS, BEGAN_MS + 4_500)
+    assert not is_source_healthy(window, SymptomSource(kind, PAYMENTS), BEGAN_MS, BEGAN_MS + 4_500)

@@ -9,11 +9,11 @@ from hypothesis import strategies as st
 
 from engine.agents.statement_log import MAX_KEPT, StatementFile
 from engine.core.codec import Malformed
-from engine.core.types import Assessed, Digest, IncidentKey, Verdict
+from engine.core.types import AssessmentVerdict, Digest, IncidentKey, PlanAssessed
 
 
-def answer(number: int, verdict: Verdict = Verdict.ACCEPT) -> Assessed:
-    return Assessed(
+def answer(number: int, verdict: AssessmentVerdict = AssessmentVerdict.ACCEPT) -> PlanAssessed:
+    return PlanAssessed(
         IncidentKey("shop/checkout#1"), Digest(bytes([number % 256] * 32)), verdict, 900
     )
 
@@ -43,7 +43,7 @@ def test_a_second_different_answer_is_refused_also_after_a_restart(tmp_path: Pat
     spoken = StatementFile(tmp_path / "spoken")
 
     with pytest.raises(ValueError, match="something else was said before"):
-        spoken.remember("answer 0", answer(0, Verdict.REJECT))
+        spoken.remember("answer 0", answer(0, AssessmentVerdict.REJECT))
 
     assert spoken.recall("answer 0") == answer(0)
     spoken.remember("answer 0", answer(0))

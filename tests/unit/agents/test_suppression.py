@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from engine.agents import detection, diagnosis, prediction, repair_planning
-from engine.agents.suppression import refuses, why_it_waits
+from engine.agents.suppression import is_plan_blocked, restart_block_reason
 from engine.consensus.cluster.action_catalogue import plan as planned
 from engine.consensus.cluster.fleet_manifest import (
     CallSpec,
@@ -14,20 +14,31 @@ from engine.consensus.cluster.fleet_manifest import (
     ServiceSpec,
     ServiceStatus,
 )
-from engine.core.lifecycle import Life, Phase, State, Who, follow
+from engine.core.lifecycle import (
+    OrchestratorPhase,
+    ProcessLifecycle,
+    ProcessLifecycleState,
+    Who,
+    track_lifecycle,
+)
 from engine.core.types import (
-    Evidence,
+    AssessmentVerdict,
     FaultKind,
-    Generation,
     Hypothesis,
+    HypothesisEvidence,
+    InstanceId,
     RestartService,
     ServiceName,
-    Signal,
+    SignalId,
     SignalKind,
-    Verdict,
 )
-from engine.remediation.orchestrators.observed_state import Look
-from engine.telemetry.samples import HealthAnswer, HealthSeen, LinkSeen, StatusSeen
+from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.telemetry.samples import (
+    HealthCheckResult,
+    HealthObservation,
+    LinkObservation,
+    StatusObservation,
+)
 from engine.telemetry.sliding_window import SlidingWindow
 
 WEB, STORE = ServiceName("web"), ServiceName("store")
@@ -38,8 +49,8 @@ FLEET = Manifest(
     (CallSpec(WEB, STORE, "tcp"), CallSpec("customers", WEB)),
 )
 T = 1_000_000_000
-BEFORE = Life(State.STARTING, T - 3_600_000, up_ms=T - 3_600_000)
-SEEN = Evidence(Signal(STORE, SignalKind.LIVENESS), 3_000)
+BEFORE = ProcessLifecycle(ProcessLifecycleState.STARTING, T - 3_600_000, up_ms=T - 3_600_000)
+SEEN = HypothesisEvidence(SignalId(STORE, SignalKind.LIVENESS), 3_000)
 CRASHED = Hypothesis(STORE, FaultKind.CRASH, 900, (SEEN,))
 
 
@@ -57,52 +68,62 @@ class Site:
     def pass_s(
         self,
         seconds: int,
-        life: Life = BEFORE,
+        life: ProcessLifecycle = BEFORE,
         *,
         alive: bool = True,
-        answer: HealthAnswer = HealthAnswer.WELL,
+        answer: HealthCheckResult = HealthCheckResult.WELL,
     ) -> None:
         """Let time pass; while the store does not answer, all pages fail."""
         for _ in range(seconds):
             self.now_ms += 1_000
-            run = Generation(self.run, life.since_ms, "")
+            run = InstanceId(self.run, life.since_ms, "")
             statuses = (
-                ServiceStatus(WEB, True, Generation(9, T - 9_000_000, ""), life=BEFORE),
+                ServiceStatus(WEB, True, InstanceId(9, T - 9_000_000, ""), life=BEFORE),
                 ServiceStatus(STORE, alive, run, life=life),
             )
-            is_well = answer is HealthAnswer.WELL
+            is_well = answer is HealthCheckResult.WELL
             self.asked += 10
             self.failed += 0 if is_well else 10
-            self.window.add(StatusSeen(self.now_ms, FleetStatus(statuses)))
+            self.window.add(StatusObservation(self.now_ms, FleetStatus(statuses)))
             if self.has_health:
-                self.window.add(HealthSeen(self.now_ms, STORE, answer, 5))
+                self.window.add(HealthObservation(self.now_ms, STORE, answer, 5))
             self.window.add(
-                HealthSeen(
-                    self.now_ms, WEB, HealthAnswer.WELL if is_well else HealthAnswer.UNWELL, 5
+                HealthObservation(
+                    self.now_ms,
+                    WEB,
+                    HealthCheckResult.WELL if is_well else HealthCheckResult.UNWELL,
+                    5,
                 )
             )
             self.window.add(
-                LinkSeen(self.now_ms, "customers", WEB, requests=self.asked, errors=self.failed)
+                LinkObservation(
+                    self.now_ms, "customers", WEB, requests=self.asked, errors=self.failed
+                )
             )
 
     @property
     def alarm(self) -> str | None:
         found = detection.anomalies(self.window, FLEET, self.now_ms)
-        return detection.alarmed(found, FLEET)
+        return detection.incident_subject(found, FLEET)
 
 
 def test_a_restart_by_somebody_opens_nothing_while_it_lasts_nor_after() -> None:
     site = Site()
     for life, alive, seconds in (
-        (Life(State.STOPPED, site.now_ms, Who.PERSON), False, 5),
+        (ProcessLifecycle(ProcessLifecycleState.STOPPED, site.now_ms, Who.PERSON), False, 5),
         (
-            Life(State.RESTARTED, site.now_ms + 5_000, Who.PERSON, up_ms=site.now_ms + 6_000),
+            ProcessLifecycle(
+                ProcessLifecycleState.RESTARTED,
+                site.now_ms + 5_000,
+                Who.PERSON,
+                up_ms=site.now_ms + 6_000,
+            ),
             True,
             22,
         ),
     ):
         for _ in range(seconds):
-            site.pass_s(1, life, alive=alive, answer=HealthAnswer.REFUSED)
+            site.pass_s(1, life, alive=alive, answer=HealthCheckResult.REFUSED)
             assert site.alarm is None
     for _ in range(20):
         site.pass_s(1, life)
@@ -112,31 +133,35 @@ def test_a_restart_by_somebody_opens_nothing_while_it_lasts_nor_after() -> None:
 def test_a_run_that_nobody_is_known_to_have_started_is_only_called_starting() -> None:
     site = Site()
     for by, words in ((Who.PERSON, "somebody has restarted it"), (Who.UNKNOWN, "it is still")):
-        life = Life(State.RESTARTED, site.now_ms, by)
-        site.pass_s(1, life, answer=HealthAnswer.REFUSED)
-        assert why_it_waits(site.window, STORE, site.now_ms).startswith(words)
+        life = ProcessLifecycle(ProcessLifecycleState.RESTARTED, site.now_ms, by)
+        site.pass_s(1, life, answer=HealthCheckResult.REFUSED)
+        assert restart_block_reason(site.window, STORE, site.now_ms).startswith(words)
 
 
 def test_a_start_that_never_ends_is_an_incident_after_its_time() -> None:
     site = Site()
-    life = Life(State.RESTARTED, site.now_ms, Who.PERSON, up_ms=site.now_ms)
-    site.pass_s(24, life, answer=HealthAnswer.SILENT)
+    life = ProcessLifecycle(
+        ProcessLifecycleState.RESTARTED, site.now_ms, Who.PERSON, up_ms=site.now_ms
+    )
+    site.pass_s(24, life, answer=HealthCheckResult.SILENT)
     assert site.alarm is None
 
-    site.pass_s(6, life, answer=HealthAnswer.SILENT)
+    site.pass_s(6, life, answer=HealthCheckResult.SILENT)
     assert site.alarm == "customers"
-    assert why_it_waits(site.window, STORE, site.now_ms)
+    assert restart_block_reason(site.window, STORE, site.now_ms)
 
-    site.pass_s(97, life, answer=HealthAnswer.SILENT)
+    site.pass_s(97, life, answer=HealthCheckResult.SILENT)
 
     assert site.alarm is not None
-    assert not why_it_waits(site.window, STORE, site.now_ms)
+    assert not restart_block_reason(site.window, STORE, site.now_ms)
 
 
 def test_a_new_release_that_fails_its_callers_is_noticed_once_it_serves() -> None:
     site = Site()
-    life = Life(State.RESTARTED, site.now_ms, Who.DEPLOYMENT, up_ms=site.now_ms)
-    site.pass_s(3, life, answer=HealthAnswer.REFUSED)
+    life = ProcessLifecycle(
+        ProcessLifecycleState.RESTARTED, site.now_ms, Who.DEPLOYMENT, up_ms=site.now_ms
+    )
+    site.pass_s(3, life, answer=HealthCheckResult.REFUSED)
     site.pass_s(2, life)
     for _ in range(8):
         site.pass_s(1, life)
@@ -151,7 +176,10 @@ def test_a_crash_is_noticed_at_once_whoever_starts_it_again(again: bool) -> None
     site = Site()
 
     site.pass_s(
-        2, Life(State.DEAD, site.now_ms, again=again), alive=False, answer=HealthAnswer.REFUSED
+        2,
+        ProcessLifecycle(ProcessLifecycleState.DEAD, site.now_ms, again=again),
+        alive=False,
+        answer=HealthCheckResult.REFUSED,
     )
 
     assert site.alarm is not None
@@ -159,8 +187,13 @@ def test_a_crash_is_noticed_at_once_whoever_starts_it_again(again: bool) -> None
 
 def test_a_crash_between_two_looks_leaves_the_same_trace_and_a_restart_none() -> None:
     for life, gone in (
-        (Life(State.STARTING, T + 20_500, Who.ORCHESTRATOR, again=True), 2),
-        (Life(State.RESTARTED, T + 20_500, Who.PERSON), 0),
+        (
+            ProcessLifecycle(
+                ProcessLifecycleState.STARTING, T + 20_500, Who.ORCHESTRATOR, again=True
+            ),
+            2,
+        ),
+        (ProcessLifecycle(ProcessLifecycleState.RESTARTED, T + 20_500, Who.PERSON), 0),
     ):
         site = Site()
         site.run = 2
@@ -170,11 +203,11 @@ def test_a_crash_between_two_looks_leaves_the_same_trace_and_a_restart_none() ->
 
 def test_whoever_was_stopped_is_not_missed_and_those_who_need_him_suffer_in_the_end() -> None:
     site = Site()
-    life = Life(State.STOPPED, site.now_ms, Who.PERSON)
-    site.pass_s(19, life, alive=False, answer=HealthAnswer.REFUSED)
+    life = ProcessLifecycle(ProcessLifecycleState.STOPPED, site.now_ms, Who.PERSON)
+    site.pass_s(19, life, alive=False, answer=HealthCheckResult.REFUSED)
     assert site.alarm is None
 
-    site.pass_s(6, life, alive=False, answer=HealthAnswer.REFUSED)
+    site.pass_s(6, life, alive=False, answer=HealthCheckResult.REFUSED)
 
     assert site.alarm == "customers"
     found = detection.anomalies(site.window, FLEET, site.now_ms)
@@ -186,8 +219,8 @@ def test_nobody_is_restarted_for_failing_without_whom_somebody_has_stopped(
     has_health: bool,
 ) -> None:
     site = Site(has_health=has_health)
-    life = Life(State.STOPPED, site.now_ms, Who.PERSON)
-    site.pass_s(140, life, alive=False, answer=HealthAnswer.REFUSED)
+    life = ProcessLifecycle(ProcessLifecycleState.STOPPED, site.now_ms, Who.PERSON)
+    site.pass_s(140, life, alive=False, answer=HealthCheckResult.REFUSED)
     now_ms = site.now_ms
 
     found = diagnosis.rank(site.window, FLEET, now_ms).hypotheses
@@ -202,39 +235,67 @@ def test_nobody_is_restarted_for_failing_without_whom_somebody_has_stopped(
 @pytest.mark.parametrize(
     ("life", "alive", "why"),
     [
-        (Life(State.DEAD, T + 20_000, again=True), False, "starting it again by itself"),
-        (Life(State.DEAD, T + 20_000), False, ""),
-        (Life(State.STARTING, T + 20_000, Who.ORCHESTRATOR, again=True), True, "still starting"),
-        (Life(State.RESTARTED, T + 20_000, Who.PERSON), True, "somebody has restarted it"),
-        (Life(State.STOPPED, T + 20_000, Who.PERSON), False, "somebody has stopped it"),
+        (
+            ProcessLifecycle(ProcessLifecycleState.DEAD, T + 20_000, again=True),
+            False,
+            "starting it again by itself",
+        ),
+        (ProcessLifecycle(ProcessLifecycleState.DEAD, T + 20_000), False, ""),
+        (
+            ProcessLifecycle(
+                ProcessLifecycleState.STARTING, T + 20_000, Who.ORCHESTRATOR, again=True
+            ),
+            True,
+            "still starting",
+        ),
+        (
+            ProcessLifecycle(ProcessLifecycleState.RESTARTED, T + 20_000, Who.PERSON),
+            True,
+            "somebody has restarted it",
+        ),
+        (
+            ProcessLifecycle(ProcessLifecycleState.STOPPED, T + 20_000, Who.PERSON),
+            False,
+            "somebody has stopped it",
+        ),
         (BEFORE, True, ""),
     ],
 )
-def test_a_plan_is_made_only_where_nobody_else_is_at_it(life: Life, alive: bool, why: str) -> None:
+def test_a_plan_is_made_only_where_nobody_else_is_at_it(
+    life: ProcessLifecycle, alive: bool, why: str
+) -> None:
     site = Site()
-    site.pass_s(5, life, alive=alive, answer=HealthAnswer.REFUSED)
+    site.pass_s(5, life, alive=alive, answer=HealthCheckResult.REFUSED)
     now_ms = site.now_ms
 
     plan = repair_planning.plan(
         (CRASHED,), site.window, FLEET, now_ms, now_ms + 30_000, frozenset()
     )
 
-    assert why in why_it_waits(site.window, STORE, now_ms)
+    assert why in restart_block_reason(site.window, STORE, now_ms)
     assert (plan is None) == bool(why)
 
 
 def test_nobody_agrees_to_restart_what_comes_back_by_itself() -> None:
     site = Site()
-    run = Generation(1, T + 20_000, "")
+    run = InstanceId(1, T + 20_000, "")
     action = RestartService(STORE, run)
     plan = planned((action,), CRASHED, FLEET, site.now_ms + 30_000)
     site.pass_s(
-        3, Life(State.DEAD, T + 20_000, again=True), alive=False, answer=HealthAnswer.REFUSED
+        3,
+        ProcessLifecycle(ProcessLifecycleState.DEAD, T + 20_000, again=True),
+        alive=False,
+        answer=HealthCheckResult.REFUSED,
     )
 
-    assert refuses(site.window, plan, site.now_ms)
-    site.pass_s(3, Life(State.DEAD, T + 20_000), alive=False, answer=HealthAnswer.REFUSED)
-    assert not refuses(site.window, plan, site.now_ms)
+    assert is_plan_blocked(site.window, plan, site.now_ms)
+    site.pass_s(
+        3,
+        ProcessLifecycle(ProcessLifecycleState.DEAD, T + 20_000),
+        alive=False,
+        answer=HealthCheckResult.REFUSED,
+    )
+    assert not is_plan_blocked(site.window, plan, site.now_ms)
 
 
 def test_a_job_that_has_done_its_work_is_not_run_again() -> None:
@@ -245,13 +306,17 @@ def test_a_job_that_has_done_its_work_is_not_run_again() -> None:
     for _ in range(15):
         now_ms += 1_000
         status = ServiceStatus(
-            job, False, Generation(1, T, ""), "code 0", life=Life(State.ENDED, T + 1_000)
+            job,
+            False,
+            InstanceId(1, T, ""),
+            "code 0",
+            life=ProcessLifecycle(ProcessLifecycleState.ENDED, T + 1_000),
         )
-        window.add(StatusSeen(now_ms, FleetStatus((status,))))
+        window.add(StatusObservation(now_ms, FleetStatus((status,))))
 
     found = detection.anomalies(window, fleet, now_ms)
     assert not [it for it in found if it.signal.kind is SignalKind.LIVENESS]
-    assert why_it_waits(window, job, now_ms) == "it has done its work"
+    assert restart_block_reason(window, job, now_ms) == "it has done its work"
 
 
 # --- a server that ends with 0 ----------------------------------------------------------------------
@@ -260,7 +325,12 @@ def test_a_job_that_has_done_its_work_is_not_run_again() -> None:
 @pytest.mark.parametrize("has_health", [False, True])
 def test_a_server_that_ended_well_is_the_suspect_once_its_callers_fail(has_health: bool) -> None:
     site = Site(has_health=has_health)
-    site.pass_s(8, Life(State.ENDED, site.now_ms), alive=False, answer=HealthAnswer.REFUSED)
+    site.pass_s(
+        8,
+        ProcessLifecycle(ProcessLifecycleState.ENDED, site.now_ms),
+        alive=False,
+        answer=HealthCheckResult.REFUSED,
+    )
     now_ms = site.now_ms
 
     found = diagnosis.rank(site.window, FLEET, now_ms).hypotheses
@@ -272,12 +342,12 @@ def test_a_server_that_ended_well_is_the_suspect_once_its_callers_fail(has_healt
     assert [type(it) for it in plan.actions] == [RestartService]
     assert plan.actions[0].service == STORE
     for judge in (detection, repair_planning, diagnosis, prediction):
-        assert judge.assess(site.window, FLEET, plan, now_ms).verdict is Verdict.ACCEPT
+        assert judge.assess(site.window, FLEET, plan, now_ms).verdict is AssessmentVerdict.ACCEPT
 
 
 def test_a_server_that_ended_well_and_fails_nobody_is_no_incident() -> None:
     site = Site(has_health=False)
-    site.pass_s(30, Life(State.ENDED, site.now_ms), alive=False)
+    site.pass_s(30, ProcessLifecycle(ProcessLifecycleState.ENDED, site.now_ms), alive=False)
 
     assert site.alarm is None
     assert not diagnosis.rank(site.window, FLEET, site.now_ms).hypotheses
@@ -285,7 +355,7 @@ def test_a_server_that_ended_well_and_fails_nobody_is_no_incident() -> None:
 
 def test_who_has_not_asked_since_a_server_ended_does_not_keep_it_from_being_started() -> None:
     site = Site(has_health=False)
-    site.pass_s(5, Life(State.ENDED, site.now_ms), alive=False)
+    site.pass_s(5, ProcessLifecycle(ProcessLifecycleState.ENDED, site.now_ms), alive=False)
     now_ms = site.now_ms
 
     plan = repair_planning.plan(
@@ -293,7 +363,7 @@ def test_who_has_not_asked_since_a_server_ended_does_not_keep_it_from_being_star
     )
 
     assert plan is not None
-    assert detection.assess(site.window, FLEET, plan, now_ms).verdict is Verdict.ACCEPT
+    assert detection.assess(site.window, FLEET, plan, now_ms).verdict is AssessmentVerdict.ACCEPT
 
 
 def test_whoever_only_starts_after_a_job_does_not_call_it() -> None:
@@ -304,13 +374,13 @@ def test_whoever_only_starts_after_a_job_does_not_call_it() -> None:
 
 def test_who_answered_before_his_run_was_told_of_is_not_starting() -> None:
     window = SlidingWindow(FLEET, awaits_all=False)
-    life = Life(State.STARTING, T, up_ms=T + 1_000)
-    window.add(HealthSeen(T + 5_000, STORE, HealthAnswer.WELL, 5))
+    life = ProcessLifecycle(ProcessLifecycleState.STARTING, T, up_ms=T + 1_000)
+    window.add(HealthObservation(T + 5_000, STORE, HealthCheckResult.WELL, 5))
 
-    status = ServiceStatus(STORE, True, Generation(1, T, ""), life=life)
-    window.add(StatusSeen(T + 6_000, FleetStatus((status,))))
+    status = ServiceStatus(STORE, True, InstanceId(1, T, ""), life=life)
+    window.add(StatusObservation(T + 6_000, FleetStatus((status,))))
 
-    assert why_it_waits(window, STORE, T + 6_000) == ""
+    assert restart_block_reason(window, STORE, T + 6_000) == ""
 
 
 # --- what ends well, again and again ----------------------------------------------------------------
@@ -328,23 +398,23 @@ def test_a_service_that_keeps_ending_well_is_no_excuse_for_those_whom_it_fails(
         if second and not into_s:
             began_ms = site.now_ms
         alive = into_s < up_s or not is_seen_gone
-        seen = Look(
+        seen = ObservedState(
             alive,
             str(run),
             started_ms=began_ms,
             restarts=run,
             last_exit="code 0" if run else "",
-            phase=Phase.NONE if alive else Phase.ENDED,
+            phase=OrchestratorPhase.NONE if alive else OrchestratorPhase.ENDED,
         )
-        course, _ = follow(STORE, course, seen, site.now_ms)
-        site.pass_s(1, course.life, alive=alive, answer=HealthAnswer.REFUSED)
+        course, _ = track_lifecycle(STORE, course, seen, site.now_ms)
+        site.pass_s(1, course.life, alive=alive, answer=HealthCheckResult.REFUSED)
         if site.alarm is not None:
             return
     pytest.fail("nobody noticed it")
 
 
-@pytest.mark.parametrize("state", [State.STARTING, State.RESTARTED])
-def test_a_job_that_is_always_starting_excuses_nobody_else(state: State) -> None:
+@pytest.mark.parametrize("state", [ProcessLifecycleState.STARTING, ProcessLifecycleState.RESTARTED])
+def test_a_job_that_is_always_starting_excuses_nobody_else(state: ProcessLifecycleState) -> None:
     job = ServiceName("report")
     fleet = replace(FLEET, service=(*FLEET.service, ServiceSpec(job, "", "1", job=True)), call=())
     window = SlidingWindow(fleet, awaits_all=False)
@@ -352,16 +422,20 @@ def test_a_job_that_is_always_starting_excuses_nobody_else(state: State) -> None
         now_ms = T + 1_000 * second
         into_s = second % 20
         began_ms = now_ms - 1_000 * into_s
-        life = Life(state, began_ms) if into_s < 3 else Life(State.ENDED, began_ms + 3_000)
-        run = Generation(1, began_ms, "")
+        life = (
+            ProcessLifecycle(state, began_ms)
+            if into_s < 3
+            else ProcessLifecycle(ProcessLifecycleState.ENDED, began_ms + 3_000)
+        )
+        run = InstanceId(1, began_ms, "")
         told = ServiceStatus(job, into_s < 3, run, life=life)
-        window.add(StatusSeen(now_ms, FleetStatus((told,))))
+        window.add(StatusObservation(now_ms, FleetStatus((told,))))
         if second % 20 == 19:  # Whoever asks in turn has one answer between two runs of it.
-            answer = HealthAnswer.WELL if second < 40 else HealthAnswer.REFUSED
-            window.add(HealthSeen(now_ms, WEB, answer, 5))
+            answer = HealthCheckResult.WELL if second < 40 else HealthCheckResult.REFUSED
+            window.add(HealthObservation(now_ms, WEB, answer, 5))
 
     found = detection.anomalies(window, fleet, now_ms)
-    assert detection.alarmed(found, fleet) == WEB
+    assert detection.incident_subject(found, fleet) == WEB
 
 
 @pytest.mark.parametrize("every_s", [40, 60, 150])
@@ -371,22 +445,26 @@ def test_who_is_restarted_again_and_again_in_vain_hides_nothing(every_s: int, st
     site = Site()
     for _ in range(4):
         if stops:
-            stopped = Life(State.STOPPED, site.now_ms, Who.PERSON)
-            site.pass_s(2, stopped, alive=False, answer=HealthAnswer.REFUSED)
+            stopped = ProcessLifecycle(ProcessLifecycleState.STOPPED, site.now_ms, Who.PERSON)
+            site.pass_s(2, stopped, alive=False, answer=HealthCheckResult.REFUSED)
         site.run += 1
-        life = Life(State.RESTARTED, site.now_ms, Who.PERSON, up_ms=site.now_ms)
-        site.pass_s(every_s, life, answer=HealthAnswer.SILENT)
+        life = ProcessLifecycle(
+            ProcessLifecycleState.RESTARTED, site.now_ms, Who.PERSON, up_ms=site.now_ms
+        )
+        site.pass_s(every_s, life, answer=HealthCheckResult.SILENT)
 
     assert site.alarm is not None
-    assert why_it_waits(site.window, STORE, site.now_ms) or every_s > 120
+    assert restart_block_reason(site.window, STORE, site.now_ms) or every_s > 120
 
 
 def test_who_deploys_often_is_left_in_peace_each_time() -> None:
     site = Site()
     for _ in range(8):
         site.run += 1
-        life = Life(State.RESTARTED, site.now_ms, Who.DEPLOYMENT, up_ms=site.now_ms)
-        for answer, seconds in ((HealthAnswer.REFUSED, 12), (HealthAnswer.WELL, 9)):
+        life = ProcessLifecycle(
+            ProcessLifecycleState.RESTARTED, site.now_ms, Who.DEPLOYMENT, up_ms=site.now_ms
+        )
+        for answer, seconds in ((HealthCheckResult.REFUSED, 12), (HealthCheckResult.WELL, 9)):
             for _ in range(seconds):
                 site.pass_s(1, life, answer=answer)
                 assert site.alarm is None

@@ -5,14 +5,14 @@ from typing import NamedTuple
 
 import pytest
 
-from engine.agents.detection import alarmed, anomalies
+from engine.agents.detection import anomalies, incident_subject
 from engine.agents.diagnosis import rank
-from engine.agents.firsthand import firsthand, is_relayed_only
-from engine.agents.recovery import recovered
+from engine.agents.firsthand import has_direct_evidence, is_relayed_only
+from engine.agents.recovery import has_recovered
 from engine.core.types import ServiceName, SignalKind
-from engine.telemetry.active_anomalies import StandingSign
-from engine.telemetry.records import Point, Span
-from engine.telemetry.samples import Relayed
+from engine.telemetry.active_anomalies import ActiveAnomaly
+from engine.telemetry.records import MetricPoint, TraceSpan
+from engine.telemetry.samples import RelayMarker
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.lived_run import FLEET
 
@@ -25,27 +25,27 @@ SINCE_S = NOW_S - 120.0
 class Told(NamedTuple):
     """A watch that was told what to say."""
 
-    signs: Sequence[StandingSign]
+    signs: Sequence[ActiveAnomaly]
 
     def take(self, record: object, times: int = 1) -> None: ...
 
     def follow(self, services: object, calls: object) -> None: ...
 
-    def standing(self, now_s: float) -> Sequence[StandingSign]:
+    def standing(self, now_s: float) -> Sequence[ActiveAnomaly]:
         return self.signs
 
 
 def window(kind: SignalKind, metric: str = "") -> SlidingWindow:
     """A fleet of which metrics and spans alone are heard, with one sign that is believed."""
     found = SlidingWindow(
-        FLEET, awaits_all=False, watch=Told([StandingSign(PAY, kind, metric, 0.98, SINCE_S)])
+        FLEET, awaits_all=False, watch=Told([ActiveAnomaly(PAY, kind, metric, 0.98, SINCE_S)])
     )
-    found.remember(Point(NOW_S - 600.0, PAY, "cpu_pct", 20.0))
+    found.remember(MetricPoint(NOW_S - 600.0, PAY, "cpu_pct", 20.0))
     return found
 
 
 def opens(seen: SlidingWindow) -> bool:
-    return alarmed(anomalies(seen, FLEET, NOW_MS), FLEET) is not None
+    return incident_subject(anomalies(seen, FLEET, NOW_MS), FLEET) is not None
 
 
 @pytest.mark.parametrize(
@@ -65,7 +65,7 @@ def test_slowness_hurts_when_users_would_notice(
     seen = window(SignalKind.LATENCY, metric)
     for step in range(40):
         at_s = NOW_S - 600.0 + 15.0 * step
-        seen.remember(Point(at_s, PAY, metric, now if at_s >= SINCE_S else usual))
+        seen.remember(MetricPoint(at_s, PAY, metric, now if at_s >= SINCE_S else usual))
 
     assert opens(seen) is is_hurt
 
@@ -84,18 +84,18 @@ def test_an_incident_lasts_as_long_as_what_it_is_about() -> None:
     seen = window(SignalKind.ERRORS)
     opened_ms = NOW_MS - 60_000
 
-    assert not recovered(seen, FLEET, opened_ms, NOW_MS, {PAY})
+    assert not has_recovered(seen, FLEET, opened_ms, NOW_MS, {PAY})
     seen.watch = Told([])
-    assert recovered(seen, FLEET, opened_ms, NOW_MS, {PAY})
+    assert has_recovered(seen, FLEET, opened_ms, NOW_MS, {PAY})
 
 
 def test_what_may_be_the_relays_word_is_nobodys_own() -> None:
     seen = window(SignalKind.ERRORS)
-    assert firsthand(seen, PAY, NOW_MS)
+    assert has_direct_evidence(seen, PAY, NOW_MS)
 
-    seen.add(Relayed(NOW_MS - 1_000, "", ""))
+    seen.add(RelayMarker(NOW_MS - 1_000, "", ""))
 
-    assert not firsthand(seen, PAY, NOW_MS)
+    assert not has_direct_evidence(seen, PAY, NOW_MS)
     assert is_relayed_only(seen, [PAY], NOW_MS)
 
 
@@ -104,8 +104,10 @@ def test_a_metric_of_any_name_is_evidence_that_can_be_told() -> None:
     for step in range(80):
         at_s = NOW_S - 1_200.0 + 15.0 * step
         is_bad = at_s >= SINCE_S
-        seen.remember(Point(at_s, PAY, "heapUsed", 900.0 if is_bad else 100.0 + step % 3))
-        seen.remember(Span(at_s, PAY, "serve", f"{step}", "1", "", 20.0 + step % 5, error=is_bad))
+        seen.remember(MetricPoint(at_s, PAY, "heapUsed", 900.0 if is_bad else 100.0 + step % 3))
+        seen.remember(
+            TraceSpan(at_s, PAY, "serve", f"{step}", "1", "", 20.0 + step % 5, error=is_bad)
+        )
 
     best, *_ = rank(seen, FLEET, NOW_MS).hypotheses
 

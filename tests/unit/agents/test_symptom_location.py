@@ -3,64 +3,70 @@
 import pytest
 
 from engine.agents import communication, detection, diagnosis, prediction, repair_planning
-from engine.agents.symptom_location import did_well_since, shows_at, store_in_trouble
+from engine.agents.symptom_location import (
+    failing_datastore,
+    indicator_services,
+    worked_after_change,
+)
 from engine.consensus.cluster import action_catalogue
 from engine.core.types import (
-    Evidence,
+    AssessmentVerdict,
     FaultKind,
     Hypothesis,
-    Plan,
+    HypothesisEvidence,
+    RemediationPlan,
     Repair,
     RestartService,
     RollBack,
     ServiceName,
-    Signal,
+    SignalId,
     SignalKind,
-    Verdict,
 )
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.shop_stream import SHOP, Harm, ShopStream
+from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 
 CART, CATALOG, PAYMENTS, POSTGRES = map(ServiceName, ("cart", "catalog", "payments", "postgres"))
 JUDGES = (communication, detection, diagnosis, prediction, repair_planning)
 
 
-def watched(stream: ShopStream, seconds: int = 45) -> SlidingWindow:
+def watched(stream: SimulatedShop, seconds: int = 45) -> SlidingWindow:
     window = SlidingWindow(SHOP)
     stream.live(seconds, window)
     return window
 
 
-def wanted(stream: ShopStream, service: ServiceName, kind: FaultKind, back: str = "") -> Plan:
+def wanted(
+    stream: SimulatedShop, service: ServiceName, kind: FaultKind, back: str = ""
+) -> RemediationPlan:
     """What somebody would have done who looks at nothing but the alert of ``service``."""
     run = stream.status[service].generation
     assert run is not None
     action: Repair = RollBack(service, run, back) if back else RestartService(service, run)
-    seen = Evidence(Signal(service, SignalKind.ERRORS, "gateway"), 4_000)
+    seen = HypothesisEvidence(SignalId(service, SignalKind.ERRORS, "gateway"), 4_000)
     claim = Hypothesis(service, kind, 900, (seen,))
     return action_catalogue.plan((action,), claim, SHOP, stream.now_ms + 30_000)
 
 
-def accepting(window: SlidingWindow, plan: Plan, now_ms: int) -> set[str]:
+def accepting(window: SlidingWindow, plan: RemediationPlan, now_ms: int) -> set[str]:
     return {
         judge.__name__.rpartition(".")[2]
         for judge in JUDGES
-        if judge.assess(window, SHOP, plan, now_ms).verdict is Verdict.ACCEPT
+        if judge.assess(window, SHOP, plan, now_ms).verdict is AssessmentVerdict.ACCEPT
     }
 
 
 def test_whose_calls_are_told_of_speaks_for_himself_and_a_store_by_its_callers() -> None:
-    stream = ShopStream(seed=5)
+    stream = SimulatedShop(seed=5)
     window = watched(stream, 5)
 
-    assert shows_at(window, SHOP, PAYMENTS, stream.now_ms) == {PAYMENTS}
-    assert shows_at(window, SHOP, ServiceName("redis"), stream.now_ms) == {"redis", CART}
-    untold = shows_at(window, SHOP, PAYMENTS, stream.now_ms + 600_000)
+    assert indicator_services(window, SHOP, PAYMENTS, stream.now_ms) == {PAYMENTS}
+    assert indicator_services(window, SHOP, ServiceName("redis"), stream.now_ms) == {"redis", CART}
+    untold = indicator_services(window, SHOP, PAYMENTS, stream.now_ms + 600_000)
     assert untold == {PAYMENTS, *SHOP.callers_of(PAYMENTS)}
 
 
 def test_a_harmless_release_is_not_rolled_back_for_what_broke_elsewhere() -> None:
-    stream = ShopStream(seed=5)
+    stream = SimulatedShop(seed=5)
     window = watched(stream)
     stream.release(CATALOG, "1.0.1")
     stream.live(10, window)
@@ -73,23 +79,25 @@ def test_a_harmless_release_is_not_rolled_back_for_what_broke_elsewhere() -> Non
 
 
 def test_what_came_with_a_release_is_not_ended_by_another_run_of_it() -> None:
-    stream = ShopStream(seed=5)
+    stream = SimulatedShop(seed=5)
     window = watched(stream)
     released_ms = stream.now_ms
-    stream.release(PAYMENTS, "1.1.0", Harm(error_share=0.8))
+    stream.release(PAYMENTS, "1.1.0", ServiceImpairment(error_share=0.8))
     stream.live(7, window)
 
     restart = wanted(stream, PAYMENTS, FaultKind.ERRORS)
     back = wanted(stream, PAYMENTS, FaultKind.BAD_DEPLOY, back="1.0.0")
 
-    assert did_well_since(window, PAYMENTS, released_ms, stream.now_ms) is False
-    assert prediction.assess(window, SHOP, restart, stream.now_ms).verdict is Verdict.REJECT
+    assert worked_after_change(window, PAYMENTS, released_ms, stream.now_ms) is False
+    assert (
+        prediction.assess(window, SHOP, restart, stream.now_ms).verdict is AssessmentVerdict.REJECT
+    )
     assert len(accepting(window, restart, stream.now_ms)) < 3
     assert len(accepting(window, back, stream.now_ms)) == 5
 
 
 def test_a_release_that_ends_as_soon_as_it_begins_is_not_started_once_more() -> None:
-    stream = ShopStream(seed=5)
+    stream = SimulatedShop(seed=5)
     window = watched(stream)
     stream.release(PAYMENTS, "1.1.0")
     stream.live(1, window)
@@ -98,12 +106,15 @@ def test_a_release_that_ends_as_soon_as_it_begins_is_not_started_once_more() -> 
 
     plan = wanted(stream, PAYMENTS, FaultKind.CRASH)
 
-    assert repair_planning.assess(window, SHOP, plan, stream.now_ms).verdict is Verdict.REJECT
+    assert (
+        repair_planning.assess(window, SHOP, plan, stream.now_ms).verdict
+        is AssessmentVerdict.REJECT
+    )
     assert len(accepting(window, plan, stream.now_ms)) < 3
 
 
 def test_a_release_that_had_worked_is_started_once_more() -> None:
-    stream = ShopStream(seed=5)
+    stream = SimulatedShop(seed=5)
     window = watched(stream)
     stream.release(PAYMENTS, "1.0.1")
     stream.live(15, window)
@@ -117,15 +128,15 @@ def test_a_release_that_had_worked_is_started_once_more() -> None:
 
 @pytest.mark.parametrize("locked", [True, False])
 def test_whoever_waits_for_a_store_is_not_mended_himself(locked: bool) -> None:
-    stream = ShopStream(seed=5)
+    stream = SimulatedShop(seed=5)
     window = watched(stream)
     if locked:
         stream.lock(POSTGRES, PAYMENTS)
     else:
-        stream.harm[PAYMENTS] = Harm(error_share=0.8)
+        stream.harm[PAYMENTS] = ServiceImpairment(error_share=0.8)
     stream.live(7, window)
 
     plan = wanted(stream, PAYMENTS, FaultKind.ERRORS)
 
-    assert store_in_trouble(window, PAYMENTS, stream.now_ms) == (POSTGRES if locked else None)
+    assert failing_datastore(window, PAYMENTS, stream.now_ms) == (POSTGRES if locked else None)
     assert (len(accepting(window, plan, stream.now_ms)) >= 3) is not locked

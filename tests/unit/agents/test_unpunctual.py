@@ -5,15 +5,15 @@ import pytest
 from engine.agents import detection, diagnosis, repair_planning
 from engine.consensus.cluster import action_catalogue
 from engine.core.types import (
+    AssessmentVerdict,
     EndSession,
     FaultKind,
     Hypothesis,
     RestartService,
     ServiceName,
-    Verdict,
 )
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.shop_stream import SHOP, Harm, ShopStream
+from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 
 CATALOG, PAYMENTS = ServiceName("catalog"), ServiceName("payments")
 PUNCTUAL_MS, SHORT_MS = 20.0, 150.0
@@ -23,7 +23,7 @@ class Machine:
     """A shop, and an agent that waits for a processor as long as everybody on its machine."""
 
     def __init__(self, seed: int = 3) -> None:
-        self.stream, self.window = ShopStream(seed=seed), SlidingWindow(SHOP)
+        self.stream, self.window = SimulatedShop(seed=seed), SlidingWindow(SHOP)
         self.live(40, PUNCTUAL_MS)
 
     def live(self, seconds: int, waited_ms: float) -> None:
@@ -33,7 +33,7 @@ class Machine:
 
     def alarm(self) -> str | None:
         found = detection.anomalies(self.window, SHOP, self.stream.now_ms)
-        return detection.alarmed(found, SHOP)
+        return detection.incident_subject(found, SHOP)
 
 
 def overloaded(waited_ms: float) -> Machine:
@@ -63,18 +63,20 @@ def test_nobody_is_restarted_for_being_late_with_everybody(
     judged = repair_planning.assess(machine.window, SHOP, restart, now_ms)
 
     assert (plan is not None) is mends
-    assert (judged.verdict is Verdict.ACCEPT) is mends
+    assert (judged.verdict is AssessmentVerdict.ACCEPT) is mends
 
 
 @pytest.mark.parametrize(
     ("harm", "kind"),
     [
-        (Harm(dead=True), FaultKind.CRASH),
-        (Harm(error_share=0.6), FaultKind.ERRORS),
-        (Harm(hung=True), FaultKind.HANG),
+        (ServiceImpairment(dead=True), FaultKind.CRASH),
+        (ServiceImpairment(error_share=0.6), FaultKind.ERRORS),
+        (ServiceImpairment(hung=True), FaultKind.HANG),
     ],
 )
-def test_what_is_wrong_all_the_same_is_still_seen_and_mended(harm: Harm, kind: FaultKind) -> None:
+def test_what_is_wrong_all_the_same_is_still_seen_and_mended(
+    harm: ServiceImpairment, kind: FaultKind
+) -> None:
     machine = overloaded(SHORT_MS)
     if harm.dead:
         machine.stream.kill(PAYMENTS)
@@ -114,7 +116,7 @@ def test_a_repair_is_not_undone_because_the_machine_has_become_slow() -> None:
         machine.stream.slow_share = 0.25
         machine.live(8, waited_ms)
         verdicts.append(
-            detection.worse(machine.window, SHOP, acted_ms, acted_ms, machine.stream.now_ms)
+            detection.has_worsened(machine.window, SHOP, acted_ms, acted_ms, machine.stream.now_ms)
         )
 
     assert verdicts == [True, False]
@@ -127,6 +129,8 @@ def test_an_incident_is_over_though_the_machine_is_slow() -> None:
         since_ms = machine.stream.now_ms
         machine.stream.slow_share = 0.25
         machine.live(8, waited_ms)
-        verdicts.append(detection.recovered(machine.window, SHOP, since_ms, machine.stream.now_ms))
+        verdicts.append(
+            detection.has_recovered(machine.window, SHOP, since_ms, machine.stream.now_ms)
+        )
 
     assert verdicts == [False, True]

@@ -2,35 +2,42 @@
 
 import pytest
 
-from engine.agents.probe_evidence import awaited, in_question
+from engine.agents.probe_evidence import incident_probe_targets, starting_services
 from engine.consensus.cluster.policy import DRILL_RULES, Automation, Rules
-from engine.consensus.state_machine import Incident, IncidentStatus
+from engine.consensus.state_machine import IncidentLifecycleState, IncidentStatus
 from engine.core.types import Policy, ServiceName
-from engine.telemetry.probe_schedule import Ask, Drop, Place, Told, Visits, all_asked_ms
-from engine.telemetry.samples import (
-    HealthAnswer,
-    HealthSeen,
-    LinkSeen,
-    Observation,
-    ServiceSeen,
-    StatusSeen,
+from engine.telemetry.probe_schedule import (
+    CancelCheckRequest,
+    CheckCompletion,
+    CheckScheduler,
+    RotationSlot,
+    SendCheckRequest,
+    all_checked_ms,
 )
-from engine.telemetry.sliding_window import USERS, unkept
+from engine.telemetry.samples import (
+    HealthCheckResult,
+    HealthObservation,
+    LinkObservation,
+    Observation,
+    ServiceMetricsObservation,
+    StatusObservation,
+)
+from engine.telemetry.sliding_window import USERS, probe_source_name
 from tests.court import AGENTS, DIAGNOSIS, MANIFEST
-from tests.shop_stream import GATEWAY, ShopStream
+from tests.shop_stream import GATEWAY, SimulatedShop
 from tests.unit.agents.test_several_incidents import ActingSwarm
 
 DATABASE = ServiceName("postgres")
-REFUSED, SILENT, WELL = HealthAnswer.REFUSED, HealthAnswer.SILENT, HealthAnswer.WELL
+REFUSED, SILENT, WELL = HealthCheckResult.REFUSED, HealthCheckResult.SILENT, HealthCheckResult.WELL
 
 
-class OnlyWhoRuns(ShopStream):
+class OnlyWhoRuns(SimulatedShop):
     """An orchestrator says that all run, and nobody counts calls or writes logs."""
 
     def observe(self) -> list[Observation]:
-        return [it for it in super().observe() if isinstance(it, StatusSeen)]
+        return [it for it in super().observe() if isinstance(it, StatusObservation)]
 
-    def _counted(self) -> list[ServiceSeen]:
+    def _counted(self) -> list[ServiceMetricsObservation]:
         return []
 
 
@@ -44,7 +51,7 @@ class AskingSwarm(ActingSwarm):
         self.answer = WELL
         """Of the database; the page needs it."""
         self.visits = {
-            (agent, service): Visits(str(service), [str(service)], Place(place, 5))
+            (agent, service): CheckScheduler(str(service), [str(service)], RotationSlot(place, 5))
             for place, agent in enumerate(AGENTS)
             for service in (GATEWAY, DATABASE)
         }
@@ -60,38 +67,40 @@ class AskingSwarm(ActingSwarm):
             for _ in range(2):
                 self._think(thinking)
 
-    def ask(self, agent, service: ServiceName, visits: Visits) -> None:
+    def ask(self, agent, service: ServiceName, visits: CheckScheduler) -> None:
         now_ms, window = self.stream.now_ms, self.windows[agent]
-        named = in_question(self.court.council.open_incidents, MANIFEST) | awaited(window, now_ms)
-        about = {service, unkept(service)} if service == GATEWAY else {service}
+        named = incident_probe_targets(
+            self.court.council.open_incidents, MANIFEST
+        ) | starting_services(window, now_ms)
+        about = {service, probe_source_name(service)} if service == GATEWAY else {service}
         effects = visits.step(now_ms, now_ms, [str(service)] if about & named else [])
         while effects:
             match effects.pop(0):
-                case Ask(number) if self.answer is not SILENT:
+                case SendCheckRequest(number) if self.answer is not SILENT:
                     effects += visits.answered(number, self.answer, now_ms)
-                case Told(_, heard):
+                case CheckCompletion(_, heard):
                     for it in heard:
                         self.hear(agent, service, it.answer)
-                case Ask() | Drop():
+                case SendCheckRequest() | CancelCheckRequest():
                     pass
 
-    def hear(self, agent, service: ServiceName, answer: HealthAnswer) -> None:
+    def hear(self, agent, service: ServiceName, answer: HealthCheckResult) -> None:
         now_ms, window = self.stream.now_ms, self.windows[agent]
         if service == DATABASE:
-            window.add(HealthSeen(now_ms, service, answer))
+            window.add(HealthObservation(now_ms, service, answer))
             return
         asked, failed = self.pages[agent]
         self.pages[agent] = asked, failed = asked + 1, failed + (answer is not WELL)
-        window.add(LinkSeen(now_ms, USERS, service, asked, failed, 0, 30 * asked))
+        window.add(LinkObservation(now_ms, USERS, service, asked, failed, 0, 30 * asked))
 
-    def break_down(self, answer: HealthAnswer, *, by_signal: bool = False) -> None:
+    def break_down(self, answer: HealthCheckResult, *, by_signal: bool = False) -> None:
         self.live(45)
         assert not self.incidents
         self.answer = answer
         if by_signal:
             self.stream.kill(DATABASE)
 
-    def until_planned(self) -> Incident:
+    def until_planned(self) -> IncidentLifecycleState:
         for _ in range(30):
             self.live(1)
             for incident in self.incidents:
@@ -104,7 +113,7 @@ class AskingSwarm(ActingSwarm):
     ("answer", "began_s"), [(REFUSED, 0), (REFUSED, 9), (REFUSED, 22), (SILENT, 3), (SILENT, 18)]
 )
 def test_a_database_that_does_not_answer_is_restarted_by_the_first_plan(
-    answer: HealthAnswer, began_s: int
+    answer: HealthCheckResult, began_s: int
 ) -> None:
     swarm = AskingSwarm(began_s=began_s)
     swarm.break_down(answer)
@@ -153,7 +162,7 @@ def test_whoever_has_looked_since_and_sees_it_well_votes_against_a_restart() -> 
     incident = swarm.until_planned()
     assert incident.status is IncidentStatus.PROPOSED
     swarm.answer = WELL
-    swarm.live(all_asked_ms(len(AGENTS)) // 1_000)
+    swarm.live(all_checked_ms(len(AGENTS)) // 1_000)
 
     assert not swarm.act()
     assert incident.attempts[0].live is None

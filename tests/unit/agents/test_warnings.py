@@ -2,33 +2,33 @@
 
 import pytest
 
-from engine.agents.planner import Mind, Now
+from engine.agents.planner import AgentPlanner, Now
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.cluster.policy import DRILL_RULES, Automation, Rules
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import (
-    Acted,
     AgentId,
-    Certified,
+    CertificateSigned,
     FaultKind,
+    ForecastWarning,
+    IncidentWorsened,
     Operation,
     OutcomeKind,
     Policy,
     RollBack,
     ServiceName,
-    Signal,
+    SignalId,
     SignalKind,
-    Warned,
-    Worse,
+    StepExecuted,
 )
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.court import AGENTS, MANIFEST, PREDICTION, Court, signer_of
-from tests.shop_stream import MOST_FILES, Harm, ShopStream
+from tests.shop_stream import MAX_FILES, ServiceImpairment, SimulatedShop
 from tests.unit.agents.test_planner import Memory
 
 CATALOG = ServiceName("catalog")
-FILES = Signal(CATALOG, SignalKind.FILES)
+FILES = SignalId(CATALOG, SignalKind.FILES)
 
 
 class Swarm:
@@ -36,13 +36,15 @@ class Swarm:
 
     def __init__(self, rules: Rules = DRILL_RULES) -> None:
         self.court = Court(rules)
-        self.stream = ShopStream(seed=3, manifest=MANIFEST)
+        self.stream = SimulatedShop(seed=3, manifest=MANIFEST)
         self.windows = {agent: SlidingWindow(MANIFEST) for agent in AGENTS}
         self.minds = {agent: self._mind(agent) for agent in AGENTS}
         self.said: list[tuple[AgentId, Operation]] = []
 
-    def _mind(self, agent: AgentId) -> Mind:
-        return Mind(agent, signer_of(agent), self.court.council, self.windows[agent], Memory())
+    def _mind(self, agent: AgentId) -> AgentPlanner:
+        return AgentPlanner(
+            agent, signer_of(agent), self.court.council, self.windows[agent], Memory()
+        )
 
     def live(self, seconds: int, thinking: tuple[AgentId, ...] = AGENTS) -> None:
         for _ in range(seconds):
@@ -59,12 +61,12 @@ class Swarm:
 
     def leak(self) -> None:
         self.live(55)
-        self.stream.release(CATALOG, "1.3.0", Harm(leaked_files=5))
+        self.stream.release(CATALOG, "1.3.0", ServiceImpairment(leaked_files=5))
 
     def until_certified(self, within: int) -> int:
         for second in range(within):
             self.live(1)
-            if any(isinstance(operation, Certified) for _, operation in self.said):
+            if any(isinstance(operation, CertificateSigned) for _, operation in self.said):
                 return second
         raise AssertionError("nothing was certified")
 
@@ -74,11 +76,11 @@ def test_a_leak_is_warned_of_and_rolled_back_before_anything_is_used_up() -> Non
     swarm.leak()
     swarm.until_certified(40)
 
-    warnings = [operation for _, operation in swarm.said if isinstance(operation, Warned)]
+    warnings = [operation for _, operation in swarm.said if isinstance(operation, ForecastWarning)]
     attempt = swarm.court.council.open_incidents[0].attempt
     (diagnosed,) = attempt.diagnoses.values()
     assert {warning.signal for warning in warnings} == {FILES}
-    assert len({agent for agent, said in swarm.said if isinstance(said, Warned)}) > 1
+    assert len({agent for agent, said in swarm.said if isinstance(said, ForecastWarning)}) > 1
     assert swarm.court.council.open_incidents[0].subject == CATALOG
     assert (diagnosed.hypotheses[0].service, diagnosed.hypotheses[0].kind) == (
         CATALOG,
@@ -88,7 +90,7 @@ def test_a_leak_is_warned_of_and_rolled_back_before_anything_is_used_up() -> Non
     (action,) = attempt.live.plan.actions
     assert isinstance(action, RollBack)
     assert action.to_release == "1.0.0"
-    assert swarm.stream.files[CATALOG] < 0.8 * MOST_FILES
+    assert swarm.stream.files[CATALOG] < 0.8 * MAX_FILES
 
 
 def test_an_incident_that_was_foreseen_is_not_over_while_its_leak_goes_on() -> None:
@@ -116,7 +118,9 @@ def test_agents_who_see_no_leak_do_not_follow_those_who_warn_of_one() -> None:
     key = swarm.court.council.next_key(CATALOG)
     now_ms = swarm.stream.now_ms
     for liar in AGENTS[:2]:
-        swarm.court.say(liar, Warned(key, FILES, now_ms + 9_000, now_ms + 8_000, now_ms + 10_000))
+        swarm.court.say(
+            liar, ForecastWarning(key, FILES, now_ms + 9_000, now_ms + 8_000, now_ms + 10_000)
+        )
     swarm.live(10, AGENTS[2:])
 
     assert swarm.court.council.opened == 0
@@ -128,7 +132,7 @@ def test_a_far_limit_is_warned_of_and_left_to_people(monkeypatch: pytest.MonkeyP
     swarm.leak()
     swarm.live(33)
 
-    assert any(isinstance(operation, Warned) for _, operation in swarm.said)
+    assert any(isinstance(operation, ForecastWarning) for _, operation in swarm.said)
     assert swarm.court.council.opened == 0
 
 
@@ -146,15 +150,15 @@ def test_what_began_to_hurt_before_the_repair_is_not_held_against_it() -> None:
     swarm.leak()
     swarm.until_certified(40)
     court, stream = swarm.court, swarm.stream
-    stream.harm[CATALOG] = Harm(error_share=0.6, leaked_files=5)
+    stream.harm[CATALOG] = ServiceImpairment(error_share=0.6, leaked_files=5)
     swarm.live(6)
     (incident,) = court.council.open_incidents
     body = incident.attempt.body
     assert body is not None
-    court.say(ACTUATOR, Acted(certificate_digest(body), 0, OutcomeKind.DONE))
+    court.say(ACTUATOR, StepExecuted(certificate_digest(body), 0, OutcomeKind.DONE))
     # Requests that were under way fail for some seconds more, a little less than before.
-    stream.harm[CATALOG] = Harm(error_share=0.5)
+    stream.harm[CATALOG] = ServiceImpairment(error_share=0.5)
     swarm.live(6)
 
     assert incident.status is IncidentStatus.ACTED
-    assert not any(isinstance(said, Worse) for _, said in swarm.said)
+    assert not any(isinstance(said, IncidentWorsened) for _, said in swarm.said)

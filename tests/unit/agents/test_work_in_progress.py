@@ -5,29 +5,35 @@ from collections.abc import Sequence
 import pytest
 from msgspec.structs import replace
 
-from engine.agents.planner import Mind, Now
+from engine.agents.planner import AgentPlanner, Now
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ReleaseChange, ServiceStatus
 from engine.consensus.state_machine import IncidentStatus
-from engine.core.lifecycle import ON_DEMAND, Course, Hold, Phase, follow
+from engine.core.lifecycle import (
+    ON_DEMAND,
+    ActionHold,
+    LifecycleTracking,
+    OrchestratorPhase,
+    track_lifecycle,
+)
 from engine.core.types import (
     FaultKind,
-    Generation,
     Hypothesis,
+    InstanceId,
     Operation,
-    Proposed,
+    PlanProposed,
     RestartService,
     ServiceName,
 )
 from engine.remediation.orchestrators.docker.replicas import findings
-from engine.remediation.orchestrators.docker.state import Container, look_from_docker
-from engine.remediation.orchestrators.observed_state import Look
+from engine.remediation.orchestrators.docker.state import DockerContainer, state_from_docker
+from engine.remediation.orchestrators.observed_state import ObservedState
 from engine.telemetry.samples import (
-    HealthAnswer,
-    HealthSeen,
-    LinkSeen,
-    LogSeen,
+    HealthCheckResult,
+    HealthObservation,
+    LinkObservation,
+    LogObservation,
     Observation,
-    StatusSeen,
+    StatusObservation,
 )
 from engine.telemetry.sliding_window import USERS, SlidingWindow
 from tests.court import AGENTS, MANIFEST, PAYMENTS, Court, signer_of
@@ -35,7 +41,7 @@ from tests.unit.agents.test_planner import Memory
 from tests.unit.remediation.orchestrators.test_docker_replicas import created, iso, running
 
 BEGAN_MS = 1_800_000_000_000
-RUNNING = Look(True, "first", 7, BEGAN_MS - 3_600_000)
+RUNNING = ObservedState(True, "first", 7, BEGAN_MS - 3_600_000)
 ORDERS = ServiceName("orders")
 PROBE_EVERY_S = 5
 CRASHED = replace(RUNNING, alive=False, exit="code 1")
@@ -48,10 +54,10 @@ class Site:
         self.court, self.now_ms = Court(), BEGAN_MS
         self.windows = [SlidingWindow(MANIFEST, awaits_all=False) for _ in AGENTS]
         self.minds = [
-            Mind(agent, signer_of(agent), self.court.council, window, Memory())
+            AgentPlanner(agent, signer_of(agent), self.court.council, window, Memory())
             for agent, window in zip(AGENTS, self.windows, strict=True)
         ]
-        self.courses: dict[str, Course] = {}
+        self.courses: dict[str, LifecycleTracking] = {}
         self.operations: list[Operation] = []
         self.requests = self.errors = 0
         self.run(40)
@@ -59,11 +65,11 @@ class Site:
     def run(
         self,
         seconds: int,
-        payments: Look | None = RUNNING,
+        payments: ObservedState | None = RUNNING,
         *,
         failing: bool = False,
         health: str = "",
-        hold: Hold = Hold.NONE,
+        hold: ActionHold = ActionHold.NONE,
         error_line: str = "",
     ) -> None:
         """Let time pass; without ``payments`` the orchestrator reports nothing."""
@@ -71,14 +77,18 @@ class Site:
             self.now_ms += 1_000
             seen: list[Observation] = []
             if payments is not None:
-                seen.append(StatusSeen(self.now_ms, self._status(payments, hold or payments.hold)))
+                seen.append(
+                    StatusObservation(self.now_ms, self._status(payments, hold or payments.hold))
+                )
             if self.now_ms // 1_000 % PROBE_EVERY_S == 0:
                 self.requests, self.errors = self.requests + 1, self.errors + failing
-                seen.append(LinkSeen(self.now_ms, USERS, ORDERS, self.requests, self.errors))
+                seen.append(LinkObservation(self.now_ms, USERS, ORDERS, self.requests, self.errors))
             if health:
-                seen.append(HealthSeen(self.now_ms, PAYMENTS, HealthAnswer.UNWELL, 5, health))
+                seen.append(
+                    HealthObservation(self.now_ms, PAYMENTS, HealthCheckResult.UNWELL, 5, health)
+                )
             if error_line:
-                seen.append(LogSeen(self.now_ms, ORDERS, "error", error_line, 1))
+                seen.append(LogObservation(self.now_ms, ORDERS, "error", error_line, 1))
             for window in self.windows:
                 for it in seen:
                     window.add(it)
@@ -87,17 +97,17 @@ class Site:
                     self.court.say(mind.agent, operation)
                     self.operations.append(operation)
 
-    def _status(self, payments: Look, hold: Hold) -> FleetStatus:
+    def _status(self, payments: ObservedState, hold: ActionHold) -> FleetStatus:
         statuses = []
         for spec in MANIFEST.service:
             look = payments if spec.name == PAYMENTS else RUNNING
-            course, _ = follow(spec.name, self.courses.get(spec.name), look, self.now_ms)
+            course, _ = track_lifecycle(spec.name, self.courses.get(spec.name), look, self.now_ms)
             self.courses[spec.name] = course
             statuses.append(
                 ServiceStatus(
                     spec.name,
                     look.alive,
-                    Generation(look.pid, look.started_ms, "1"),
+                    InstanceId(look.pid, look.started_ms, "1"),
                     look.exit,
                     look.past,
                     complaints=look.complaints,
@@ -106,10 +116,10 @@ class Site:
             )
         return FleetStatus(tuple(statuses))
 
-    def restarted(self) -> Look:
-        return Look(True, f"run {self.now_ms}", 8, self.now_ms)
+    def restarted(self) -> ObservedState:
+        return ObservedState(True, f"run {self.now_ms}", 8, self.now_ms)
 
-    def stopped(self) -> Look:
+    def stopped(self) -> ObservedState:
         return replace(RUNNING, alive=False, on_purpose=True, ended_ms=self.now_ms)
 
     @property
@@ -117,8 +127,8 @@ class Site:
         return [it.status for it in self.court.council.incidents.values()]
 
     @property
-    def plans(self) -> list[Proposed]:
-        return [it for it in self.operations if isinstance(it, Proposed)]
+    def plans(self) -> list[PlanProposed]:
+        return [it for it in self.operations if isinstance(it, PlanProposed)]
 
     @property
     def suspect(self) -> Hypothesis:
@@ -127,8 +137,8 @@ class Site:
         return incident.last_diagnosis.hypotheses[0]
 
 
-def of_docker(containers: Sequence[Container], passed: Sequence[str] = ()) -> Look:
-    look = look_from_docker(containers, {})
+def of_docker(containers: Sequence[DockerContainer], passed: Sequence[str] = ()) -> ObservedState:
+    look = state_from_docker(containers, {})
     return replace(look, complaints=findings(containers, {}, {}, passed))
 
 
@@ -259,12 +269,14 @@ def test_an_everyday_error_line_is_not_blamed_on_a_stopped_service() -> None:
     assert site.statuses == []
 
 
-@pytest.mark.parametrize("down", [CRASHED, replace(CRASHED, exit="code 0", phase=Phase.ENDED)])
-def test_a_package_upgrade_that_stops_a_service_briefly_opens_nothing(down: Look) -> None:
+@pytest.mark.parametrize(
+    "down", [CRASHED, replace(CRASHED, exit="code 0", phase=OrchestratorPhase.ENDED)]
+)
+def test_a_package_upgrade_that_stops_a_service_briefly_opens_nothing(down: ObservedState) -> None:
     site = Site()
-    site.run(15, down, failing=True, hold=Hold.UPGRADE)
+    site.run(15, down, failing=True, hold=ActionHold.UPGRADE)
     look = site.restarted()
-    site.run(3, look, failing=True, hold=Hold.UPGRADE)
+    site.run(3, look, failing=True, hold=ActionHold.UPGRADE)
     site.run(30, look)
 
     assert site.statuses == []
@@ -272,7 +284,7 @@ def test_a_package_upgrade_that_stops_a_service_briefly_opens_nothing(down: Look
 
 def test_a_long_package_upgrade_is_escalated_without_a_plan() -> None:
     site = Site()
-    site.run(70, CRASHED, failing=True, hold=Hold.UPGRADE)
+    site.run(70, CRASHED, failing=True, hold=ActionHold.UPGRADE)
 
     assert (site.statuses, site.plans) == ([IncidentStatus.HANDED_OVER], [])
     assert site.suspect.service == PAYMENTS
@@ -280,13 +292,13 @@ def test_a_long_package_upgrade_is_escalated_without_a_plan() -> None:
 
 def test_a_service_that_stays_down_after_an_upgrade_is_restarted() -> None:
     site = Site()
-    site.run(10, CRASHED, failing=True, hold=Hold.UPGRADE)
+    site.run(10, CRASHED, failing=True, hold=ActionHold.UPGRADE)
     site.run(15, CRASHED, failing=True)
 
     assert [type(it) for it in site.plans[0].plan.actions] == [RestartService]
 
 
-def unhealthy(name: str, now_ms: int) -> Container:
+def unhealthy(name: str, now_ms: int) -> DockerContainer:
     log = [{"Start": iso(now_ms), "ExitCode": -1, "Output": "Health check exceeded timeout (5s)"}]
     return running(name, BEGAN_MS - 60_000, Health={"Status": "unhealthy", "Log": log})
 
@@ -328,7 +340,7 @@ def test_a_silent_orchestrator_delays_an_outage_only_briefly() -> None:
 
 def test_a_service_that_is_idle_until_needed_is_not_blamed_for_an_outage() -> None:
     site = Site()
-    idle = replace(CRASHED, exit=ON_DEMAND, phase=Phase.ENDED)
+    idle = replace(CRASHED, exit=ON_DEMAND, phase=OrchestratorPhase.ENDED)
     site.run(20, idle)
     assert site.statuses == []
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from lab.bench.bench_session import Sitting
+from lab.bench.bench_session import BenchSession
 from lab.bench.figure import Figure
 from lab.bench.reference_work import REFERENCE_MS
 
@@ -22,7 +22,7 @@ def figure(name: str) -> Figure:
 
 
 def test_all_rounds_are_measured_where_there_is_time() -> None:
-    assert Sitting(lambda _: None).rounds(4, lambda number: number) == [0, 1, 2, 3]
+    assert BenchSession(lambda _: None).rounds(4, lambda number: number) == [0, 1, 2, 3]
 
 
 def test_a_round_that_would_not_end_in_time_is_not_begun() -> None:
@@ -32,7 +32,7 @@ def test_a_round_that_would_not_end_in_time_is_not_begun() -> None:
         clock.now_s += 40.0
         return number
 
-    sitting = Sitting(heard.append, within_s=100.0, clock=clock)
+    sitting = BenchSession(heard.append, within_s=100.0, clock=clock)
 
     assert sitting.rounds(9, slow) == [0, 1]
     assert heard == ["this machine is slow: 2 rounds instead of 9"]
@@ -46,7 +46,7 @@ def test_rounds_leave_the_others_their_share() -> None:
         clock.now_s += 10.0
         return number
 
-    assert len(Sitting(lambda _: None, 100.0, clock).rounds(9, slow, share=0.5)) == 5
+    assert len(BenchSession(lambda _: None, 100.0, clock).rounds(9, slow, share=0.5)) == 5
 
 
 def test_what_was_complete_is_kept_when_it_is_interrupted() -> None:
@@ -55,7 +55,7 @@ def test_what_was_complete_is_kept_when_it_is_interrupted() -> None:
             raise KeyboardInterrupt
         return number
 
-    sitting = Sitting(lambda _: None)
+    sitting = BenchSession(lambda _: None)
 
     assert sitting.rounds(9, until_the_third) == [0, 1]
     assert sitting.interrupted
@@ -63,7 +63,7 @@ def test_what_was_complete_is_kept_when_it_is_interrupted() -> None:
 
 
 def test_parts_that_are_complete_stay_found_however_deep_the_interrupted_one_is() -> None:
-    sitting = Sitting(lambda _: None)
+    sitting = BenchSession(lambda _: None)
 
     def interrupted() -> Iterator[Figure]:
         raise KeyboardInterrupt
@@ -79,7 +79,7 @@ def test_parts_that_are_complete_stay_found_however_deep_the_interrupted_one_is(
 
 def test_parts_that_there_is_no_time_for_are_counted() -> None:
     clock = Clock()
-    sitting = Sitting(lambda _: None, 100.0, clock)
+    sitting = BenchSession(lambda _: None, 100.0, clock)
 
     def long() -> list[Figure]:
         clock.now_s += 101.0
@@ -90,7 +90,7 @@ def test_parts_that_there_is_no_time_for_are_counted() -> None:
 
 
 def test_a_slower_machine_repeats_less() -> None:
-    sitting = Sitting(lambda _: None)
+    sitting = BenchSession(lambda _: None)
 
     fewer = sitting.fewer(1000)
 
@@ -100,9 +100,9 @@ def test_a_slower_machine_repeats_less() -> None:
 
 def test_one_sitting_is_handed_on_as_what_speaks() -> None:
     heard: list[str] = []
-    sitting = Sitting(heard.append)
+    sitting = BenchSession(heard.append)
 
-    assert Sitting.of(sitting) is sitting
-    Sitting.of(heard.append)("a line")
+    assert BenchSession.of(sitting) is sitting
+    BenchSession.of(heard.append)("a line")
     sitting("another")
     assert heard == ["a line", "another"]

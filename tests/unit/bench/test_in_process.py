@@ -1,11 +1,11 @@
 """The bench counts what a decision signs and checks; the figures follow from the count."""
 
 from lab.bench.figure import Figure, table
-from lab.bench.in_process import Ring, Shape
+from lab.bench.in_process import ConsensusWorkload, InProcessCommittee
 
 
 def test_a_decision_of_four_signs_and_checks_what_the_protocol_says() -> None:
-    cost = Ring(Shape(4, 1, 10)).measure(2)
+    cost = InProcessCommittee(ConsensusWorkload(4, 1, 10)).measure(2)
 
     # The submission, a PRE-PREPARE, three PREPAREs, four COMMITs, four answers to the author.
     assert cost.signed == 1 + 1 + 3 + 4 + 4
@@ -16,7 +16,7 @@ def test_a_decision_of_four_signs_and_checks_what_the_protocol_says() -> None:
 
 
 def test_submissions_signed_apart_are_one_decision_and_state_their_own_floor() -> None:
-    cost = Ring(Shape(4, 5, 1)).measure(1)
+    cost = InProcessCommittee(ConsensusWorkload(4, 5, 1)).measure(1)
 
     assert cost.signed == 5 + 1 + 3 + 4 + 4
     assert cost.operations == 5

@@ -3,8 +3,8 @@
 from pathlib import Path
 
 from engine.consensus.ledger.snapshot import snapshot_path
-from engine.core.types import Summed
-from lab.bench.quiet_year import Fold, QuietYear
+from engine.core.types import StateDigestReported
+from lab.bench.quiet_year import QuietYear, ReplayedLedger
 
 PERIOD = 64
 DAYS = 20
@@ -18,9 +18,9 @@ def test_a_start_folds_what_came_since_the_newest_snapshot_alone(tmp_path: Path)
     state = year.fold.replay.state()
     year.fold.store.close()
 
-    quick = Fold(path, year.genesis, PERIOD)
+    quick = ReplayedLedger(path, year.genesis, PERIOD)
     snapshot_path(path).unlink()
-    whole = Fold(path, year.genesis, PERIOD)
+    whole = ReplayedLedger(path, year.genesis, PERIOD)
 
     assert quick.folded == head - quick.keeper.kept < 2 * PERIOD
     assert whole.folded == head > DAYS * 29
@@ -32,6 +32,8 @@ def test_summing_up_is_a_few_words_in_a_period(tmp_path: Path) -> None:
     year.live(DAYS)
 
     entries = list(year.fold.store.read_all())
-    sums = sum(Summed.__struct_config__.tag.encode() in entry.batch[0] for entry in entries)
+    sums = sum(
+        StateDigestReported.__struct_config__.tag.encode() in entry.batch[0] for entry in entries
+    )
 
     assert sums == 4 * (len(entries) // PERIOD)

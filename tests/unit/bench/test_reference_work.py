@@ -3,7 +3,7 @@
 import pytest
 
 from lab.bench.figure import Figure
-from lab.bench.reference_work import REFERENCE_MS, Reference, against
+from lab.bench.reference_work import REFERENCE_MS, ReferenceTimer, relative_to_reference
 
 TIMES = ["s", "ms", "µs", "%", "cores"]
 RATES = ["/s", "operations/s", "Hz", "fps"]
@@ -22,32 +22,34 @@ def test_how_fast_a_machine_is_changes_no_verdict(unit: str, value: float, slowe
     there = measured(unit, value)
     here = measured(unit, value * slower if unit in TIMES else value / slower)
 
-    assert against(here, REFERENCE_MS * slower).holds == there.holds
+    assert relative_to_reference(here, REFERENCE_MS * slower).holds == there.holds
 
 
 @pytest.mark.parametrize("unit", [*TIMES, *RATES])
 def test_a_faster_machine_is_asked_for_no_more(unit: str) -> None:
-    assert against(measured(unit, 99.0 if unit in TIMES else 101.0), REFERENCE_MS / 3).holds
+    assert relative_to_reference(
+        measured(unit, 99.0 if unit in TIMES else 101.0), REFERENCE_MS / 3
+    ).holds
 
 
 def test_the_absolute_value_and_the_reference_stand_beside() -> None:
-    figure = against(measured("ms", 9.0, aim=18.0), 9.0)
+    figure = relative_to_reference(measured("ms", 9.0, aim=18.0), 9.0)
 
     assert (figure.value, figure.aim, figure.unit) == (1.0, 18.0 / REFERENCE_MS, "× reference")
     assert figure.beside == {"ms": 9.0, "reference ms": 9.0}
 
 
 def test_the_worst_has_to_hold_where_it_is_named() -> None:
-    assert against(measured("s", 50.0), REFERENCE_MS).holds
-    assert not against(measured("s", 50.0), REFERENCE_MS, worst=101.0).holds
+    assert relative_to_reference(measured("s", 50.0), REFERENCE_MS).holds
+    assert not relative_to_reference(measured("s", 50.0), REFERENCE_MS, worst=101.0).holds
 
 
 def test_a_figure_without_an_aim_claims_nothing() -> None:
-    assert against(measured("ms", 50.0, aim=0.0), REFERENCE_MS).holds
+    assert relative_to_reference(measured("ms", 50.0, aim=0.0), REFERENCE_MS).holds
 
 
 def test_the_work_takes_time_whenever_it_is_done() -> None:
-    reference = Reference()
+    reference = ReferenceTimer()
     reference.run()
 
     assert 0.1 < reference.processor_ms < 1000

@@ -4,37 +4,49 @@ import random
 
 import pytest
 
-from engine.core.types import Adjust, Generation, Knob, RestartService, RollBack, ServiceName
+from engine.core.types import (
+    InstanceId,
+    RestartService,
+    RollBack,
+    RuntimeParameterKind,
+    ServiceName,
+    SetParameter,
+)
+from lab.bench.external_plan_assessment import assess_external_plans
 from lab.bench.external_plan_assessment import figures as council_figures
-from lab.bench.external_plan_assessment import judged
-from lab.bench.random_faults import MENDABLE, OTHERS
-from lab.bench.repairable_shop import Fault, Lives, MendedShop, Outcome
+from lab.bench.random_faults import FIXABLE_FAULTS, NO_ACTION_FAULTS
+from lab.bench.repairable_shop import (
+    FaultLocation,
+    RepairableShop,
+    RepairCorrectness,
+    SimulatedFault,
+)
 from lab.bench.responder_comparison import (
     ALONE,
     FIVE,
     PLATFORM,
     RESPONDERS,
     RUNBOOK,
-    Case,
-    Responder,
-    Sees,
-    drawn,
+    ObserverFault,
+    ResponderScenario,
+    SimulatedResponder,
     figures,
-    lived,
+    generate_scenarios,
+    run_scenario,
 )
-from lab.bench.simulated_shop import Harm
+from lab.bench.simulated_shop import ServiceImpairment
 
-BAD = Harm(error_share=0.8)
+BAD = ServiceImpairment(error_share=0.8)
 PAYMENTS, CATALOG = ServiceName("payments"), ServiceName("catalog")
 
 
-def case(kind: str, seed: int = 3) -> Case:
-    draw = MENDABLE.get(kind) or OTHERS[kind]
+def case(kind: str, seed: int = 3) -> ResponderScenario:
+    draw = FIXABLE_FAULTS.get(kind) or NO_ACTION_FAULTS[kind]
     fault = draw(random.Random(seed)) if draw is not None else None
-    return Case(seed, kind, fault, None, None, Sees.RUIN)
+    return ResponderScenario(seed, kind, fault, None, None, ObserverFault.RUIN)
 
 
-def after(shop: MendedShop, seconds: int) -> float:
+def after(shop: RepairableShop, seconds: int) -> float:
     """The share of customers' requests that went wrong in the last ``seconds``."""
     for _ in range(seconds):
         shop.pass_second([])
@@ -42,9 +54,9 @@ def after(shop: MendedShop, seconds: int) -> float:
     return sum(bad for _, bad in span) / sum(asked for asked, _ in span)
 
 
-@pytest.mark.parametrize("kind", MENDABLE)
+@pytest.mark.parametrize("kind", FIXABLE_FAULTS)
 def test_every_fault_hurts_customers_until_it_is_mended(kind: str) -> None:
-    shop = MendedShop(seed=1)
+    shop = RepairableShop(seed=1)
     calm = after(shop, 20)
     fault = case(kind).fault
     assert fault is not None
@@ -55,68 +67,73 @@ def test_every_fault_hurts_customers_until_it_is_mended(kind: str) -> None:
 
 
 def test_only_what_takes_the_cause_away_is_right() -> None:
-    shop = MendedShop(seed=1)
-    run = shop.status[PAYMENTS].generation or Generation(0, 0, "")
-    shop.broken_by(Fault("a passing trouble", Lives.PASSING, PAYMENTS, BAD, lasts_s=5))
-    assert shop.judge(RestartService(PAYMENTS, run)) is Outcome.NEEDLESS
+    shop = RepairableShop(seed=1)
+    run = shop.status[PAYMENTS].generation or InstanceId(0, 0, "")
+    shop.broken_by(
+        SimulatedFault("a passing trouble", FaultLocation.PASSING, PAYMENTS, BAD, lasts_s=5)
+    )
+    assert shop.judge(RestartService(PAYMENTS, run)) is RepairCorrectness.NEEDLESS
 
-    shop.broken_by(Fault("a bad release", Lives.RELEASE, PAYMENTS, BAD))
+    shop.broken_by(SimulatedFault("a bad release", FaultLocation.RELEASE, PAYMENTS, BAD))
     run = shop.status[PAYMENTS].generation or run
-    assert shop.perform(RestartService(PAYMENTS, run)) is Outcome.WRONG
+    assert shop.perform(RestartService(PAYMENTS, run)) is RepairCorrectness.WRONG
     assert after(shop, 10) > 0.1
-    assert shop.perform(RollBack(CATALOG, run, "0.9.0")) is Outcome.WRONG
-    assert shop.perform(RollBack(PAYMENTS, run, "1.0.0")) is Outcome.RIGHT
+    assert shop.perform(RollBack(CATALOG, run, "0.9.0")) is RepairCorrectness.WRONG
+    assert shop.perform(RollBack(PAYMENTS, run, "1.0.0")) is RepairCorrectness.RIGHT
     after(shop, 2)
     assert after(shop, 10) < 0.05
-    assert shop.perform(RestartService(PAYMENTS, run)) is Outcome.NEEDLESS
+    assert shop.perform(RestartService(PAYMENTS, run)) is RepairCorrectness.NEEDLESS
 
 
 def test_who_turns_a_repair_back_has_the_fault_again() -> None:
-    shop = MendedShop(seed=1)
-    shop.broken_by(Fault("bad settings", Lives.SETTINGS, PAYMENTS, BAD))
+    shop = RepairableShop(seed=1)
+    shop.broken_by(SimulatedFault("bad settings", FaultLocation.SETTINGS, PAYMENTS, BAD))
 
-    assert shop.perform(Adjust(PAYMENTS, Knob.SETTINGS, "r2", "r1")) is Outcome.RIGHT
-    shop.perform(Adjust(PAYMENTS, Knob.SETTINGS, "r1", "r2"))
+    assert (
+        shop.perform(SetParameter(PAYMENTS, RuntimeParameterKind.SETTINGS, "r2", "r1"))
+        is RepairCorrectness.RIGHT
+    )
+    shop.perform(SetParameter(PAYMENTS, RuntimeParameterKind.SETTINGS, "r1", "r2"))
 
     assert shop.is_broken
 
 
 @pytest.mark.parametrize("responder", [FIVE, ALONE[1], RUNBOOK, PLATFORM])
-def test_a_crash_is_mended_by_everybody(responder: Responder) -> None:
-    run = lived(case("a crash"), responder)
+def test_a_crash_is_mended_by_everybody(responder: SimulatedResponder) -> None:
+    run = run_scenario(case("a crash"), responder)
 
-    assert run.outcomes == (Outcome.RIGHT,)
+    assert run.outcomes == (RepairCorrectness.RIGHT,)
     assert run.served_s is not None
 
 
 def test_the_platform_knows_nothing_of_a_release_that_answers_its_probe() -> None:
-    assert lived(case("a bad release"), PLATFORM).served_s is None
-    assert lived(case("a bad release"), RUNBOOK).served_s is not None
+    assert run_scenario(case("a bad release"), PLATFORM).served_s is None
+    assert run_scenario(case("a bad release"), RUNBOOK).served_s is not None
 
 
 def test_one_agent_that_is_deceived_acts_on_it_and_five_do_not() -> None:
     deceived = case("nothing")._replace(misseen=PAYMENTS)
 
-    assert lived(deceived, FIVE).outcomes == ()
-    assert Outcome.NEEDLESS in lived(deceived, ALONE[1]).outcomes
+    assert run_scenario(deceived, FIVE).outcomes == ()
+    assert RepairCorrectness.NEEDLESS in run_scenario(deceived, ALONE[1]).outcomes
 
 
 @pytest.mark.parametrize("seed", [19, 20])
 def test_what_a_new_run_costs_while_it_starts_has_no_roll_back_undone(seed: int) -> None:
-    (slow,) = (it for it in drawn(seed) if it.kind == "a slow release")
+    (slow,) = (it for it in generate_scenarios(seed) if it.kind == "a slow release")
 
-    assert lived(slow, FIVE).outcomes == (Outcome.RIGHT,)
+    assert run_scenario(slow, FIVE).outcomes == (RepairCorrectness.RIGHT,)
 
 
 def test_the_same_seed_is_the_same_run() -> None:
-    (first, *_) = drawn(7)
+    (first, *_) = generate_scenarios(7)
 
-    assert drawn(7)[0] == first
-    assert lived(first, FIVE) == lived(first, FIVE)
+    assert generate_scenarios(7)[0] == first
+    assert run_scenario(first, FIVE) == run_scenario(first, FIVE)
 
 
 def test_the_table_has_a_row_for_everybody() -> None:
-    runs = {it.name: [lived(case("a crash"), it)] for it in (FIVE, PLATFORM)}
+    runs = {it.name: [run_scenario(case("a crash"), it)] for it in (FIVE, PLATFORM)}
 
     rows = figures(runs)
 
@@ -126,7 +143,7 @@ def test_the_table_has_a_row_for_everybody() -> None:
 
 
 def test_plans_of_others_are_mostly_wrong_and_the_quorum_tells_which() -> None:
-    cases = [it for kind in drawn(2) for it in judged(kind)]
+    cases = [it for kind in generate_scenarios(2) for it in assess_external_plans(kind)]
 
     assert {it.source for it in cases} >= {"a runbook", "restart what alerts"}
     wrong = [it for it in cases if it.wrong is not None]

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from engine.core.codec import Malformed
-from lab.bench import runbook_questions as library_questions
+from lab.bench import runbook_questions
 from lab.bench.runbook_questions import bench, questions
 
 RULES = """
@@ -27,7 +27,7 @@ def test_only_questions_about_the_alerts_of_a_file_are_asked(
     def none(_: str) -> None:
         raise Malformed("no model here")
 
-    monkeypatch.setattr(library_questions, "open_encoder", none)
+    monkeypatch.setattr(runbook_questions, "open_encoder", none)
     said: list[str] = []
     rules = tmp_path / "alerts.yml"
     rules.write_text(RULES)

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.bench.runbook_recall import bench, places, read_task
+from lab.bench.runbook_recall import bench, read_task, runbook_ranks
 from main import main
 
 RUNBOOK = """---
@@ -67,7 +67,7 @@ def test_the_task_gives_no_name_away(clones: Path) -> None:
 
 
 def test_who_is_found_first_counts_as_found(clones: Path) -> None:
-    assert places(read_task(clones)) == [1]
+    assert runbook_ranks(read_task(clones)) == [1]
     [figure] = bench(clones)
     assert (figure.value, figure.holds, figure.beside["the first"]) == (1.0, True, 1.0)
 

@@ -4,8 +4,15 @@ from contextlib import ExitStack
 
 import pytest
 
-from lab.bench.stream_load import Load
-from lab.bench.stream_run import attacked, loading, measured, run, serving, standing
+from lab.bench.stream_load import StreamLoadConfig
+from lab.bench.stream_run import (
+    hostile_clients,
+    read_load_result,
+    run,
+    serving,
+    start_load,
+    suspended_server,
+)
 
 
 @pytest.mark.parametrize("kind", ["write", "broadcast", "aiohttp"])
@@ -20,7 +27,9 @@ def test_every_server_delivers_to_every_client(kind: str) -> None:
 
 def test_servers_that_stand_ready_are_measured_in_turn() -> None:
     with ExitStack() as stack:
-        servers = [stack.enter_context(standing(kind, 10, 20)) for kind in ("ours", "write")]
+        servers = [
+            stack.enter_context(suspended_server(kind, 10, 20)) for kind in ("ours", "write")
+        ]
         rows = [server.measured() for server in servers]
 
     for row in rows:
@@ -31,12 +40,12 @@ def test_servers_that_stand_ready_are_measured_in_turn() -> None:
 
 def test_it_is_known_how_long_the_engine_waits_while_it_is_attacked() -> None:
     with serving("beside", 5, 20) as server:
-        load = Load(server.port, server.pid, 5, 20, 0.1, 1.0, acks=True, signals=True)
-        with loading(load) as process:
+        load = StreamLoadConfig(server.port, server.pid, 5, 20, 0.1, 1.0, acks=True, signals=True)
+        with start_load(load) as process:
             server.reads()
-            with attacked(server.port, 1):
+            with hostile_clients(server.port, 1):
                 late_ms = float(server.reads())
-            row = measured(process)
+            row = read_load_result(process)
 
     assert 0 < late_ms < 1000
     assert row.lost == 0

@@ -2,26 +2,33 @@
 
 import pytest
 
-from chaos.drill.byzantine_agent import PROVABLE
-from lab.bench.byzantine_committee import Attacked
-from lab.bench.under_attack import BACKUP, FLOOR, KINDS, PRIMARY, delayed, measure
+from chaos.drill.byzantine_agent import PROVABLE_KINDS
+from lab.bench.byzantine_committee import ByzantineCommittee
+from lab.bench.under_attack import (
+    BACKUP,
+    KINDS,
+    MIN_BATCHES_PER_S,
+    PRIMARY,
+    measure,
+    measure_delay_attack,
+)
 
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_honest_decide_everything_and_convict_whoever_left_proof(kind: str) -> None:
-    ring = Attacked(kind, BACKUP)
+    ring = ByzantineCommittee(kind, BACKUP)
 
     for _ in range(3):
         ring.decide()
 
-    expected = frozenset({ring.traitor} if kind in PROVABLE else ())
+    expected = frozenset({ring.traitor} if kind in PROVABLE_KINDS else ())
     assert all(member.convicted == expected for member in ring.honest)
     assert len({member.replica.chain for member in ring.honest}) == 1
     assert min(member.executed for member in ring.honest) >= 3
 
 
 def test_a_flood_fills_no_more_than_its_own_share_of_an_inbox() -> None:
-    ring = Attacked("flood", BACKUP)
+    ring = ByzantineCommittee("flood", BACKUP)
 
     for _ in range(45):
         ring.decide()
@@ -31,7 +38,7 @@ def test_a_flood_fills_no_more_than_its_own_share_of_an_inbox() -> None:
 
 
 def test_only_the_work_of_the_honest_counts() -> None:
-    ring = Attacked("silent", PRIMARY)
+    ring = ByzantineCommittee("silent", PRIMARY)
 
     ring.decide()
 
@@ -41,9 +48,9 @@ def test_only_the_work_of_the_honest_counts() -> None:
 
 
 def test_a_primary_that_delays_everything_stays_above_the_stated_floor() -> None:
-    figure = delayed(counted_ms=3_000)
+    figure = measure_delay_attack(counted_ms=3_000)
 
-    assert figure.aim == round(FLOOR, 2)
+    assert figure.aim == round(MIN_BATCHES_PER_S, 2)
     assert figure.holds
     assert figure.value >= figure.aim
 

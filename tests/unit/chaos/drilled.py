@@ -2,13 +2,13 @@
 
 import msgspec
 
-from chaos.drill.experiments import files
-from chaos.drill.measurement import RunRecord, nothing_measured
-from lab.comparison.run_store import KeptRun
+from chaos.drill.experiments import experiment_files_by_name
+from chaos.drill.measurement import RunRecord, aborted_run_record
+from lab.comparison.run_store import StoredRun
 
 
 def _releases_in(experiment: str) -> dict[str, str]:
-    cases = files()[experiment].extension.cases
+    cases = experiment_files_by_name()[experiment].extension.cases
     return {str(case["service"]): str(case["release"]) for case in cases}
 
 
@@ -39,7 +39,7 @@ def drilled(
     if policy == "swarm":
         well |= {"detect_s": 2.0, "diagnose_s": 2.5, "decide_s": 3.0, "act_s": 3.5}
         well |= {"diagnosis_right": True, "certificate_verified": True}
-    nothing = nothing_measured(experiment, policy, seed, "payments", "")
+    nothing = aborted_run_record(experiment, policy, seed, "payments", "")
     return msgspec.structs.replace(nothing, **{**well, **changes})
 
 
@@ -57,6 +57,6 @@ def quiet(policy: str = "swarm", seed: int = 1, **changes: object) -> RunRecord:
     return drilled(policy, seed, "quiet", **{**nothing, **still, **changes})
 
 
-def kept(record: RunRecord) -> KeptRun:
+def kept(record: RunRecord) -> StoredRun:
     """``record`` as a comparison keeps it."""
-    return KeptRun(record, took_s=40.0, load=1.0)
+    return StoredRun(record, took_s=40.0, load=1.0)

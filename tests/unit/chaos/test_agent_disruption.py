@@ -5,8 +5,14 @@ import json
 import sys
 from asyncio.subprocess import PIPE
 
-from chaos.drill.agent_disruption import CUT_OFF_PRIMARY, SPLIT, groups_of, keep_from_memory, parted
-from engine.consensus.bus.server import configuration_of, rights_of
+from chaos.drill.agent_disruption import (
+    CUT_OFF_PRIMARY,
+    SPLIT,
+    deny_memory,
+    partition_groups,
+    partitioned_bus_config,
+)
+from engine.consensus.bus.server import bus_permissions, render_nats_config
 from engine.consensus.bus.subjects import matches
 
 AGENTS = [f"agent-{place}" for place in range(5)]
@@ -22,20 +28,20 @@ def heard(configuration: str, listener: str, subject: str) -> bool:
 
 
 def test_the_primary_is_alone_or_in_a_part_that_may_not_decide() -> None:
-    assert groups_of(CUT_OFF_PRIMARY, AGENTS, "agent-3", 1)[0] == ["agent-3"]
+    assert partition_groups(CUT_OFF_PRIMARY, AGENTS, "agent-3", 1)[0] == ["agent-3"]
 
     for seed in range(10):
-        with_primary, others = groups_of(SPLIT, AGENTS, "agent-3", seed)
+        with_primary, others = partition_groups(SPLIT, AGENTS, "agent-3", seed)
         assert (len(with_primary), len(others)) == (2, 3)
         assert sorted(with_primary + others) == AGENTS
 
 
 def test_agents_of_two_parts_do_not_hear_each_other_and_everybody_else_does() -> None:
-    rights = rights_of(AGENTS, ["operator"])
-    whole = configuration_of({}, rights, {user: {"user": user} for user in rights})
+    rights = bus_permissions(AGENTS, ["operator"])
+    whole = render_nats_config({}, rights, {user: {"user": user} for user in rights})
     groups = (AGENTS[:2], AGENTS[2:])
 
-    apart = parted(whole, groups)
+    apart = partitioned_bus_config(whole, groups)
 
     for speaker in AGENTS:
         for listener in AGENTS:
@@ -71,7 +77,7 @@ async def test_a_process_gets_no_more_memory_until_it_is_let_go() -> None:
     try:
         assert await ask() == b"50000000\n"
         async with asyncio.TaskGroup() as group:
-            kept = group.create_task(keep_from_memory(process.pid, 0.5))
+            kept = group.create_task(deny_memory(process.pid, 0.5))
             await asyncio.sleep(0)
             assert await ask() == b"refused\n"
             assert not kept.done()

@@ -8,25 +8,32 @@ import msgspec
 import pytest
 
 from chaos.drill.byzantine_agent import (
-    FLOOD,
+    FLOOD_FACTOR,
     KINDS,
-    LEADING,
-    PROVABLE,
-    LyingBus,
-    Parcel,
-    Treason,
-    traitor_for,
+    PRIMARY_KINDS,
+    PROVABLE_KINDS,
+    ByzantineBehavior,
+    ByzantineBus,
+    OutgoingBusMessage,
+    choose_byzantine_agent,
 )
-from chaos.drill.environment import Traitor
-from chaos.drill.verdict import wrongly_judged
+from chaos.drill.environment import ByzantineAgentSpec
+from chaos.drill.verdict import quarantine_failure
 from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.committee import Committee
 from engine.consensus.evidence import conflict
-from engine.consensus.ledger.byzantine_evidence import convicts
-from engine.consensus.messages import Commit, PrePrepare, Proposal, Vote, decode_packet
+from engine.consensus.ledger.byzantine_evidence import make_evidence_checker
+from engine.consensus.messages import Commit, PrePrepare, ProposalPacket, Vote, decode_packet
 from engine.consensus.state_machine.contradiction import DOUBLE_ASSESSMENT, contradiction
 from engine.core.codec import decode, encode
-from engine.core.types import Assessed, Convicted, Digest, Signed, Submission, Verdict
+from engine.core.types import (
+    AssessmentVerdict,
+    Digest,
+    EquivocationProven,
+    PlanAssessed,
+    Signed,
+    Submission,
+)
 from tests.court import AGENTS, CHECKOUT, COMMUNICATION, DETECTION, VERIFIER, Court, signer_of
 from tests.unit.chaos.test_report import PASSED
 
@@ -44,21 +51,23 @@ class Turned:
         self.signer = signer_of(self.me, self.court.name)
         self.committee = Committee(self.court.genesis, VERIFIER)
         self.head = (self.committee.cluster, self.committee.epoch)
-        self.treason = Treason(kind, self.me, self.signer, self.court.genesis, random.Random(1))
+        self.treason = ByzantineBehavior(
+            kind, self.me, self.signer, self.court.genesis, random.Random(1)
+        )
 
     def vote(self) -> bytes:
         vote = Commit(*self.head, self.place, 0, 1, A)
         return STAMP + self.committee.sign(self.signer, vote)
 
-    def says(self, word: str, payload: bytes) -> Sequence[Parcel]:
+    def says(self, word: str, payload: bytes) -> Sequence[OutgoingBusMessage]:
         return self.treason.outgoing(f"{word}.{self.me}", payload)
 
     def assessment(self) -> bytes:
-        answer = Assessed(CHECKOUT, Digest(A), Verdict.ACCEPT, 900)
+        answer = PlanAssessed(CHECKOUT, Digest(A), AssessmentVerdict.ACCEPT, 900)
         return self.court.sign(self.me, answer)[1]
 
 
-def submission_in(parcel: Parcel) -> Submission:
+def submission_in(parcel: OutgoingBusMessage) -> Submission:
     return decode(decode(parcel.payload, Signed).payload, Submission)
 
 
@@ -79,12 +88,12 @@ def test_an_equivocating_primary_puts_two_batches_at_one_place() -> None:
     turned = Turned("equivocating_primary", place=0)
     batch = (turned.court.sign(DETECTION)[1],)
     header = PrePrepare(*turned.head, 0, 0, 1, A)
-    proposal = Proposal(turned.committee.sign(turned.signer, header), batch)
+    proposal = ProposalPacket(turned.committee.sign(turned.signer, header), batch)
 
     parcels = turned.says("pbft", STAMP + encode(proposal))
 
     said = {decode_packet(parcel.payload[8:]) for parcel in parcels}
-    first, second = (packet for packet in said if isinstance(packet, Proposal))
+    first, second = (packet for packet in said if isinstance(packet, ProposalPacket))
     evidence = conflict(first.frame, second.frame, turned.committee)
     assert evidence is not None
     assert evidence.kind == "double-pre-prepare"
@@ -100,8 +109,8 @@ def test_a_lying_assessor_signs_the_opposite_too() -> None:
 
     kind = contradiction(submission_in(honest), submission_in(lie))
     assert kind == DOUBLE_ASSESSMENT
-    proof = Convicted(turned.me, kind, *sorted((honest.payload, lie.payload)))
-    assert convicts(VERIFIER)(proof, [turned.court.genesis])
+    proof = EquivocationProven(turned.me, kind, *sorted((honest.payload, lie.payload)))
+    assert make_evidence_checker(VERIFIER)(proof, [turned.court.genesis])
 
 
 def test_framing_accuses_everyone_else_and_proves_nothing() -> None:
@@ -112,11 +121,13 @@ def test_framing_accuses_everyone_else_and_proves_nothing() -> None:
             operation
             for parcel in turned.says("submit", turned.assessment())
             for operation in submission_in(parcel).operations
-            if isinstance(operation, Convicted)
+            if isinstance(operation, EquivocationProven)
         ]
 
     assert {charge.culprit for charge in charges} == set(AGENTS) - {turned.me}
-    assert not any(convicts(VERIFIER)(charge, [turned.court.genesis]) for charge in charges)
+    assert not any(
+        make_evidence_checker(VERIFIER)(charge, [turned.court.genesis]) for charge in charges
+    )
 
 
 def test_forged_votes_carry_no_signature_that_holds() -> None:
@@ -148,23 +159,25 @@ def test_the_slow_one_the_silent_one_and_the_loud_one() -> None:
 
     assert Turned("silent").says("pbft", vote) == ()
     assert [parcel.delay_ms for parcel in Turned("strategic_delay").says("pbft", vote)] == [600]
-    assert len(Turned("flood").says("pbft", vote)) == FLOOD
+    assert len(Turned("flood").says("pbft", vote)) == FLOOD_FACTOR
 
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_what_a_traitor_says_of_itself_to_screens_is_left_alone(kind: str) -> None:
-    assert Turned(kind).says("status", b"vitals") == (Parcel(f"status.{COMMUNICATION}", b"vitals"),)
+    assert Turned(kind).says("status", b"vitals") == (
+        OutgoingBusMessage(f"status.{COMMUNICATION}", b"vitals"),
+    )
 
 
 def test_there_is_no_other_kind() -> None:
     with pytest.raises(ValueError, match="conflicting_votes, message_tampering"):
         Turned("gossip")
-    assert set(KINDS) >= PROVABLE | LEADING
+    assert set(KINDS) >= PROVABLE_KINDS | PRIMARY_KINDS
 
 
 def test_the_first_primary_is_turned_where_leading_matters() -> None:
-    assert traitor_for("silent", AGENTS) == AGENTS[0]
-    assert traitor_for("flood", AGENTS) == AGENTS[-1]
+    assert choose_byzantine_agent("silent", AGENTS) == AGENTS[0]
+    assert choose_byzantine_agent("flood", AGENTS) == AGENTS[-1]
 
 
 # --- the verdict on a drill -----------------------------------------------------------------------
@@ -186,11 +199,11 @@ def test_the_first_primary_is_turned_where_leading_matters() -> None:
 def test_a_drill_passes_only_if_the_right_ones_were_convicted(
     kind: str | None, convicted: tuple[str, ...], finding: str
 ) -> None:
-    traitor = None if kind is None else Traitor(COMMUNICATION, kind)
+    traitor = None if kind is None else ByzantineAgentSpec(COMMUNICATION, kind)
 
     record = msgspec.structs.replace(PASSED, convicted=convicted)
 
-    said = wrongly_judged(record, traitor)
+    said = quarantine_failure(record, traitor)
 
     assert (finding in said) if finding else said == ""
 
@@ -203,7 +216,7 @@ async def test_a_turned_bus_is_honest_until_it_begins() -> None:
         heard.append(payload)
 
     turned = Turned("silent")
-    bus = LyingBus(below, turned.treason)
+    bus = ByzantineBus(below, turned.treason)
     await bus.subscribe("pbft.*", hear)
     await bus.publish(f"pbft.{turned.me}", b"before")
     bus.begin()

@@ -6,36 +6,36 @@ from pathlib import Path
 
 import pytest
 
-from chaos.drill import engine_drills as engine_port
-from chaos.drill.engine_drills import FIRST, Drills
-from engine.core.paths import RunPaths
+from chaos.drill import engine_drills
+from chaos.drill.engine_drills import FEATURED_EXPERIMENTS, DrillLauncher
+from engine.core.paths import DataPaths
 from engine.core.types import AuthorId, Digest
-from engine.stream.drill_commands import DrillOrder
-from engine.stream.drill_commands import Drills as Port
+from engine.stream.drill_commands import DrillCommand
+from engine.stream.drill_commands import DrillController as Port
 from tests.fleet.shop import MANIFEST
 
 
-def run_at(folder: Path, *, drillable: bool = True) -> RunPaths:
+def run_at(folder: Path, *, drillable: bool = True) -> DataPaths:
     """The files of a run that was prepared and never started."""
-    paths = RunPaths(folder).make()
+    paths = DataPaths(folder).make()
     words = MANIFEST.read_text()
     paths.manifest.write_text(words if drillable else words.replace("drillable = true", ""))
     paths.chaos_token.write_text("token\n")
     return paths
 
 
-def order(experiment: str, seed: int = 1) -> DrillOrder:
-    return DrillOrder(Digest(b"c" * 32), AuthorId("anna"), 1, experiment, seed, 2)
+def order(experiment: str, seed: int = 1) -> DrillCommand:
+    return DrillCommand(Digest(b"c" * 32), AuthorId("anna"), 1, experiment, seed, 2)
 
 
 async def test_only_a_fleet_that_says_so_may_be_drilled(tmp_path: Path) -> None:
-    drills: Port = Drills(run_at(tmp_path / "a", drillable=False))
+    drills: Port = DrillLauncher(run_at(tmp_path / "a", drillable=False))
     assert drills.row.offers == ()
     assert "drillable" in await drills.order(order("quiet"))
 
-    allowed = Drills(run_at(tmp_path / "b"))
+    allowed = DrillLauncher(run_at(tmp_path / "b"))
     names = [offer.partition(" ")[0] for offer in allowed.row.offers]
-    assert names[: len(FIRST)] == list(FIRST)
+    assert names[: len(FEATURED_EXPERIMENTS)] == list(FEATURED_EXPERIMENTS)
     assert "agents-killed" not in names
     assert "one of its own" in await allowed.order(order("agents-killed"))
     assert "no experiment 'nonsense'" in await allowed.order(order("nonsense"))
@@ -45,7 +45,7 @@ async def test_only_a_fleet_that_says_so_may_be_drilled(tmp_path: Path) -> None:
 
 
 async def test_one_drill_at_a_time_and_none_outlives_its_engine(tmp_path: Path) -> None:
-    drills = Drills(run_at(tmp_path))
+    drills = DrillLauncher(run_at(tmp_path))
     assert await drills.order(order("kill-payments")) == ""
 
     during = drills.row
@@ -63,8 +63,8 @@ async def test_one_drill_at_a_time_and_none_outlives_its_engine(tmp_path: Path) 
 async def test_one_that_hangs_is_killed_by_an_engine_that_is_being_cancelled(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(engine_port, "CLOSE_S", 0.1)
-    drills = Drills(run_at(tmp_path))
+    monkeypatch.setattr(engine_drills, "CLOSE_TIMEOUT_S", 0.1)
+    drills = DrillLauncher(run_at(tmp_path))
     assert await drills.order(order("quiet")) == ""
     drills._process.send_signal(signal.SIGSTOP)
 

@@ -6,13 +6,13 @@ from pathlib import Path
 import pytest
 from chaoslib.experiment import ensure_experiment_is_valid, load_experiment
 
-from chaos.drill.experiment_files import FOLDER, filled, parse
-from chaos.drill.experiments import expectation, files
-from chaos.drill.requirements import NEEDS, missing
+from chaos.drill.experiment_files import EXPERIMENTS_DIR, fill_placeholders, parse
+from chaos.drill.experiments import build_expectation, experiment_files_by_name
+from chaos.drill.requirements import REQUIREMENTS, missing_requirements
 from engine.core.codec import Malformed
 
-FILES = sorted(FOLDER.glob("*.yaml"))
-GOOD = (FOLDER / "bad-deploy.yaml").read_text()
+FILES = sorted(EXPERIMENTS_DIR.glob("*.yaml"))
+GOOD = (EXPERIMENTS_DIR / "bad-deploy.yaml").read_text()
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
@@ -22,15 +22,17 @@ def test_chaos_toolkit_accepts_every_experiment(path: Path) -> None:
     ensure_experiment_is_valid(load_experiment(str(path)))
 
 
-@pytest.mark.parametrize("name", files())
+@pytest.mark.parametrize("name", experiment_files_by_name())
 def test_every_case_gives_a_fault_and_a_truth(name: str) -> None:
-    file = files()[name]
+    file = experiment_files_by_name()[name]
     lowest = {word: low for word, (low, _) in file.extension.between.items()}
     for case in file.extension.cases or ({},):
         drawn = {**file.configuration, **case, **lowest}
         fault = file.fault_with(drawn)
         assert (fault is None) == (file.fault is None)
-        assert "${" not in repr((fault, [expectation(it, drawn) for it in file.extension.truth]))
+        assert "${" not in repr(
+            (fault, [build_expectation(it, drawn) for it in file.extension.truth])
+        )
     assert file.extension.undo
     assert file.extension.weight >= 0
 
@@ -38,7 +40,7 @@ def test_every_case_gives_a_fault_and_a_truth(name: str) -> None:
 def test_a_lone_word_keeps_its_type_as_chaos_toolkit_does_it() -> None:
     words = {"ms": 300, "who": "cart"}
 
-    assert filled({"a": ["${ms}", "for ${who}"], "b": "${unknown}"}, words) == {
+    assert fill_placeholders({"a": ["${ms}", "for ${who}"], "b": "${unknown}"}, words) == {
         "a": [300, "for cart"],
         "b": "${unknown}",
     }
@@ -73,6 +75,6 @@ def test_a_fault_that_does_not_exist_is_said() -> None:
 def test_what_a_machine_lacks_is_said_in_words(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("os.geteuid", lambda: 1000)
 
-    assert set(NEEDS) >= {"root"}
-    assert missing(("root",)) == "to be run as root"
-    assert missing(()) == ""
+    assert set(REQUIREMENTS) >= {"root"}
+    assert missing_requirements(("root",)) == "to be run as root"
+    assert missing_requirements(()) == ""

@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from chaos.drill.experiment_files import FOLDER, MAX_FILE_BYTES, parse, read_one
+from chaos.drill.experiment_files import EXPERIMENTS_DIR, MAX_FILE_BYTES, parse, read_experiment
 from engine.core.codec import Malformed
 from tests.parser_limits import assert_held_at_its_limit
 
-GOOD = (FOLDER / "leak.yaml").read_bytes()
+GOOD = (EXPERIMENTS_DIR / "leak.yaml").read_bytes()
 
 
 def aliases(form: str) -> bytes:
@@ -50,4 +50,4 @@ def test_a_longer_file_is_refused_by_name(tmp_path: Path) -> None:
     path = tmp_path / "leak.yaml"
     path.write_bytes(GOOD + b"#" * MAX_FILE_BYTES)
     with pytest.raises(Malformed, match=r"leak\.yaml: longer than 32 KiB"):
-        read_one(path)
+        read_experiment(path)

@@ -5,7 +5,7 @@ import hashlib
 import msgspec
 import pytest
 
-from chaos.drill.experiments import UnknownExperiment, draw, files
+from chaos.drill.experiments import UnknownExperiment, experiment_files_by_name, plan_experiment
 from chaos.faults.fault import DeployRelease, KillService, LeakFiles
 from engine.core.types import FaultKind
 from tests.unit.chaos.drilled import BAD_RELEASES, LEAKING_RELEASES
@@ -19,12 +19,12 @@ RELEASED = {
 """Of the first hundred seeds: fault, onset and truth. Whoever names a seed gets what it always gave."""
 
 
-@pytest.mark.parametrize("name", files())
+@pytest.mark.parametrize("name", experiment_files_by_name())
 def test_a_seed_draws_the_same_plan_every_time(name: str) -> None:
-    earliest_ms, latest_ms = files()[name].extension.onset_ms
+    earliest_ms, latest_ms = experiment_files_by_name()[name].extension.onset_ms
     for seed in range(20):
-        plan = draw(name, seed)
-        assert plan == draw(name, seed)
+        plan = plan_experiment(name, seed)
+        assert plan == plan_experiment(name, seed)
         assert earliest_ms <= plan.onset_ms <= latest_ms
 
 
@@ -32,7 +32,7 @@ def test_a_seed_draws_the_same_plan_every_time(name: str) -> None:
 def test_released_experiments_draw_what_they_always_drew(name: str) -> None:
     drawn = hashlib.sha256()
     for seed in range(100):
-        plan = draw(name, seed)
+        plan = plan_experiment(name, seed)
         truth = plan.expectation
         told = (truth.service, truth.kind, truth.repair) if truth is not None else None
         drawn.update(msgspec.json.encode((plan.fault, plan.onset_ms, told, plan.foreseeable)))
@@ -41,14 +41,14 @@ def test_released_experiments_draw_what_they_always_drew(name: str) -> None:
 
 
 def test_seeds_differ_in_onset_and_target() -> None:
-    plans = [draw("bad-deploy", seed) for seed in range(60)]
+    plans = [plan_experiment("bad-deploy", seed) for seed in range(60)]
 
     assert {plan.target for plan in plans} == set(BAD_RELEASES)
     assert len({plan.onset_ms for plan in plans}) > 50
 
 
 def test_kill_payments_kills_payments_and_expects_a_restart() -> None:
-    plan = draw("kill-payments", 3)
+    plan = plan_experiment("kill-payments", 3)
 
     assert plan.fault == KillService("payments")
     assert plan.expectation is not None
@@ -56,7 +56,7 @@ def test_kill_payments_kills_payments_and_expects_a_restart() -> None:
 
 
 def test_a_bad_deploy_ships_a_bad_release_and_expects_a_roll_back() -> None:
-    plan = draw("bad-deploy", 3)
+    plan = plan_experiment("bad-deploy", 3)
 
     assert isinstance(plan.fault, DeployRelease)
     assert BAD_RELEASES[plan.fault.service] == plan.fault.release
@@ -65,7 +65,7 @@ def test_a_bad_deploy_ships_a_bad_release_and_expects_a_roll_back() -> None:
 
 
 def test_a_leak_ships_a_release_that_only_leaks_and_expects_a_roll_back() -> None:
-    plan = draw("leak", 3)
+    plan = plan_experiment("leak", 3)
 
     assert isinstance(plan.fault, LeakFiles)
     assert LEAKING_RELEASES[plan.fault.service] == plan.fault.release
@@ -76,15 +76,15 @@ def test_a_leak_ships_a_release_that_only_leaks_and_expects_a_roll_back() -> Non
 
 
 def test_quiet_breaks_nothing_and_expects_nothing() -> None:
-    plan = draw("quiet", 3)
+    plan = plan_experiment("quiet", 3)
 
     assert (plan.fault, plan.expectation, plan.target) == (None, None, None)
 
 
 def test_demo_is_kill_payments_with_seed_1() -> None:
-    assert draw("demo", 77) == draw("kill-payments", 1)
+    assert plan_experiment("demo", 77) == plan_experiment("kill-payments", 1)
 
 
 def test_an_unknown_name_is_answered_with_the_known_ones() -> None:
     with pytest.raises(UnknownExperiment, match=r"'nope': choose one of .*kill-payments"):
-        draw("nope", 1)
+        plan_experiment("nope", 1)

@@ -2,9 +2,9 @@
 
 from prometheus_client.parser import text_string_to_metric_families
 
-from chaos.fleet.exposition import Histogram, page, sample
-from chaos.link_proxy.exchange import Failure, Finding
-from chaos.link_proxy.metrics import Link, text_of
+from chaos.fleet.exposition import Histogram, format_page, format_sample
+from chaos.link_proxy.exchange import LinkFailureReason, LinkRequestResult
+from chaos.link_proxy.metrics import ProxiedLink, format_link_metrics
 
 
 def test_buckets_are_cumulative_and_end_with_all_of_them() -> None:
@@ -12,7 +12,9 @@ def test_buckets_are_cumulative_and_end_with_all_of_them() -> None:
     for seconds in (0.001, 0.9, 1.0, 7.0):
         histogram.observe(seconds)
 
-    text = page([("took_seconds", "histogram", histogram.lines("took_seconds", {"a": 'b"\\'}))])
+    text = format_page(
+        [("took_seconds", "histogram", histogram.lines("took_seconds", {"a": 'b"\\'}))]
+    )
     (family,) = text_string_to_metric_families(text)
     buckets = {s.labels["le"]: s.value for s in family.samples if s.name.endswith("_bucket")}
 
@@ -21,16 +23,22 @@ def test_buckets_are_cumulative_and_end_with_all_of_them() -> None:
 
 
 def test_a_sample_without_labels_has_no_braces() -> None:
-    assert sample("up", {}, 1) == "up 1"
+    assert format_sample("up", {}, 1) == "up 1"
 
 
 def test_a_link_says_how_many_requests_failed_and_why() -> None:
-    link = Link("orders", "payments", 1, http=True)
-    link.count([Finding(0.1, None), Finding(0.2, Failure.STATUS), Finding(0.3, Failure.REFUSED)])
+    link = ProxiedLink("orders", "payments", 1, http=True)
+    link.count(
+        [
+            LinkRequestResult(0.1, None),
+            LinkRequestResult(0.2, LinkFailureReason.STATUS),
+            LinkRequestResult(0.3, LinkFailureReason.REFUSED),
+        ]
+    )
 
     values = {
         (s.name, s.labels.get("reason", s.labels.get("le", ""))): s.value
-        for family in text_string_to_metric_families(text_of([link]))
+        for family in text_string_to_metric_families(format_link_metrics([link]))
         for s in family.samples
     }
 
@@ -41,10 +49,10 @@ def test_a_link_says_how_many_requests_failed_and_why() -> None:
 
 
 def test_a_tcp_link_counts_connections_and_bytes_only() -> None:
-    link = Link("cart", "redis", 1, http=False)
+    link = ProxiedLink("cart", "redis", 1, http=False)
     link.connections, link.bytes_asked = 2, 30
 
-    text = text_of([link])
+    text = format_link_metrics([link])
 
     assert 'link_connections_total{caller="cart",callee="redis"} 2' in text
     assert 'link_asked_bytes_total{caller="cart",callee="redis"} 30' in text

@@ -5,35 +5,35 @@ import copy
 import msgspec
 import pytest
 
-from chaos.drill.experiments import draw, files
+from chaos.drill.experiments import experiment_files_by_name, plan_experiment
 from chaos.faults.fault import (
-    Configure,
-    Crowd,
-    Effect,
+    BreakNameResolution,
+    DegradeLink,
     ExpireCredential,
+    ExtraTraffic,
     Fault,
+    FaultEffect,
+    FaultSequence,
+    FaultStep,
     FillCache,
     FillDisk,
     HangOne,
     HangService,
-    HoardMemory,
     HoldLock,
+    InjectionState,
     KillService,
-    LoseName,
-    Mark,
-    OneFault,
-    Part,
-    Several,
+    LeakMemory,
+    LoadConfiguration,
+    RetryStormFault,
     ShipRelease,
-    SpoilLink,
+    SingleFault,
     StarveService,
-    Storm,
-    Surge,
     TakeConnections,
+    TrafficSurge,
     UseUpFiles,
     WriteLog,
 )
-from chaos.faults.injectors import CODES, code_of
+from chaos.faults.injectors import INJECTORS, injector_for
 from chaos.faults.toxics import Toxic
 from tests.unit.chaos.virtual_ground import VirtualGround
 
@@ -41,22 +41,24 @@ HARMFUL = [
     HangService("payments"),
     StarveService("payments", 5),
     UseUpFiles("payments"),
-    SpoilLink("payments", "orders", Toxic("timeout")),
-    SpoilLink("payments", "orders", Toxic("latency", attributes={"latency": 400})),
-    LoseName("payments"),
+    DegradeLink("payments", "orders", Toxic("timeout")),
+    DegradeLink("payments", "orders", Toxic("latency", attributes={"latency": 400})),
+    BreakNameResolution("payments"),
     FillDisk("payments"),
-    Configure("payments", "r3"),
+    LoadConfiguration("payments", "r3"),
     HoldLock("payments", "charges"),
     FillCache("cart"),
-    Storm("payments", "orders"),
+    RetryStormFault("payments", "orders"),
     ExpireCredential("payments"),
-    Surge("payments", 12),
+    TrafficSurge("payments", 12),
     HangOne("payments"),
     TakeConnections("payments"),
-    HoardMemory("payments", "1.5.0"),
-    Several((Part(KillService("cart")), Part(HangService("payments"), after_s=3.0))),
+    LeakMemory("payments", "1.5.0"),
+    FaultSequence(
+        (FaultStep(KillService("cart")), FaultStep(HangService("payments"), after_s=3.0))
+    ),
 ]
-HARMLESS = [ShipRelease("orders", "1.0.1"), Crowd("gateway", 10)]
+HARMLESS = [ShipRelease("orders", "1.0.1"), ExtraTraffic("gateway", 10)]
 
 
 def shop() -> VirtualGround:
@@ -87,14 +89,14 @@ def state(ground: VirtualGround) -> object:
     )
 
 
-async def put_in(ground: VirtualGround, fault: Fault) -> tuple[Mark, Effect]:
-    code = code_of(fault)
+async def put_in(ground: VirtualGround, fault: Fault) -> tuple[InjectionState, FaultEffect]:
+    code = injector_for(fault)
     mark = await code.inject(ground, code.mark(ground))
     return mark, await code.effect(ground, mark)
 
 
 def test_every_kind_of_fault_has_its_code() -> None:
-    assert set(CODES) == set(OneFault.__args__)
+    assert set(INJECTORS) == set(SingleFault.__args__)
 
 
 @pytest.mark.parametrize("fault", [*HARMFUL, *HARMLESS], ids=lambda it: type(it).__name__)
@@ -110,9 +112,9 @@ async def test_a_fault_proves_its_effect_and_goes_back_twice_without_harm(fault:
     assert state(ground) != before
 
     for _ in range(2):
-        await code_of(fault).undo(ground, mark)
+        await injector_for(fault).undo(ground, mark)
         assert state(ground) == before
-    assert not (await code_of(fault).effect(ground, mark)).present
+    assert not (await injector_for(fault).effect(ground, mark)).present
 
 
 @pytest.mark.parametrize("fault", HARMFUL, ids=lambda it: type(it).__name__)
@@ -120,10 +122,12 @@ async def test_what_was_written_down_before_it_went_in_is_enough_to_undo_it(faul
     ground = shop()
     before = state(ground)
     # Whoever put it in has died since, and his successor reads this from the disk.
-    kept = msgspec.json.decode(msgspec.json.encode(code_of(fault).mark(ground)), type=Mark)
+    kept = msgspec.json.decode(
+        msgspec.json.encode(injector_for(fault).mark(ground)), type=InjectionState
+    )
 
     await put_in(ground, fault)
-    await code_of(fault).undo(ground, kept)
+    await injector_for(fault).undo(ground, kept)
 
     assert state(ground) == before
 
@@ -136,8 +140,8 @@ async def test_a_new_run_is_mended_and_left_alone(fault: Fault) -> None:
     await ground.deploy("payments", "1.0.0")
     run = ground.generation("payments")
 
-    assert not (await code_of(fault).effect(ground, mark)).present
-    await code_of(fault).undo(ground, mark)
+    assert not (await injector_for(fault).effect(ground, mark)).present
+    await injector_for(fault).undo(ground, mark)
     assert ground.generation("payments") == run
 
 
@@ -169,14 +173,16 @@ async def test_who_answers_many_questions_in_each_turn_is_starved_by_the_time_be
 
 async def test_several_faults_are_present_while_one_is_and_harmless_once_the_rest_is() -> None:
     ground = shop()
-    fault = Several((Part(ShipRelease("orders", "1.0.1")), Part(KillService("cart"), after_s=5.0)))
+    fault = FaultSequence(
+        (FaultStep(ShipRelease("orders", "1.0.1")), FaultStep(KillService("cart"), after_s=5.0))
+    )
     mark, effect = await put_in(ground, fault)
     assert (effect.present, effect.harmless) == (True, False)
     assert ground.now_s >= 105
 
     await ground.revive("cart")
 
-    effect = await code_of(fault).effect(ground, mark)
+    effect = await injector_for(fault).effect(ground, mark)
     assert (effect.present, effect.harmless) == (True, True)
 
 
@@ -192,8 +198,8 @@ async def test_lines_are_written_evenly_and_hurt_nobody() -> None:
 
 
 def test_the_name_of_an_experiment_never_reaches_the_shop() -> None:
-    for name in files():
-        assert name not in str(msgspec.json.encode(draw(name, 1).fault)) or name in {
+    for name in experiment_files_by_name():
+        assert name not in str(msgspec.json.encode(plan_experiment(name, 1).fault)) or name in {
             "hang",  # Also the word for the fault itself, which the shop's own door has to know.
             "leak",
         }

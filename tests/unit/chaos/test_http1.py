@@ -2,12 +2,12 @@
 
 import pytest
 
-from chaos.link_proxy.exchange import MAX_OUTSTANDING, Exchange, Failure
+from chaos.link_proxy.exchange import MAX_OUTSTANDING, HttpExchangeTracker, LinkFailureReason
 from chaos.link_proxy.http1 import (
-    Begun,
-    Ended,
-    Garbled,
-    Reader,
+    HttpFramingParser,
+    HttpMessageEnd,
+    HttpMessageStart,
+    InvalidHttp,
 )
 
 GET = b"GET /a HTTP/1.1\r\nHost: x\r\n\r\n"
@@ -15,23 +15,25 @@ OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi"
 
 
 def test_a_request_without_a_body_is_whole_after_its_head() -> None:
-    assert Reader().feed(GET) == [Begun("GET", 0), Ended()]
+    assert HttpFramingParser().feed(GET) == [HttpMessageStart("GET", 0), HttpMessageEnd()]
 
 
 def test_a_body_of_known_length_ends_the_message_at_its_last_byte() -> None:
-    reader = Reader()
+    reader = HttpFramingParser()
 
-    assert reader.feed(b"POST /a HTTP/1.1\r\nContent-Length: 5\r\n\r\nfour") == [Begun("POST", 0)]
-    assert reader.feed(b"5") == [Ended()]
+    assert reader.feed(b"POST /a HTTP/1.1\r\nContent-Length: 5\r\n\r\nfour") == [
+        HttpMessageStart("POST", 0)
+    ]
+    assert reader.feed(b"5") == [HttpMessageEnd()]
     assert reader.idle
 
 
 def test_a_chunked_body_ends_after_its_trailers() -> None:
-    reader = Reader()
+    reader = HttpFramingParser()
     head = b"POST /a HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n"
 
-    assert reader.feed(head + b"3;x=y\r\nabc\r\n0\r\nX: y\r\n") == [Begun("POST", 0)]
-    assert reader.feed(b"\r\n") == [Ended()]
+    assert reader.feed(head + b"3;x=y\r\nabc\r\n0\r\nX: y\r\n") == [HttpMessageStart("POST", 0)]
+    assert reader.feed(b"\r\n") == [HttpMessageEnd()]
 
 
 @pytest.mark.parametrize(
@@ -44,7 +46,7 @@ def test_a_chunked_body_ends_after_its_trailers() -> None:
     ],
 )
 def test_a_message_says_whether_it_is_the_last_of_its_connection(head: bytes, last: bool) -> None:
-    reader, exchange = Reader(), Exchange()
+    reader, exchange = HttpFramingParser(), HttpExchangeTracker()
 
     reader.feed(head)
     exchange.asked(head, 0)
@@ -56,7 +58,7 @@ def test_a_message_says_whether_it_is_the_last_of_its_connection(head: bytes, la
 
 
 def test_an_exchange_counts_each_message_of_a_kept_connection() -> None:
-    exchange = Exchange()
+    exchange = HttpExchangeTracker()
     exchange.asked(GET + GET, 0)
 
     first, second = exchange.answered(OK + OK, 250_000_000)
@@ -66,23 +68,23 @@ def test_an_exchange_counts_each_message_of_a_kept_connection() -> None:
 
 
 def test_an_answer_of_500_or_above_is_a_failure() -> None:
-    exchange = Exchange()
+    exchange = HttpExchangeTracker()
     exchange.asked(GET, 0)
 
     (finding,) = exchange.answered(b"HTTP/1.1 503 No\r\nContent-Length: 0\r\n\r\n", 1)
 
-    assert finding.failure is Failure.STATUS
+    assert finding.failure is LinkFailureReason.STATUS
 
 
 def test_an_answer_to_head_has_no_body_whatever_length_it_names() -> None:
-    exchange = Exchange()
+    exchange = HttpExchangeTracker()
     exchange.asked(b"HEAD /a HTTP/1.1\r\n\r\n", 0)
 
     assert len(exchange.answered(b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n", 1)) == 1
 
 
 def test_an_interim_answer_is_not_the_answer() -> None:
-    exchange = Exchange()
+    exchange = HttpExchangeTracker()
     exchange.asked(GET, 0)
 
     assert exchange.answered(b"HTTP/1.1 100 Continue\r\n\r\n", 1) == []
@@ -90,21 +92,21 @@ def test_an_interim_answer_is_not_the_answer() -> None:
 
 
 def test_a_broken_connection_fails_all_that_is_unanswered() -> None:
-    exchange = Exchange()
+    exchange = HttpExchangeTracker()
     exchange.asked(GET + GET, 0)
     exchange.answered(OK + b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhal", 1)
 
-    (finding,) = exchange.ended(5, Failure.RESET)
+    (finding,) = exchange.ended(5, LinkFailureReason.RESET)
 
-    assert finding.failure is Failure.RESET
+    assert finding.failure is LinkFailureReason.RESET
 
 
 def test_an_answer_without_a_length_is_complete_when_the_callee_closes() -> None:
-    exchange = Exchange()
+    exchange = HttpExchangeTracker()
     exchange.asked(GET, 0)
     exchange.answered(b"HTTP/1.1 200 OK\r\n\r\nall of it", 1)
 
-    (finding,) = exchange.ended(2, Failure.RESET)
+    (finding,) = exchange.ended(2, LinkFailureReason.RESET)
 
     assert finding.failure is None
 
@@ -128,26 +130,26 @@ def test_an_answer_without_a_length_is_complete_when_the_callee_closes() -> None
     ],
 )
 def test_what_two_parties_could_read_differently_is_garbled(garbage: bytes) -> None:
-    with pytest.raises(Garbled):
-        Reader().feed(garbage)
+    with pytest.raises(InvalidHttp):
+        HttpFramingParser().feed(garbage)
 
 
 def test_an_answer_that_nobody_asked_for_is_garbled() -> None:
-    with pytest.raises(Garbled, match="no request"):
-        Exchange().answered(OK, 0)
+    with pytest.raises(InvalidHttp, match="no request"):
+        HttpExchangeTracker().answered(OK, 0)
 
 
 def test_a_switch_of_protocol_is_garbled() -> None:
-    exchange = Exchange()
+    exchange = HttpExchangeTracker()
     exchange.asked(GET, 0)
 
-    with pytest.raises(Garbled, match="switch"):
+    with pytest.raises(InvalidHttp, match="switch"):
         exchange.answered(b"HTTP/1.1 101 Switching\r\n\r\n", 1)
 
 
 def test_requests_sent_ahead_are_bounded() -> None:
-    exchange = Exchange()
+    exchange = HttpExchangeTracker()
     exchange.asked(GET * MAX_OUTSTANDING, 0)
 
-    with pytest.raises(Garbled, match="ahead"):
+    with pytest.raises(InvalidHttp, match="ahead"):
         exchange.asked(GET, 0)

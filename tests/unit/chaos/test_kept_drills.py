@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-from chaos.drill.archive import oldest_above
+from chaos.drill.archive import oldest_over_limit
 
 
 def test_the_oldest_runs_are_the_ones_that_go(tmp_path: Path) -> None:
@@ -11,5 +11,5 @@ def test_the_oldest_runs_are_the_ones_that_go(tmp_path: Path) -> None:
         (tmp_path / name).mkdir()
         os.utime(tmp_path / name, (1000 - age, 1000 - age))
 
-    assert [path.name for path in oldest_above(tmp_path, 1)] == ["oldest", "middle"]
-    assert oldest_above(tmp_path, 3) == []
+    assert [path.name for path in oldest_over_limit(tmp_path, 1)] == ["oldest", "middle"]
+    assert oldest_over_limit(tmp_path, 3) == []

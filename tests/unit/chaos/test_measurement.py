@@ -8,18 +8,20 @@ from chaos.drill.measurement import (
     GREEN_SECONDS,
     impact_ns,
     recovery_ns,
-    since,
+    seconds_since,
 )
-from chaos.fleet.slo_evaluation import SECOND_NS, Second, read_probe_log
+from chaos.fleet.slo_evaluation import SECOND_NS, SloProbeSecond, read_probe_log
 
 
-def second(at_s: float, *, bad_at_s: float | None = None) -> Second:
+def second(at_s: float, *, bad_at_s: float | None = None) -> SloProbeSecond:
     bad_ns = None if bad_at_s is None else int(bad_at_s * SECOND_NS)
     red = bad_ns is not None
-    return Second(int(at_s * SECOND_NS), 0, 0 if red else 5, 5 if red else 0, not red, bad_ns)
+    return SloProbeSecond(
+        int(at_s * SECOND_NS), 0, 0 if red else 5, 5 if red else 0, not red, bad_ns
+    )
 
 
-def greens(first_s: float, count: int) -> list[Second]:
+def greens(first_s: float, count: int) -> list[SloProbeSecond]:
     return [second(first_s + place) for place in range(count)]
 
 
@@ -99,5 +101,5 @@ def test_a_torn_line_is_left_out_wherever_it_stands() -> None:
 
 
 def test_seconds_are_told_to_the_millisecond_and_nothing_stays_nothing() -> None:
-    assert since(1_234_567_890, 0) == 1.235
-    assert since(None, 0) is None
+    assert seconds_since(1_234_567_890, 0) == 1.235
+    assert seconds_since(None, 0) is None

@@ -5,7 +5,12 @@ from pathlib import Path
 
 import pytest
 
-from chaos.fleet.memory_limit import PREFIX, Controller, MemoryBound, controller
+from chaos.fleet.memory_limit import (
+    PREFIX,
+    CgroupMemoryController,
+    CgroupMemoryLimit,
+    find_memory_controller,
+)
 
 
 def test_both_versions_of_control_groups_are_found_and_none_is_said_to_be_none(
@@ -14,21 +19,23 @@ def test_both_versions_of_control_groups_are_found_and_none_is_said_to_be_none(
     first, second = tmp_path / "memory", tmp_path / "unified"
     for folder in (first, second):
         folder.mkdir()
-    assert controller(first, second) is None
+    assert find_memory_controller(first, second) is None
 
     (second / "cgroup.subtree_control").write_text("cpu memory pids\n")
-    found = controller(first, second)
-    assert found == Controller(second, "memory.max", "memory.events")
+    found = find_memory_controller(first, second)
+    assert found == CgroupMemoryController(second, "memory.max", "memory.events")
 
     (first / "memory.limit_in_bytes").touch()
-    found = controller(first, second)
-    assert found == Controller(first, "memory.limit_in_bytes", "memory.oom_control")
+    found = find_memory_controller(first, second)
+    assert found == CgroupMemoryController(first, "memory.limit_in_bytes", "memory.oom_control")
 
 
 def test_a_kill_is_counted_and_what_a_killed_fleet_left_is_taken_away(tmp_path: Path) -> None:
     left = tmp_path / f"{PREFIX}999999999"
     left.mkdir()
-    bound = MemoryBound(lambda: Controller(tmp_path, "memory.max", "memory.events"))
+    bound = CgroupMemoryLimit(
+        lambda: CgroupMemoryController(tmp_path, "memory.max", "memory.events")
+    )
     assert bound.killed == 0
 
     bound.put_on(7, 48)
@@ -43,4 +50,4 @@ def test_a_kill_is_counted_and_what_a_killed_fleet_left_is_taken_away(tmp_path: 
 
 def test_without_a_controller_it_says_so() -> None:
     with pytest.raises(PermissionError, match="no control group"):
-        MemoryBound(lambda: None).put_on(7, 48)
+        CgroupMemoryLimit(lambda: None).put_on(7, 48)

@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from chaos.fleet.external_target import state_of
-from chaos.fleet.hosts_file import Names
+from chaos.fleet.external_target import process_state
+from chaos.fleet.hosts_file import ShopHostsFile
 from chaos.fleet.small_disk import mounts_below
 
 MOUNTS = """\
@@ -25,7 +25,7 @@ def test_only_what_is_mounted_in_the_folder_is_unmounted_the_deepest_first() -> 
 
 
 def test_a_name_is_known_to_everybody_until_it_is_taken_away(tmp_path: Path) -> None:
-    writer, reader = Names(tmp_path / "hosts"), Names(tmp_path / "hosts")
+    writer, reader = ShopHostsFile(tmp_path / "hosts"), ShopHostsFile(tmp_path / "hosts")
     assert reader.address("cart") is None
 
     writer.write(["cart", "orders"])
@@ -39,5 +39,5 @@ def test_a_name_is_known_to_everybody_until_it_is_taken_away(tmp_path: Path) -> 
 def test_the_kernel_tells_whether_a_process_is_there() -> None:
     import os
 
-    assert state_of(os.getpid()) == "R"
-    assert state_of(1 << 30) == ""
+    assert process_state(os.getpid()) == "R"
+    assert process_state(1 << 30) == ""

@@ -2,14 +2,14 @@
 
 import msgspec
 
-from chaos.fleet.order_integrity import Integrity, OrderNote, told
+from chaos.fleet.order_integrity import OrderIntegrity, OrderLogEntry, parse_order_log
 
 
 def lines(*notes: tuple[str, str]) -> list[bytes]:
-    return [msgspec.json.encode(OrderNote(order, said)) for order, said in notes]
+    return [msgspec.json.encode(OrderLogEntry(order, said)) for order, said in notes]
 
 
-def counts(**changed: int) -> Integrity:
+def counts(**changed: int) -> OrderIntegrity:
     fields = {
         "orders_acknowledged": 5,
         "orders_lost": 0,
@@ -21,18 +21,18 @@ def counts(**changed: int) -> Integrity:
         "stock_taken": 5,
         "unreserved": 0,
     }
-    return Integrity(**{**fields, **changed})
+    return OrderIntegrity(**{**fields, **changed})
 
 
 def test_an_order_is_unsettled_until_its_customer_was_told() -> None:
     notes = lines(("a", "asked"), ("b", "asked"), ("c", "asked"), ("a", "acknowledged"))
     notes += lines(("b", "declined"))
 
-    assert told(notes) == ({"a"}, {"c"})
+    assert parse_order_log(notes) == ({"a"}, {"c"})
 
 
 def test_a_torn_line_is_not_believed() -> None:
-    assert told([*lines(("a", "asked")), b'{"order":"a","told":"ackn']) == (set(), {"a"})
+    assert parse_order_log([*lines(("a", "asked")), b'{"order":"a","told":"ackn']) == (set(), {"a"})
 
 
 def test_equal_counts_are_sound_and_equal() -> None:

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from chaos.fleet import announce
-from chaos.fleet.announce import MAX_WAITING, Announcer, Voice
-from engine.core.paths import RunPaths
-from engine.core.types import Operation, Probed
+from chaos.fleet.announce import MAX_WAITING, ProbeAnnouncer, ProbeSubmitter
+from engine.core.paths import DataPaths
+from engine.core.types import Operation, SloProbeReported
 from tests.until import until
 
 
@@ -21,7 +21,7 @@ class Council:
         self.here = False
         self.told: list[Operation] = []
 
-    async def open(self, _: RunPaths) -> Voice | None:
+    async def open(self, _: DataPaths) -> ProbeSubmitter | None:
         return self if self.here else None
 
     async def submit(self, operations: Sequence[Operation]) -> int:
@@ -32,8 +32,8 @@ class Council:
         self.here = False
 
 
-def probed(counter: int) -> Probed:
-    return Probed("checkout", counter, green=True, held_ms=1_000)
+def probed(counter: int) -> SloProbeReported:
+    return SloProbeReported("checkout", counter, green=True, held_ms=1_000)
 
 
 async def test_what_was_judged_before_there_was_a_council_is_said_in_order(
@@ -41,7 +41,7 @@ async def test_what_was_judged_before_there_was_a_council_is_said_in_order(
 ) -> None:
     monkeypatch.setattr(announce, "RETRY_EVERY_S", 0.01)
     council = Council()
-    announcer = Announcer(RunPaths(tmp_path), council.open)
+    announcer = ProbeAnnouncer(DataPaths(tmp_path), council.open)
     running = asyncio.ensure_future(announcer.run())
     for counter in range(3):
         announcer.announce(probed(counter))
@@ -59,7 +59,7 @@ async def test_what_was_judged_before_there_was_a_council_is_said_in_order(
 
 
 async def test_only_the_newest_wait_and_the_dropped_are_counted(tmp_path: Path) -> None:
-    announcer = Announcer(RunPaths(tmp_path), Council().open)
+    announcer = ProbeAnnouncer(DataPaths(tmp_path), Council().open)
 
     for counter in range(MAX_WAITING + 5):
         announcer.announce(probed(counter))
@@ -68,4 +68,4 @@ async def test_only_the_newest_wait_and_the_dropped_are_counted(tmp_path: Path) 
 
 
 async def test_without_the_files_of_a_swarm_there_is_nobody_to_tell(tmp_path: Path) -> None:
-    assert await announce.open_voice(RunPaths(tmp_path)) is None
+    assert await announce.connect_submitter(DataPaths(tmp_path)) is None

@@ -1,17 +1,23 @@
 """The SLO probe's verdicts, and when it announces them."""
 
-from chaos.fleet.slo_evaluation import SECOND_NS, Asked, Colours, Second, judge
-from engine.core.types import Probed
+from chaos.fleet.slo_evaluation import (
+    SECOND_NS,
+    SloAnnouncementSchedule,
+    SloProbeRequest,
+    SloProbeSecond,
+    evaluate_second,
+)
+from engine.core.types import SloProbeReported
 
 LATENCY_MS = 1_000
 
 
-def second(number: int, *, green: bool) -> Second:
-    return Second(number * SECOND_NS, 0, 5, 0, green, None)
+def second(number: int, *, green: bool) -> SloProbeSecond:
+    return SloProbeSecond(number * SECOND_NS, 0, 5, 0, green, None)
 
 
 def announced(colours: str) -> list[tuple[int, bool, int]]:
-    machine = Colours("checkout", 100)
+    machine = SloAnnouncementSchedule("checkout", 100)
     found = []
     for number, colour in enumerate(colours):
         probed = machine.step(second(number, green=colour == "g"))
@@ -21,25 +27,32 @@ def announced(colours: str) -> list[tuple[int, bool, int]]:
 
 
 def test_a_second_is_green_when_all_were_answered_well_in_time() -> None:
-    verdict = judge(0, 0, [Asked(1, 2, good=True), Asked(3, SECOND_NS + 3, good=True)], LATENCY_MS)
+    verdict = evaluate_second(
+        0,
+        0,
+        [SloProbeRequest(1, 2, good=True), SloProbeRequest(3, SECOND_NS + 3, good=True)],
+        LATENCY_MS,
+    )
 
     assert (verdict.green, verdict.good, verdict.bad, verdict.first_bad_ns) == (True, 2, 0, None)
 
 
 def test_a_late_answer_is_bad_from_the_moment_in_which_it_became_late() -> None:
-    verdict = judge(0, 0, [Asked(5, 2 * SECOND_NS, good=True)], LATENCY_MS)
+    verdict = evaluate_second(0, 0, [SloProbeRequest(5, 2 * SECOND_NS, good=True)], LATENCY_MS)
 
     assert (verdict.green, verdict.first_bad_ns) == (False, 5 + SECOND_NS)
 
 
 def test_a_wrong_answer_is_bad_from_its_end_on() -> None:
-    verdict = judge(0, 0, [Asked(5, 9), Asked(6, 7, good=True)], LATENCY_MS)
+    verdict = evaluate_second(
+        0, 0, [SloProbeRequest(5, 9), SloProbeRequest(6, 7, good=True)], LATENCY_MS
+    )
 
     assert (verdict.green, verdict.good, verdict.bad, verdict.first_bad_ns) == (False, 1, 1, 9)
 
 
 def test_a_second_without_requests_is_not_green() -> None:
-    assert not judge(0, 0, [], LATENCY_MS).green
+    assert not evaluate_second(0, 0, [], LATENCY_MS).green
 
 
 def test_a_colour_is_announced_at_its_first_second_and_when_it_has_held() -> None:
@@ -72,9 +85,9 @@ def test_each_change_of_colour_is_announced_and_starts_the_holding_anew() -> Non
 
 
 def test_the_counter_rises_strictly_and_the_subject_stays() -> None:
-    machine = Colours("checkout", 100)
+    machine = SloAnnouncementSchedule("checkout", 100)
     probed = [machine.step(second(n, green=n % 2 == 0)) for n in range(5)]
 
     assert [said.counter for said in probed if said] == [101, 102, 103, 104, 105]
-    assert isinstance(probed[0], Probed)
+    assert isinstance(probed[0], SloProbeReported)
     assert probed[0].subject == "checkout"

@@ -7,11 +7,11 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from chaos.fleet.wiring import LOOPBACK, HeldPorts
+from chaos.fleet.wiring import LOOPBACK, ReservedPorts
 from chaos.link_proxy import proxy
-from chaos.link_proxy.exchange import Failure
-from chaos.link_proxy.metrics import Link
-from chaos.link_proxy.proxy import Inward
+from chaos.link_proxy.exchange import LinkFailureReason
+from chaos.link_proxy.metrics import ProxiedLink
+from chaos.link_proxy.proxy import CallerConnection
 from tests.until import until
 
 GET = b"GET /a HTTP/1.1\r\nHost: x\r\n\r\n"
@@ -37,9 +37,9 @@ async def abrupt(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> 
 @asynccontextmanager
 async def proxied(
     callee: Callee | None, *, http: bool = True
-) -> AsyncGenerator[tuple[Link, int, set[Inward]]]:
+) -> AsyncGenerator[tuple[ProxiedLink, int, set[CallerConnection]]]:
     """A link to ``callee``, or to a port where nobody listens."""
-    ports = HeldPorts()
+    ports = ReservedPorts()
     port = ports.take()
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -52,16 +52,18 @@ async def proxied(
             writer.close()
 
     behind = await asyncio.start_server(serve, LOOPBACK, port) if callee else None
-    link = Link("orders", "payments", port, http=http)
-    connections: set[Inward] = set()
+    link = ProxiedLink("orders", "payments", port, http=http)
+    connections: set[CallerConnection] = set()
     loop = asyncio.get_running_loop()
-    front = await loop.create_server(functools.partial(Inward, link, connections), LOOPBACK, 0)
+    front = await loop.create_server(
+        functools.partial(CallerConnection, link, connections), LOOPBACK, 0
+    )
     try:
         yield link, front.sockets[0].getsockname()[1], connections
     finally:
         front.close()
         for connection in tuple(connections):
-            connection.over(Failure.RESET)
+            connection.over(LinkFailureReason.RESET)
         if behind is not None:
             behind.close()
             await asyncio.sleep(0)
@@ -121,7 +123,11 @@ async def test_a_refused_connection_fails_the_request_and_closes_on_the_caller()
         reader, writer = await say(port, GET)
 
         assert await reader.read() == b""
-        assert (link.requests, link.failures[Failure.REFUSED], link.connect_failures) == (1, 1, 1)
+        assert (link.requests, link.failures[LinkFailureReason.REFUSED], link.connect_failures) == (
+            1,
+            1,
+            1,
+        )
         assert not connections
         writer.close()
 
@@ -131,7 +137,7 @@ async def test_an_answer_that_breaks_off_is_a_failure() -> None:
         reader, writer = await say(port, GET)
 
         assert await reader.read() == OK[:-1]
-        assert link.failures[Failure.RESET] == 1
+        assert link.failures[LinkFailureReason.RESET] == 1
         writer.close()
 
 
@@ -143,19 +149,19 @@ async def test_a_caller_who_gives_up_waiting_has_timed_out() -> None:
         writer.close()
         await until(lambda: not connections)
 
-        assert link.failures[Failure.TIMED_OUT] == 1
+        assert link.failures[LinkFailureReason.TIMED_OUT] == 1
 
 
 async def test_a_request_that_waits_too_long_is_ended(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(proxy, "ANSWER_WITHIN_S", 0.0)
+    monkeypatch.setattr(proxy, "RESPONSE_TIMEOUT_S", 0.0)
     async with proxied(mute) as (link, port, connections):
         reader, writer = await say(port, GET)
         await until(lambda: link.connections == 1)
 
-        proxy.sweep(connections, 1 << 62)
+        proxy.close_timed_out(connections, 1 << 62)
 
         assert await reader.read() == b""
-        assert link.failures[Failure.TIMED_OUT] == 1
+        assert link.failures[LinkFailureReason.TIMED_OUT] == 1
         writer.close()
 
 
@@ -164,7 +170,7 @@ async def test_garbage_is_counted_and_not_passed_on() -> None:
         reader, writer = await say(port, b"\x16\x03\x01 this is no HTTP at all")
 
         assert await reader.read() == b""
-        assert (link.failures[Failure.GARBLED], link.connections) == (1, 0)
+        assert (link.failures[LinkFailureReason.GARBLED], link.connections) == (1, 0)
         writer.close()
 
 

@@ -8,7 +8,7 @@ from typing import IO
 
 import pytest
 
-from chaos.fleet.releases import RELEASES, step_of
+from chaos.fleet.releases import RELEASES, release_hook
 from tests.unit.chaos.drilled import (
     BAD_RELEASES,
     HOARDING_RELEASES,
@@ -43,7 +43,7 @@ def open_files() -> int:
 
 
 def failed_share(service: str, release: str, requests: int = REQUESTS) -> float:
-    step = step_of(service, release)
+    step = release_hook(service, release)
     assert step is not None
     chance = random.Random(f"{service} {release}")
     failed = 0
@@ -82,7 +82,7 @@ def test_a_release_that_hogs_the_processor_fails_nothing(service: str, release: 
 
 
 def test_the_same_request_always_fares_the_same() -> None:
-    step = step_of("payments", BAD_RELEASES["payments"])
+    step = release_hook("payments", BAD_RELEASES["payments"])
     assert step is not None
 
     def fares(request_id: str) -> str:
@@ -114,5 +114,5 @@ def test_version_numbers_do_not_tell_bad_from_harmless() -> None:
 
 
 def test_an_unknown_release_has_no_code() -> None:
-    assert step_of("payments", "9.9.9") is None
-    assert step_of("postgres", "18") is None
+    assert release_hook("payments", "9.9.9") is None
+    assert release_hook("postgres", "18") is None

@@ -4,9 +4,9 @@ import msgspec
 import pytest
 
 from chaos.drill.measurement import RunRecord
-from chaos.drill.report import run_line, table
+from chaos.drill.report import run_line, summary_table
 from chaos.drill.verdict import failure_of
-from chaos.fleet.order_integrity import Integrity
+from chaos.fleet.order_integrity import OrderIntegrity
 
 PASSED = RunRecord(
     experiment="kill-payments",
@@ -33,7 +33,7 @@ PASSED = RunRecord(
     handed_over=False,
     ledger="ledger.sqlite",
 )
-QUIET = Integrity(10, 0, 0, 10, 0, 10, 10, 10, 0)
+QUIET = OrderIntegrity(10, 0, 0, 10, 0, 10, 10, 10, 0)
 
 
 def but(**changes: object) -> RunRecord:
@@ -41,7 +41,9 @@ def but(**changes: object) -> RunRecord:
 
 
 def cells(records: list[RunRecord], cap_s: float = 60.0) -> list[str]:
-    return [cell.strip() for cell in table(records, cap_s).splitlines()[2].strip("|").split("|")]
+    return [
+        cell.strip() for cell in summary_table(records, cap_s).splitlines()[2].strip("|").split("|")
+    ]
 
 
 def test_a_run_that_did_all_it_should_passes() -> None:
@@ -66,7 +68,7 @@ def test_a_run_that_did_all_it_should_passes() -> None:
     ],
 )
 def test_a_run_fails_for_one_reason_in_words(
-    record: RunRecord, integrity: Integrity | None, why: str
+    record: RunRecord, integrity: OrderIntegrity | None, why: str
 ) -> None:
     assert why in failure_of(record, integrity)
 
@@ -105,7 +107,7 @@ def test_failing_never_makes_the_middle_look_better() -> None:
 
 
 def test_harm_to_the_swarm_has_a_row_of_its_own() -> None:
-    text = table([PASSED, but(against_swarm="kill-primary")], 60.0)
+    text = summary_table([PASSED, but(against_swarm="kill-primary")], 60.0)
 
     assert "| swarm |" in text
     assert "| swarm, kill-primary |" in text

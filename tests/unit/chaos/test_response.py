@@ -5,20 +5,20 @@ from msgspec.structs import replace
 from chaos.drill.measurement import ActionTaken
 from chaos.drill.response import (
     Expectation,
-    Stamped,
-    needless,
-    story_of,
+    ReceivedStateEvent,
+    count_needless_actions,
+    swarm_timeline,
 )
-from engine.consensus.state_machine import Happening
+from engine.consensus.state_machine import StateEvent
 from engine.core.types import (
     AuthorId,
-    Diagnosed,
     FaultKind,
     Hypothesis,
+    IncidentDiagnosed,
+    IncidentStep,
     Operation,
     OutcomeKind,
     ServiceName,
-    Step,
 )
 from tests.court import CHECKOUT, DIAGNOSIS, Court, restart
 
@@ -33,15 +33,17 @@ class StampedCourt(Court):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        self.stamped: list[Stamped] = []
+        self.stamped: list[ReceivedStateEvent] = []
 
-    def say(self, author: AuthorId, *operations: Operation) -> list[Happening]:
+    def say(self, author: AuthorId, *operations: Operation) -> list[StateEvent]:
         happenings = super().say(author, *operations)
-        self.stamped += [Stamped(len(self.log) * 10**9, happening) for happening in happenings]
+        self.stamped += [
+            ReceivedStateEvent(len(self.log) * 10**9, happening) for happening in happenings
+        ]
         return happenings
 
     def diagnose(self, hypotheses: tuple[Hypothesis, ...]) -> None:
-        self.say(DIAGNOSIS, Diagnosed(CHECKOUT, self.attempt.number, hypotheses))
+        self.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, self.attempt.number, hypotheses))
 
 
 def at(court: StampedCourt, kind: str) -> int:
@@ -56,7 +58,7 @@ def test_every_stamp_is_when_the_engine_received_what_it_is_about() -> None:
     court.certify()
     court.act()
 
-    story = story_of(court.stamped, court.council, TRUTH, 0)
+    story = swarm_timeline(court.stamped, court.council, TRUTH, 0)
 
     assert story.detected_ns == at(court, "open") == 2 * 10**9
     assert story.diagnosed_ns == at(court, "diagnosed")
@@ -76,7 +78,7 @@ def test_a_wrong_diagnosis_has_no_time_and_is_not_right() -> None:
     court.open()
     court.diagnose(WRONG)
 
-    story = story_of(court.stamped, court.council, TRUTH, 0)
+    story = swarm_timeline(court.stamped, court.council, TRUTH, 0)
 
     assert story.diagnosed_ns is None
     assert story.diagnosis_right is False
@@ -86,14 +88,14 @@ def test_without_any_diagnosis_nobody_was_right_or_wrong() -> None:
     court = StampedCourt()
     court.open()
 
-    assert story_of(court.stamped, court.council, TRUTH, 0).diagnosis_right is None
+    assert swarm_timeline(court.stamped, court.council, TRUTH, 0).diagnosis_right is None
 
 
 def test_what_came_before_the_injection_is_not_the_responders_merit() -> None:
     court = StampedCourt()
     court.open()
 
-    story = story_of(court.stamped, court.council, TRUTH, 60 * 10**9)
+    story = swarm_timeline(court.stamped, court.council, TRUTH, 60 * 10**9)
 
     assert story.detected_ns is None
 
@@ -104,9 +106,9 @@ def test_an_incident_that_nobody_could_mend_is_told_as_handed_over() -> None:
     for _ in range(12):
         if court.council.incidents[CHECKOUT].status == "handed over":
             break
-        court.elapse(Step.PLAN)
+        court.elapse(IncidentStep.PLAN)
 
-    assert story_of(court.stamped, court.council, TRUTH, 0).handed_over
+    assert swarm_timeline(court.stamped, court.council, TRUTH, 0).handed_over
 
 
 def action(service: str, name: str, outcome: OutcomeKind = OutcomeKind.DONE) -> ActionTaken:
@@ -116,37 +118,40 @@ def action(service: str, name: str, outcome: OutcomeKind = OutcomeKind.DONE) -> 
 def test_the_one_right_repair_is_needed_and_everything_else_is_not() -> None:
     right = action("payments", "restart-service")
 
-    assert needless([right], TRUTH) == 0
-    assert needless([right, right], TRUTH) == 1
-    assert needless([action("catalog", "restart-service"), right], TRUTH) == 1
-    assert needless([action("payments", "roll-back")], TRUTH) == 1
+    assert count_needless_actions([right], TRUTH) == 0
+    assert count_needless_actions([right, right], TRUTH) == 1
+    assert count_needless_actions([action("catalog", "restart-service"), right], TRUTH) == 1
+    assert count_needless_actions([action("payments", "roll-back")], TRUTH) == 1
 
 
 def test_what_changed_nothing_was_not_needless() -> None:
-    assert needless([action("catalog", "restart-service", OutcomeKind.NOT_DONE)], TRUTH) == 0
+    assert (
+        count_needless_actions([action("catalog", "restart-service", OutcomeKind.NOT_DONE)], TRUTH)
+        == 0
+    )
 
 
 def test_when_nothing_was_broken_every_change_is_needless() -> None:
-    assert needless([action("payments", "restart-service")] * 2, None) == 2
+    assert count_needless_actions([action("payments", "restart-service")] * 2, None) == 2
 
 
 def test_of_two_causes_each_has_its_own_repair_and_both_have_to_be_found() -> None:
     other = Expectation(ServiceName("cart"), FaultKind.BAD_DEPLOY, "roll-back")
     both = [action("payments", "restart-service"), action("cart", "roll-back")]
 
-    assert needless(both, TRUTH, (other,)) == 0
-    assert needless([*both, *both], TRUTH, (other,)) == 2
+    assert count_needless_actions(both, TRUTH, (other,)) == 0
+    assert count_needless_actions([*both, *both], TRUTH, (other,)) == 2
 
     court = StampedCourt()
     court.open()
     court.diagnose(RIGHT)
-    assert story_of(court.stamped, court.council, TRUTH, 0, (other,)).diagnosis_right is False
+    assert swarm_timeline(court.stamped, court.council, TRUTH, 0, (other,)).diagnosis_right is False
     # The second one is found in an attempt of its own.
     first = next(it for it in court.stamped if it.happening.kind == "diagnosed")
-    told = Diagnosed(CHECKOUT, 2, (Hypothesis(other.service, other.kind, 900),))
-    later = Stamped(9 * 10**9, replace(first.happening, operation=told))
+    told = IncidentDiagnosed(CHECKOUT, 2, (Hypothesis(other.service, other.kind, 900),))
+    later = ReceivedStateEvent(9 * 10**9, replace(first.happening, operation=told))
     log = [*court.stamped, later]
-    assert story_of(log, court.council, TRUTH, 0, (other,)).diagnosis_right is True
+    assert swarm_timeline(log, court.council, TRUTH, 0, (other,)).diagnosis_right is True
 
 
 def test_a_remedy_may_be_another_services_and_there_may_be_several_or_none() -> None:
@@ -154,8 +159,8 @@ def test_a_remedy_may_be_another_services_and_there_may_be_several_or_none() -> 
         PAYMENTS, FaultKind.OVERLOADED, "retries orders", ("admitted gateway", "replicas")
     )
     for service, name in (("orders", "retries"), ("gateway", "admitted"), ("payments", "replicas")):
-        assert needless([action(service, name)], overloaded) == 0
-    assert needless([action("payments", "retries")], overloaded) == 1
+        assert count_needless_actions([action(service, name)], overloaded) == 0
+    assert count_needless_actions([action("payments", "retries")], overloaded) == 1
 
     nothing_helps = Expectation(PAYMENTS, FaultKind.UNREACHABLE, "")
-    assert needless([action("payments", "restart-service")], nothing_helps) == 1
+    assert count_needless_actions([action("payments", "restart-service")], nothing_helps) == 1

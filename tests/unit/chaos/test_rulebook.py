@@ -4,29 +4,44 @@ from itertools import pairwise
 
 import pytest
 
-from chaos.fleet.rulebook import LOOKS_MS, Rulebook, back_of, is_paged
+from chaos.fleet.rulebook import STEP_WAIT_MS, Rulebook, rollback_actions, should_page
 from engine.consensus.cluster.action_catalogue import tag_of
 from engine.core.types import ServiceName
 from engine.telemetry.sliding_window import SlidingWindow
-from lab.bench.repairable_shop import Fault, Lives, MendedShop, Watcher
-from tests.shop_stream import SHOP, Harm, ShopStream
+from lab.bench.repairable_shop import (
+    FaultLocation,
+    RepairableShop,
+    SimulatedFault,
+    SimulatedObserver,
+)
+from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 
 PAYMENTS, POSTGRES, REDIS = map(ServiceName, ("payments", "postgres", "redis"))
-FAILING = Harm(error_share=0.9)
+FAILING = ServiceImpairment(error_share=0.9)
 FAULTS = {
-    "restart-service": Fault("a crash", Lives.RUN, PAYMENTS, Harm(dead=True)),
-    "roll-back": Fault("a bad release", Lives.RELEASE, PAYMENTS, FAILING),
-    "settings": Fault("bad settings", Lives.SETTINGS, PAYMENTS, FAILING),
-    "end-session": Fault(
-        "a lock", Lives.SESSION, POSTGRES, Harm(waits=frozenset({"orders"})), "orders"
+    "restart-service": SimulatedFault(
+        "a crash", FaultLocation.RUN, PAYMENTS, ServiceImpairment(dead=True)
     ),
-    "cache-mb": Fault("a full cache", Lives.ROOM, REDIS, Harm(error_share=1.0)),
-    "admitted": Fault("a flood", Lives.LOAD, PAYMENTS, Harm(flooded=True)),
+    "roll-back": SimulatedFault("a bad release", FaultLocation.RELEASE, PAYMENTS, FAILING),
+    "settings": SimulatedFault("bad settings", FaultLocation.SETTINGS, PAYMENTS, FAILING),
+    "end-session": SimulatedFault(
+        "a lock",
+        FaultLocation.SESSION,
+        POSTGRES,
+        ServiceImpairment(waits=frozenset({"orders"})),
+        "orders",
+    ),
+    "cache-mb": SimulatedFault(
+        "a full cache", FaultLocation.ROOM, REDIS, ServiceImpairment(error_share=1.0)
+    ),
+    "admitted": SimulatedFault(
+        "a flood", FaultLocation.LOAD, PAYMENTS, ServiceImpairment(flooded=True)
+    ),
 }
 
 
-def watched(shop: MendedShop, seconds: int) -> Watcher:
-    watcher = Watcher(SlidingWindow(SHOP), shop.random)
+def watched(shop: RepairableShop, seconds: int) -> SimulatedObserver:
+    watcher = SimulatedObserver(SlidingWindow(SHOP), shop.random)
     for _ in range(seconds):
         shop.pass_second([watcher])
     return watcher
@@ -34,7 +49,7 @@ def watched(shop: MendedShop, seconds: int) -> Watcher:
 
 @pytest.mark.parametrize("tag", FAULTS)
 def test_each_symptom_gets_its_repair_first(tag: str) -> None:
-    shop = MendedShop(seed=5)
+    shop = RepairableShop(seed=5)
     watcher = watched(shop, 45)
     book = Rulebook(SHOP)
     assert book.step(watcher.window, shop.now_ms) is None
@@ -50,10 +65,14 @@ def test_each_symptom_gets_its_repair_first(tag: str) -> None:
 
 
 def test_a_step_has_time_to_help_and_is_not_taken_twice() -> None:
-    shop = MendedShop(seed=5)
+    shop = RepairableShop(seed=5)
     watcher = watched(shop, 45)
     shop.kill(PAYMENTS)
-    shop.broken_by(Fault("beyond repair", Lives.OUTSIDE, PAYMENTS, Harm(dead=True)))
+    shop.broken_by(
+        SimulatedFault(
+            "beyond repair", FaultLocation.OUTSIDE, PAYMENTS, ServiceImpairment(dead=True)
+        )
+    )
     book, steps = Rulebook(SHOP), list[tuple[int, str, str]]()
 
     for _ in range(60):
@@ -65,14 +84,14 @@ def test_a_step_has_time_to_help_and_is_not_taken_twice() -> None:
     assert steps[0][1:] == ("restart-service", PAYMENTS)
     assert len({step[1:] for step in steps}) == len(steps)
     times = [step[0] for step in steps]
-    assert all(late - soon >= LOOKS_MS for soon, late in pairwise(times))
+    assert all(late - soon >= STEP_WAIT_MS for soon, late in pairwise(times))
 
 
 def test_one_failed_request_pages_nobody_and_an_old_release_is_not_taken_back() -> None:
-    stream, window = ShopStream(seed=5), SlidingWindow(SHOP)
+    stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP)
     stream.live(30, window)
     status = window.status(PAYMENTS)
 
-    assert not is_paged(window, SHOP, stream.now_ms)
+    assert not should_page(window, SHOP, stream.now_ms)
     assert status is not None
-    assert list(back_of(status, stream.now_ms)) == []
+    assert list(rollback_actions(status, stream.now_ms)) == []

@@ -2,25 +2,31 @@
 
 from pathlib import Path
 
-from chaos.fleet.runbook import LOOKED_AT, PAGED_BY, RECENT_MS, Runbook, deepest_first
-from chaos.fleet.slo_evaluation import SECOND_NS, Second
+from chaos.fleet.runbook import (
+    PAGE_THRESHOLD_SECONDS,
+    RECENT_MS,
+    WINDOW_SECONDS,
+    ScriptedRunbook,
+    deepest_first,
+)
+from chaos.fleet.slo_evaluation import SECOND_NS, SloProbeSecond
 from engine.consensus.cluster.fleet_manifest import (
     FleetStatus,
     ReleaseChange,
     ServiceStatus,
     read_manifest,
 )
-from engine.core.types import Generation, RestartService, RollBack, ServiceName
+from engine.core.types import InstanceId, RestartService, RollBack, ServiceName
 
 SHOP = Path(__file__).parents[3] / "assets" / "fleets" / "shop.toml"
 NOW_MS = 10 * RECENT_MS
 SERVICES = [ServiceName(name) for name in ("inventory", "orders", "gateway")]
 
 
-def seconds(colours: str, first: int = 0) -> list[Second]:
+def seconds(colours: str, first: int = 0) -> list[SloProbeSecond]:
     """One second a letter: ``r`` red, ``g`` green."""
     return [
-        Second((first + i + 1) * SECOND_NS, 0, 0, 0, colour == "g", None)
+        SloProbeSecond((first + i + 1) * SECOND_NS, 0, 0, 0, colour == "g", None)
         for i, colour in enumerate(colours)
     ]
 
@@ -33,7 +39,7 @@ def status(*deployed: tuple[str, int]) -> FleetStatus:
             ServiceStatus(
                 name,
                 alive=True,
-                generation=Generation(number, 0, "1.0.0"),
+                generation=InstanceId(number, 0, "1.0.0"),
                 changes=(
                     ReleaseChange("1.0.0", 0),
                     *([ReleaseChange("1.1.0", NOW_MS - live[name])] if name in live else []),
@@ -45,45 +51,47 @@ def status(*deployed: tuple[str, int]) -> FleetStatus:
 
 
 def test_a_blip_pages_nobody() -> None:
-    runbook = Runbook(SERVICES)
-    blip = "r" * (PAGED_BY - 1)
+    runbook = ScriptedRunbook(SERVICES)
+    blip = "r" * (PAGE_THRESHOLD_SECONDS - 1)
 
-    assert runbook.step(seconds("g" * LOOKED_AT + blip), status(("orders", 1)), NOW_MS) is None
+    assert runbook.step(seconds("g" * WINDOW_SECONDS + blip), status(("orders", 1)), NOW_MS) is None
 
 
 def test_the_newest_of_the_recent_releases_is_rolled_back_first() -> None:
-    runbook = Runbook(SERVICES)
+    runbook = ScriptedRunbook(SERVICES)
     recent = status(("orders", 1_000), ("gateway", 60_000))
 
-    step = runbook.step(seconds("g" * LOOKED_AT + "r" * PAGED_BY), recent, NOW_MS)
+    step = runbook.step(
+        seconds("g" * WINDOW_SECONDS + "r" * PAGE_THRESHOLD_SECONDS), recent, NOW_MS
+    )
 
-    assert step == RollBack(ServiceName("orders"), Generation(1, 0, "1.0.0"), "1.0.0")
+    assert step == RollBack(ServiceName("orders"), InstanceId(1, 0, "1.0.0"), "1.0.0")
 
 
 def test_a_step_is_given_time_before_the_next_one() -> None:
-    runbook, recent = Runbook(SERVICES), status(("orders", 1_000), ("gateway", 60_000))
-    red = "r" * LOOKED_AT
+    runbook, recent = ScriptedRunbook(SERVICES), status(("orders", 1_000), ("gateway", 60_000))
+    red = "r" * WINDOW_SECONDS
     runbook.step(seconds(red), recent, NOW_MS)
 
-    assert runbook.step(seconds(red + "r" * (LOOKED_AT - 1)), recent, NOW_MS) is None
+    assert runbook.step(seconds(red + "r" * (WINDOW_SECONDS - 1)), recent, NOW_MS) is None
     later = runbook.step(seconds(red + red), recent, NOW_MS)
     assert isinstance(later, RollBack)
     assert later.service == "gateway"
 
 
 def test_after_a_step_that_helped_nothing_more_is_done() -> None:
-    runbook, recent = Runbook(SERVICES), status(("orders", 1_000))
-    red = "r" * LOOKED_AT
+    runbook, recent = ScriptedRunbook(SERVICES), status(("orders", 1_000))
+    red = "r" * WINDOW_SECONDS
     runbook.step(seconds(red), recent, NOW_MS)
 
-    assert runbook.step(seconds(red + "g" * LOOKED_AT), recent, NOW_MS) is None
+    assert runbook.step(seconds(red + "g" * WINDOW_SECONDS), recent, NOW_MS) is None
 
 
 def test_an_old_release_is_left_alone_and_services_are_restarted_in_turn() -> None:
-    runbook, old = Runbook(SERVICES), status(("orders", RECENT_MS + 1))
+    runbook, old = ScriptedRunbook(SERVICES), status(("orders", RECENT_MS + 1))
     red, steps = "", []
     for _ in range(4):
-        red += "r" * LOOKED_AT
+        red += "r" * WINDOW_SECONDS
         step = runbook.step(seconds(red), old, NOW_MS)
         assert isinstance(step, RestartService)
         steps.append(step.service)

@@ -6,13 +6,13 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from chaos.drill.environment import World
-from chaos.drill.experiments import draw
+from chaos.drill.environment import DrillEnvironment
+from chaos.drill.experiments import plan_experiment
 from chaos.drill.run import Drill
-from chaos.faults.fault import Effect
-from chaos.fleet.fault_requests import DrillAnswer, Intervention
-from chaos.fleet.slo_evaluation import SECOND_NS, Second
-from engine.core.paths import RunPaths
+from chaos.faults.fault import FaultEffect
+from chaos.fleet.fault_requests import DrillReply, Intervention
+from chaos.fleet.slo_evaluation import SECOND_NS, SloProbeSecond
+from engine.core.paths import DataPaths
 
 pytestmark = pytest.mark.usefixtures("hurried")
 
@@ -23,8 +23,8 @@ class Faults:
     def __init__(self, *steps: Intervention) -> None:
         self.steps = steps
 
-    async def say(self, _: object) -> DrillAnswer:
-        return DrillAnswer(interventions=self.steps)
+    async def say(self, _: object) -> DrillReply:
+        return DrillReply(interventions=self.steps)
 
 
 class Runner:
@@ -33,8 +33,8 @@ class Runner:
     def __init__(self, *, is_in: bool) -> None:
         self.is_in = is_in
 
-    async def present(self) -> Effect:
-        return Effect(took_effect=True, took_effect_ns=1, present=self.is_in)
+    async def present(self) -> FaultEffect:
+        return FaultEffect(took_effect=True, took_effect_ns=1, present=self.is_in)
 
 
 async def felt(
@@ -50,14 +50,19 @@ async def felt(
     The probe saw failures ``red_s`` seconds after the fault went in, and 30 seconds in all.
     """
     began_ns = time.monotonic_ns()
-    paths = RunPaths(folder).make()
+    paths = DataPaths(folder).make()
     paths.probe_log.parent.mkdir(exist_ok=True)
     with paths.probe_log.open("wb") as log:
         for at_s in range(30):
             at_ns, bad = began_ns + at_s * SECOND_NS, at_s in red_s
-            second = Second(at_ns, 0, 0 if bad else 5, 5 if bad else 0, not bad, at_ns if bad else None)  # fmt: skip
+            second = SloProbeSecond(at_ns, 0, 0 if bad else 5, 5 if bad else 0, not bad, at_ns if bad else None)  # fmt: skip
             log.write(msgspec.json.encode(second) + b"\n")
-    drill = Drill(World(paths, with_swarm=False), draw(experiment, 1), "restart", cap_s=0.4)
+    drill = Drill(
+        DrillEnvironment(paths, with_swarm=False),
+        plan_experiment(experiment, 1),
+        "restart",
+        cap_s=0.4,
+    )
     steps = [Intervention("restart-service", "orders", began_ns + 1)] if acted else []
     drill._rehearsal, drill._faults = Runner(is_in=is_in), Faults(*steps)  # type: ignore[assignment]
     drill._found.injected_ns, drill._found.took_effect = began_ns, True

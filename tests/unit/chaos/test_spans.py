@@ -5,28 +5,28 @@ import random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from chaos.fleet.spans import MAX_WAITING, Spans
+from chaos.fleet.spans import MAX_WAITING, ShopSpanRecorder
 from engine.telemetry.adapters import otlp
-from engine.telemetry.adapters.otlp import Signal
-from engine.telemetry.records import Span
+from engine.telemetry.adapters.otlp import OtlpSignal
+from engine.telemetry.records import TraceSpan
 
 NOW_NS = 1_800_000_000_000_000_000
 
 
-def _spans(service: str = "orders") -> Spans:
-    return Spans(service, "1.0.0", random.Random(1))
+def _spans(service: str = "orders") -> ShopSpanRecorder:
+    return ShopSpanRecorder(service, "1.0.0", random.Random(1))
 
 
-def _read(spans: Spans) -> list[Span]:
+def _read(spans: ShopSpanRecorder) -> list[TraceSpan]:
     body = spans.take()
     assert body is not None
-    batch = otlp.read(Signal.TRACES, body, json=True)
+    batch = otlp.read(OtlpSignal.TRACES, body, json=True)
     assert batch.rejected == 0
-    return [record for record in batch.records if isinstance(record, Span)]
+    return [record for record in batch.records if isinstance(record, TraceSpan)]
 
 
 def test_a_call_is_a_child_of_the_request_that_made_it() -> None:
-    gateway, orders = _spans("gateway"), Spans("orders", "1.0.0", random.Random(2))
+    gateway, orders = _spans("gateway"), ShopSpanRecorder("orders", "1.0.0", random.Random(2))
     outer = gateway.begin("")
     inner = orders.begin(outer.traceparent)
     orders.end(inner, "POST /orders", NOW_NS, NOW_NS + 12_500_000, error=True)

@@ -4,7 +4,15 @@ import random
 
 import pytest
 
-from chaos.faults.toxics import KINDS, Due, End, Stream, Toxic, Way, WrongToxic
+from chaos.faults.toxics import (
+    KINDS,
+    ConnectionEnd,
+    InvalidToxic,
+    ScheduledDelivery,
+    Toxic,
+    ToxicDirection,
+    ToxicPipeline,
+)
 
 NOW_S = 100.0
 DATA = b"x" * 1_000
@@ -15,8 +23,8 @@ def toxics(type_: str, toxicity: float = 1.0, **attributes: int) -> dict[str, To
     return {toxic.name: toxic}
 
 
-def way() -> Way:
-    return Way(random.Random(1))
+def way() -> ToxicPipeline:
+    return ToxicPipeline(random.Random(1))
 
 
 def test_latency_delays_and_keeps_the_order() -> None:
@@ -58,15 +66,19 @@ def test_limited_data_ends_the_connection_after_the_last_byte_that_is_allowed() 
     arrivals = [*link.take(DATA, limited, NOW_S), *link.take(DATA, limited, NOW_S)]
 
     assert sum(len(due.data) for due in arrivals) == 1_500
-    assert arrivals[-1].end is End.CLOSE
+    assert arrivals[-1].end is ConnectionEnd.CLOSE
     assert arrivals[-1].at_s > arrivals[-2].at_s
 
 
-@pytest.mark.parametrize(("type_", "end"), [("timeout", End.CLOSE), ("reset_peer", End.RESET)])
-def test_what_lets_nothing_through_ends_the_connection_in_time(type_: str, end: End) -> None:
+@pytest.mark.parametrize(
+    ("type_", "end"), [("timeout", ConnectionEnd.CLOSE), ("reset_peer", ConnectionEnd.RESET)]
+)
+def test_what_lets_nothing_through_ends_the_connection_in_time(
+    type_: str, end: ConnectionEnd
+) -> None:
     link, broken = way(), toxics(type_, timeout=700)
 
-    assert link.began(broken, NOW_S) == [Due(NOW_S + 0.7, end=end)]
+    assert link.began(broken, NOW_S) == [ScheduledDelivery(NOW_S + 0.7, end=end)]
     assert link.take(DATA, broken, NOW_S) == []
     assert link.lost
 
@@ -87,7 +99,7 @@ def test_an_answer_gets_another_status_and_its_body_stays() -> None:
 
 def test_toxicity_is_the_share_of_connections_and_each_keeps_its_lot() -> None:
     half, chance = toxics("latency", 0.5, latency=10), random.Random(3)
-    links = [Way(chance) for _ in range(400)]
+    links = [ToxicPipeline(chance) for _ in range(400)]
 
     concerned = [bool(link.concerning(half)) for link in links]
 
@@ -110,11 +122,11 @@ def test_a_slow_close_holds_the_connection() -> None:
     ],
 )
 def test_what_no_toxic_can_be_is_refused(toxic: Toxic) -> None:
-    with pytest.raises(WrongToxic):
+    with pytest.raises(InvalidToxic):
         toxic.checked()
 
 
 def test_every_kind_has_a_name_and_its_attributes() -> None:
     for kind, attributes in KINDS.items():
-        checked = Toxic(kind, stream=Stream.UPSTREAM).checked()
+        checked = Toxic(kind, stream=ToxicDirection.UPSTREAM).checked()
         assert (checked.name, checked.attributes) == (f"{kind}_upstream", attributes)

@@ -10,10 +10,10 @@ import pytest
 import toxiproxy
 from aiohttp import ClientSession, web
 
-from chaos.fleet.wiring import LOOPBACK, HeldPorts
-from chaos.link_proxy.listener import Front
-from chaos.link_proxy.metrics import Link
-from chaos.link_proxy.toxiproxy_api import Api
+from chaos.fleet.wiring import LOOPBACK, ReservedPorts
+from chaos.link_proxy.listener import ProxyListener
+from chaos.link_proxy.metrics import ProxiedLink
+from chaos.link_proxy.toxiproxy_api import ToxiproxyApi
 
 NAME = "orders->payments"
 GET = b"GET /a HTTP/1.1\r\nHost: x\r\n\r\n"
@@ -23,7 +23,7 @@ OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi"
 class Served:
     """A callee behind one proxy, and the client that controls it."""
 
-    def __init__(self, front: Front, control: int) -> None:
+    def __init__(self, front: ProxyListener, control: int) -> None:
         self.front = front
         self.control = control
         self.client = toxiproxy.Toxiproxy()
@@ -55,12 +55,12 @@ async def served() -> AsyncGenerator[Served]:
         except (asyncio.IncompleteReadError, ConnectionError):
             writer.close()
 
-    ports = HeldPorts()
+    ports = ReservedPorts()
     behind = await asyncio.start_server(answer, LOOPBACK, 0)
-    link = Link("orders", "payments", behind.sockets[0].getsockname()[1], http=True)
-    front = Front(NAME, link, ports.take())
+    link = ProxiedLink("orders", "payments", behind.sockets[0].getsockname()[1], http=True)
+    front = ProxyListener(NAME, link, ports.take())
     await front.open()
-    runner = web.AppRunner(Api({NAME: front}).application(), shutdown_timeout=0.1)
+    runner = web.AppRunner(ToxiproxyApi({NAME: front}).application(), shutdown_timeout=0.1)
     await runner.setup()
     control = ports.take()
     await web.TCPSite(runner, LOOPBACK, control, reuse_address=True, reuse_port=True).start()

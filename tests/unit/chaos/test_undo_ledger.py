@@ -5,15 +5,15 @@ from pathlib import Path
 from hypothesis import given
 from hypothesis import strategies as st
 
-from chaos.faults.fault import KillService, Mark
-from chaos.faults.undo import State, UndoEntry, UndoLedger, newest
-from engine.core.types import Generation
+from chaos.faults.fault import InjectionState, KillService
+from chaos.faults.undo import UndoEntry, UndoLedger, UndoState, latest_entries
+from engine.core.types import InstanceId
 
 FAULT = KillService("payments")
-MARK = Mark(Generation(7, 8, "1.0.0"))
+MARK = InjectionState(InstanceId(7, 8, "1.0.0"))
 
 
-def entry(fault_id: str, state: State) -> UndoEntry:
+def entry(fault_id: str, state: UndoState) -> UndoEntry:
     return UndoEntry(fault_id, FAULT, MARK, state)
 
 
@@ -21,7 +21,7 @@ def test_a_fault_is_open_from_before_it_is_in_until_it_is_undone(tmp_path: Path)
     path = tmp_path / "undo.jsonl"
     ledger = UndoLedger(path)
     open_after = []
-    for state in State:
+    for state in UndoState:
         ledger.write(entry("a", state))
         open_after.append([open_entry.id for open_entry in UndoLedger(path).open_entries()])
 
@@ -31,12 +31,12 @@ def test_a_fault_is_open_from_before_it_is_in_until_it_is_undone(tmp_path: Path)
 
 def test_a_torn_last_line_is_dropped_and_what_follows_still_counts(tmp_path: Path) -> None:
     path = tmp_path / "undo.jsonl"
-    UndoLedger(path).write(entry("a", State.INJECTED))
+    UndoLedger(path).write(entry("a", UndoState.INJECTED))
     whole = path.read_bytes()
     path.write_bytes(whole + whole[: len(whole) // 2])
 
     ledger = UndoLedger(path)
-    ledger.write(entry("b", State.INJECTING))
+    ledger.write(entry("b", UndoState.INJECTING))
 
     assert [found.id for found in UndoLedger(path).open_entries()] == ["a", "b"]
 
@@ -47,8 +47,8 @@ def test_no_damage_hides_an_open_fault_that_stands_on_a_line_of_its_own(
 ) -> None:
     import msgspec
 
-    line = msgspec.json.encode(entry("a", State.INJECTED)) + b"\n"
+    line = msgspec.json.encode(entry("a", UndoState.INJECTED)) + b"\n"
 
-    found = newest(garbage + b"\n" + line + line[: min(length, len(line) - 1)])
+    found = latest_entries(garbage + b"\n" + line + line[: min(length, len(line) - 1)])
 
-    assert found["a"].state is State.INJECTED
+    assert found["a"].state is UndoState.INJECTED

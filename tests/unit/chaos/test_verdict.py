@@ -3,10 +3,10 @@
 import pytest
 
 from chaos.drill.verdict import failure_of
-from chaos.fleet.order_integrity import Integrity
+from chaos.fleet.order_integrity import OrderIntegrity
 from tests.unit.chaos.drilled import drilled, never_recovered, quiet
 
-ALL_THERE = Integrity(100, 0, 0, 100, 0, 100, 100, 100, 0)
+ALL_THERE = OrderIntegrity(100, 0, 0, 100, 0, 100, 100, 100, 0)
 HOPELESS = {"to_hand_over": True, "handed_over": True, "diagnosis_right": True}
 
 
@@ -35,7 +35,7 @@ def test_a_run_passes_or_says_why_not(record, said) -> None:
 
 
 def test_a_lost_order_fails_whoever_responds() -> None:
-    lost = Integrity(100, 1, 0, 99, 0, 99, 99, 99, 0)
+    lost = OrderIntegrity(100, 1, 0, 99, 0, 99, 99, 99, 0)
 
     assert "differ" in failure_of(drilled("runbook"), lost)
     assert "under way" in failure_of(drilled("runbook"), None)

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field, replace
 
 from chaos.faults.toxics import Toxic
-from engine.core.types import Generation
+from engine.core.types import InstanceId
 
 QUESTIONS = 30
 BAD = {"1.1.0"}
@@ -13,7 +13,7 @@ LEAK_A_SECOND = {"1.3.0": 5}
 
 @dataclass
 class Service:
-    run: Generation
+    run: InstanceId
     alive: bool = True
     halted: bool = False
     percent: int = 100
@@ -26,7 +26,7 @@ class Service:
 class VirtualGround:
     def __init__(self, *names: str) -> None:
         self.now_s = 100.0
-        self.services = {name: Service(Generation(10, 1, "1.0.0")) for name in names}
+        self.services = {name: Service(InstanceId(10, 1, "1.0.0")) for name in names}
         self.links: dict[tuple[str, str], dict[str, Toxic]] = {}
         self.rate = self.memory_mb = 0
         self.dropped: list[str] = []
@@ -41,7 +41,7 @@ class VirtualGround:
 
     # --- what runs ------------------------------------------------------------------------------
 
-    def generation(self, service: str) -> Generation | None:
+    def generation(self, service: str) -> InstanceId | None:
         return self.services[service].run
 
     def exists(self, service: str, release: str | None = None) -> bool:
@@ -52,7 +52,7 @@ class VirtualGround:
         self.now_s += 0.001 if it.percent == 100 else 0.5
         return it.alive and not it.halted and it.files > 3
 
-    async def kill(self, service: str) -> tuple[Generation, bool] | None:
+    async def kill(self, service: str) -> tuple[InstanceId, bool] | None:
         self.services[service].alive = False
         return self.services[service].run, True
 
@@ -62,7 +62,7 @@ class VirtualGround:
         return True
 
     async def deploy(
-        self, service: str, release: str, instead_of: Generation | None = None
+        self, service: str, release: str, instead_of: InstanceId | None = None
     ) -> bool:
         if instead_of not in (None, self.services[service].run):
             return False
@@ -71,7 +71,7 @@ class VirtualGround:
 
     def _start(self, service: str, release: str) -> None:
         it = self.services[service]
-        run = Generation(it.run.pid + 1, int(self.now_s), release)
+        run = InstanceId(it.run.pid + 1, int(self.now_s), release)
         self.services[service] = replace(it, run=run, alive=True, halted=False, files=256)
 
     async def failing(self, service: str) -> tuple[int, int]:

@@ -8,7 +8,7 @@ from asyncio.subprocess import DEVNULL
 from collections.abc import Iterator
 from pathlib import Path
 
-from engine.cli.parallel import spread
+from engine.cli.parallel import parallel_map
 from tests.processes import alive, descendants
 from tests.until import until
 
@@ -23,7 +23,7 @@ def test_every_piece_comes_back_and_few_are_asked_for_ahead() -> None:
             asked.append(piece)
             yield piece
 
-    results = spread(abs, pieces(), workers=2)
+    results = parallel_map(abs, pieces(), workers=2)
     first = next(results)
 
     assert len(asked) == 5

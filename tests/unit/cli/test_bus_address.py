@@ -6,13 +6,18 @@ from pathlib import Path
 import pytest
 
 from engine.cli import CommandError, engine
-from engine.cli.component import add_place, add_run_dir, bus_servers, paths_of
+from engine.cli.component import (
+    add_distributed_arguments,
+    add_required_data_dir,
+    bus_servers,
+    paths_of,
+)
 
 
 def parsed(*words: str) -> argparse.Namespace:
     parser = argparse.ArgumentParser()
-    add_run_dir(parser)
-    add_place(parser)
+    add_required_data_dir(parser)
+    add_distributed_arguments(parser)
     return parser.parse_args(words)
 
 

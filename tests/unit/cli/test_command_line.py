@@ -10,8 +10,8 @@ import pytest
 
 import main
 from engine.cli import CommandError
-from engine.cli.doctor import Finding, Status, text_of
-from engine.incidents.ask import flow as asking
+from engine.cli.doctor import DoctorFinding, DoctorStatus, format_finding
+from engine.incidents.ask import flow
 
 
 def install_command(monkeypatch: pytest.MonkeyPatch, failure: BaseException | None) -> None:
@@ -108,13 +108,13 @@ def test_every_command_has_help_with_examples(
 
 
 def test_finding_says_glyph_word_and_remedy() -> None:
-    finding = Finding("NATS", Status.MISSING, "no binary found", "make venv")
+    finding = DoctorFinding("NATS", DoctorStatus.MISSING, "no binary found", "make venv")
 
-    assert text_of(finding, plain=False).splitlines() == [
+    assert format_finding(finding, plain=False).splitlines() == [
         "✗ missing  NATS             no binary found",
         "  mend:    make venv",
     ]
-    assert "✗" not in text_of(finding, plain=True)
+    assert "✗" not in format_finding(finding, plain=True)
 
 
 @pytest.mark.parametrize(
@@ -137,7 +137,7 @@ def test_the_consoles_question_is_answered_out_of_a_run_here(
         yield "all is well"
         return "judge"
 
-    monkeypatch.setattr(asking, "answers", answers)
+    monkeypatch.setattr(flow, "generate_answers", answers)
     told = main.answer_question(Path("run"), "how are things?", 80)
 
     assert next(told) == "all is well"

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 import main
-from engine.cli.instance_config import run_folder
-from engine.core.paths import RunPaths
+from engine.cli.instance_config import data_dir_for
+from engine.core.paths import DataPaths
 from engine.incidents.postmortem.index import index_of
-from engine.incidents.runbooks.keyword_search import open_library
+from engine.incidents.runbooks.keyword_search import open_runbook_search
 from engine.stream.local_instances import register
 
 
@@ -23,10 +23,10 @@ def test_one_line_removes_all_of_a_fleet_and_nothing_of_others(
     kept = set[Path]()
     for file in (config, other):
         file.write_text('[[service]]\nname = "web"\n')
-        paths = RunPaths(run_folder(file)).make()
+        paths = DataPaths(data_dir_for(file)).make()
         before = {it for it in tmp_path.rglob("*") if it.is_file()}
         register(paths, 2**22 + 1)
-        open_library((), None, paths.engine_ledger).close()
+        open_runbook_search((), None, paths.engine_ledger).close()
         index = index_of(paths.engine_ledger)
         index.parent.mkdir(exist_ok=True)
         index.touch()

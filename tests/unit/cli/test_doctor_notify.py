@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.doctor_notify import examine_tell
-from engine.cli.finding import Status
-from engine.consensus.cluster.policy import Handover
-from engine.notify.settings import Tell
+from engine.cli.doctor_notify import examine_notify
+from engine.cli.finding import DoctorStatus
+from engine.consensus.cluster.policy import EscalationConfig
+from engine.notify.settings import NotifyConfig
 
 
 @pytest.fixture
@@ -19,9 +19,11 @@ def secrets(tmp_path: Path) -> Path:
 
 
 def test_a_secret_that_is_missing_is_named_with_its_place(tmp_path: Path) -> None:
-    found = list(examine_tell(Tell(slack="#incidents", page="pagerduty", secrets=str(tmp_path))))
+    found = list(
+        examine_notify(NotifyConfig(slack="#incidents", page="pagerduty", secrets=str(tmp_path)))
+    )
 
-    assert [it.name for it in found if it.status is Status.MISSING] == [
+    assert [it.name for it in found if it.status is DoctorStatus.MISSING] == [
         "tell slack",
         "tell pagerduty",
     ]
@@ -29,9 +31,11 @@ def test_a_secret_that_is_missing_is_named_with_its_place(tmp_path: Path) -> Non
 
 
 def test_what_would_be_better_is_no_fault(secrets: Path) -> None:
-    found = list(examine_tell(Tell(slack="#incidents", page="pagerduty", secrets=str(secrets))))
+    found = list(
+        examine_notify(NotifyConfig(slack="#incidents", page="pagerduty", secrets=str(secrets)))
+    )
 
-    assert {it.status for it in found} == {Status.OK, Status.OPTIONAL}
+    assert {it.status for it in found} == {DoctorStatus.OK, DoctorStatus.OPTIONAL}
     assert any("nobody can answer there" in it.detail for it in found)
 
 
@@ -40,19 +44,19 @@ def test_a_secret_in_the_environment_is_advised_into_a_file(
 ) -> None:
     monkeypatch.setenv("SLACK_BOT_TOKEN", "xoxb-1")
 
-    found = examine_tell(Tell(slack="#incidents", page="pagerduty", secrets=str(secrets)))
+    found = examine_notify(NotifyConfig(slack="#incidents", page="pagerduty", secrets=str(secrets)))
 
     (advice,) = [it for it in found if "/proc" in it.detail]
-    assert advice.status is Status.OPTIONAL
+    assert advice.status is DoctorStatus.OPTIONAL
     assert advice.detail.startswith("SLACK_BOT_TOKEN: ")
     assert str(secrets / "slack-bot-token") in advice.mend
     assert "xoxb-1" not in advice.detail + advice.mend
 
 
 def test_a_step_that_names_nobody_is_said(secrets: Path) -> None:
-    tell = Tell(slack="#incidents", page=("pagerduty", "mail"), secrets=str(secrets))
+    tell = NotifyConfig(slack="#incidents", page=("pagerduty", "mail"), secrets=str(secrets))
 
-    (wrong,) = [it for it in examine_tell(tell) if it.status is Status.MISSING]
+    (wrong,) = [it for it in examine_notify(tell) if it.status is DoctorStatus.MISSING]
 
     assert "1 of those in page names nobody" in wrong.detail
 
@@ -60,18 +64,20 @@ def test_a_step_that_names_nobody_is_said(secrets: Path) -> None:
 def test_who_wakes_nobody_is_told_so(secrets: Path) -> None:
     (wrong,) = [
         it
-        for it in examine_tell(Tell(slack="#incidents", secrets=str(secrets)))
-        if it.status is Status.MISSING
+        for it in examine_notify(NotifyConfig(slack="#incidents", secrets=str(secrets)))
+        if it.status is DoctorStatus.MISSING
     ]
 
     assert "nobody is woken" in wrong.detail
 
 
 def test_who_is_woken_by_a_handover_needs_no_page_beside_it(secrets: Path) -> None:
-    tell = Tell(webhook="http://127.0.0.1:9/tell", secrets=str(secrets))
+    tell = NotifyConfig(webhook="http://127.0.0.1:9/tell", secrets=str(secrets))
 
-    def missing(handover: Handover) -> list[str]:
-        return [it.detail for it in examine_tell(tell, handover) if it.status is Status.MISSING]
+    def missing(handover: EscalationConfig) -> list[str]:
+        return [
+            it.detail for it in examine_notify(tell, handover) if it.status is DoctorStatus.MISSING
+        ]
 
-    assert missing(Handover()) == ["nobody is woken: nothing in [tell] pages"]
-    assert missing(Handover(command=("page",))) == []
+    assert missing(EscalationConfig()) == ["nobody is woken: nothing in [tell] pages"]
+    assert missing(EscalationConfig(command=("page",))) == []

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.cli import doctor_instance as doctor_run
-from engine.cli.finding import Finding, Status
+from engine.cli import doctor_instance
+from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.stream.state import Health, IncidentRow, LinkRow, ScreenState
 
 PROBE = LinkRow("users", "caddy", 0, 0, 0, health=Health.OK, note="found well")
@@ -15,12 +15,14 @@ INCIDENT = IncidentRow(
 )
 
 
-def _findings(state: ScreenState, root: Path, monkeypatch: pytest.MonkeyPatch) -> list[Finding]:
+def _findings(
+    state: ScreenState, root: Path, monkeypatch: pytest.MonkeyPatch
+) -> list[DoctorFinding]:
     async def read_state(_engine: object) -> tuple[ScreenState, str]:
         return state, ""
 
-    monkeypatch.setattr(doctor_run, "read_state", read_state)
-    return [it for it in doctor_run.examine_run(root) if it.name in ("probe", "incident")]
+    monkeypatch.setattr(doctor_instance, "read_state", read_state)
+    return [it for it in doctor_instance.examine_instance(root) if it.name in ("probe", "incident")]
 
 
 def test_an_outage_is_reported_as_warnings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -32,7 +34,7 @@ def test_an_outage_is_reported_as_warnings(tmp_path: Path, monkeypatch: pytest.M
 
     found = _findings(state, tmp_path, monkeypatch)
 
-    assert {it.status for it in found} == {Status.WARN}
+    assert {it.status for it in found} == {DoctorStatus.WARN}
     details = [it.detail.partition(":")[0] for it in found]
     assert details == ["requests to caddy are failing", "caddy fails", "redis is down"]
 

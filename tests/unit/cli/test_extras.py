@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from engine.cli import CommandError, extras
-from engine.cli.extras import ensure, installer, installing, missing
+from engine.cli.extras import ensure, install_command, installer, missing
 
 
 @pytest.fixture
@@ -31,7 +31,7 @@ def test_a_part_of_a_missing_package_is_missing() -> None:
 
 
 def test_what_came_from_an_index_is_named_as_it_is_there(installed: Path) -> None:
-    assert installing(["aws", "deploy"]) == (
+    assert install_command(["aws", "deploy"]) == (
         f"{sys.executable} -m pip install 'somebodys-name[aws,deploy]'"
     )
 
@@ -39,13 +39,13 @@ def test_what_came_from_an_index_is_named_as_it_is_there(installed: Path) -> Non
 def test_no_index_is_asked_for_a_package_that_did_not_come_from_it(installed: Path) -> None:
     (installed / "direct_url.json").write_text('{"url": "file:///tmp/ours.whl"}')
 
-    assert installing() == (
+    assert install_command() == (
         f"{sys.executable} -m pip install 'somebodys-name @ file:///tmp/ours.whl'"
     )
 
 
 def test_a_copy_that_nobody_installed_names_no_package() -> None:
-    assert "pip install" not in installing(["window"])
+    assert "pip install" not in install_command(["window"])
 
 
 @pytest.mark.parametrize(

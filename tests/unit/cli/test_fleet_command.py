@@ -6,8 +6,8 @@ import pytest
 
 import main
 from engine.config.loader import prepare, read_settings
-from engine.core.paths import RunPaths
-from engine.telemetry.ignored_services import other_names
+from engine.core.paths import DataPaths
+from engine.telemetry.ignored_services import read_ignored_services
 from engine.telemetry.service_names import ServiceNames
 
 SETTINGS = """\
@@ -87,18 +87,18 @@ def test_an_alias_is_written_where_the_fleet_stands(
 
 
 def test_a_name_that_is_nobodys_is_remembered_with_its_run(config: Path) -> None:
-    paths = RunPaths(config.parent / "run").make()
+    paths = DataPaths(config.parent / "run").make()
 
     for name in ("kube-proxy", "shop/./istio", "kube-proxy"):
         assert main.main(["fleet", "ignore", name, "--run-dir", str(paths.root)]) == 0
 
-    assert other_names(paths) == ("kube-proxy", "shop/./istio")
+    assert read_ignored_services(paths) == ("kube-proxy", "shop/./istio")
 
 
 def test_the_settings_of_a_run_are_found_from_any_folder(
     config: Path, monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
-    paths = RunPaths(config.parent / "run").make()
+    paths = DataPaths(config.parent / "run").make()
     prepare(config, paths)
     monkeypatch.chdir(tmp_path_factory.mktemp("elsewhere"))
 

@@ -49,4 +49,4 @@ def test_an_invitation_names_the_source_of_this_copy(
     monkeypatch.setattr(extras, "INSTALLED", True)
     monkeypatch.setattr(extras, "_distribution", lambda: ours)
 
-    assert extras.install_elsewhere() == advice
+    assert extras.remote_install_hint() == advice

@@ -8,24 +8,31 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.cli import CommandError
-from engine.cli import accept_invitation as accepting
+from engine.cli import CommandError, accept_invitation
 from engine.cli.accept_invitation import accept, forget
 from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.ledger.replay import Replay
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed, decode
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.process.supervisor import Supervisor
-from engine.core.types import AuthorId, Digest, Dismissed, Duty, Invited, Signed, Submission
-from engine.server.agent_replacement import Replacements
-from engine.server.operator_commands import BackChannel
+from engine.core.types import (
+    AuthorId,
+    Digest,
+    KeyRevoked,
+    OperatorInvited,
+    OperatorRole,
+    Signed,
+    Submission,
+)
+from engine.server.agent_replacement import AgentReplacementManager
+from engine.server.operator_commands import OperatorCommandRouter
 from engine.stream.hub import open_hub
-from engine.stream.invitation import Invitation
-from engine.stream.remote import Afar
-from engine.stream.remote_listener import listen_at, outside_of
-from engine.stream.saved_engines import Engines, Known
-from engine.stream.wire import Command, Reply
+from engine.stream.invitation import OperatorInvitation
+from engine.stream.remote import RemoteEngine
+from engine.stream.remote_listener import read_remote_listener_status, request_remote_listener
+from engine.stream.saved_engines import SavedEngine, SavedEngines
+from engine.stream.wire import CommandReply, SignedCommand
 from tests.court import OPERATOR, VERIFIER, Court
 from tests.until import until
 
@@ -40,19 +47,21 @@ class Inviting:
     def __init__(self, folder: Path) -> None:
         self.court = Court()
         once = self.court.key_of(ANA, "once")
-        self.court.say(OPERATOR, Invited(self.court.command(), ANA, *once, Duty.RESPOND, 9))
+        self.court.say(
+            OPERATOR, OperatorInvited(self.court.command(), ANA, *once, OperatorRole.RESPOND, 9)
+        )
         self.court.begin_epoch()
-        self.paths = RunPaths(folder / "run").make()
+        self.paths = DataPaths(folder / "run").make()
         self.heard: list[str] = []
         self._number = 100
         replay, clock, bus = Replay(self.court.council), SystemClock(), MemoryBus()
         nobody = Supervisor(clock, lambda _: None)
-        self._channel = BackChannel(self.paths, replay, VERIFIER, bus, clock, None, None)
-        self._channel.grant = Replacements(
+        self._channel = OperatorCommandRouter(self.paths, replay, VERIFIER, bus, clock, None, None)
+        self._channel.grant = AgentReplacementManager(
             self.paths, replay, VERIFIER, nobody, clock, lambda *_: ""
         ).answer
 
-    async def take(self, command: Command) -> Reply:
+    async def take(self, command: SignedCommand) -> CommandReply:
         self.heard.append(command.about)
         reply = await self._channel.take(command)
         if reply.accepted and not command.about:
@@ -63,16 +72,16 @@ class Inviting:
         return reply
 
     @asynccontextmanager
-    async def open(self) -> AsyncGenerator[Invitation]:
+    async def open(self) -> AsyncGenerator[OperatorInvitation]:
         """Let others in, as with the invitation that is yielded."""
         genesis = lambda: self.court.council.genesis  # noqa: E731 -- as the engine hands it in
         async with open_hub(self.paths, epoch=1, on_command=self.take, constitution=genesis):
-            listen_at(self.paths, "127.0.0.2:0")
-            await until(lambda: outside_of(self.paths).url)
-            outside, cluster = outside_of(self.paths), self.court.genesis.cluster
+            request_remote_listener(self.paths, "127.0.0.2:0")
+            await until(lambda: read_remote_listener_status(self.paths).url)
+            outside, cluster = read_remote_listener_status(self.paths), self.court.genesis.cluster
             until_ms = SystemClock().unix_ms() + 60_000
             at = outside.url.removeprefix("wss://")
-            yield Invitation(ANA, at, cluster, "shop", SEED, until_ms, outside.fingerprint)
+            yield OperatorInvitation(ANA, at, cluster, "shop", SEED, until_ms, outside.fingerprint)
         self._channel.close()
 
 
@@ -82,16 +91,16 @@ def inviting(tmp_path: Path) -> Inviting:
 
 
 @pytest.fixture
-def engines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Engines:
+def engines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> SavedEngines:
     """Ana's own machine."""
-    engines = Engines(tmp_path / "engines")
-    monkeypatch.setattr(accepting, "Engines", lambda: engines)
-    monkeypatch.setattr(accepting, "LOOK_EVERY_S", 0.05)
+    engines = SavedEngines(tmp_path / "engines")
+    monkeypatch.setattr(accept_invitation, "SavedEngines", lambda: engines)
+    monkeypatch.setattr(accept_invitation, "POLL_INTERVAL_S", 0.05)
     return engines
 
 
 async def test_who_accepts_has_a_key_of_his_own_that_counts(
-    inviting: Inviting, engines: Engines, capsys: pytest.CaptureFixture[str]
+    inviting: Inviting, engines: SavedEngines, capsys: pytest.CaptureFixture[str]
 ) -> None:
     async with inviting.open() as invitation:
         await accept(invitation.word, None)
@@ -108,7 +117,7 @@ async def test_who_accepts_has_a_key_of_his_own_that_counts(
             assert "you are ana there already" in capsys.readouterr().out
         assert operators[ANA] == engines.signer("shop").public_key == own
 
-        inviting.court.say(OPERATOR, Dismissed(inviting.court.command(), ANA))
+        inviting.court.say(OPERATOR, KeyRevoked(inviting.court.command(), ANA))
         inviting.court.begin_epoch()
         with pytest.raises(CommandError, match="was used, withdrawn or damaged, or is over: ask"):
             await accept(invitation.word, None)
@@ -120,7 +129,7 @@ async def test_who_accepts_has_a_key_of_his_own_that_counts(
 
 
 async def test_a_tunnel_to_ones_own_machine_needs_no_certificate(
-    inviting: Inviting, engines: Engines
+    inviting: Inviting, engines: SavedEngines
 ) -> None:
     async with inviting.open() as invitation:
         inner = inviting.paths.stream_address.read_text().strip().removeprefix("ws://")
@@ -134,7 +143,7 @@ async def test_a_tunnel_to_ones_own_machine_needs_no_certificate(
 
 
 async def test_an_invitation_that_is_no_good_leaves_nothing_and_tells_nobody(
-    inviting: Inviting, engines: Engines
+    inviting: Inviting, engines: SavedEngines
 ) -> None:
     async def answer(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"HTTP/1.1 400 Bad Request\r\n\r\n")
@@ -153,7 +162,7 @@ async def test_an_invitation_that_is_no_good_leaves_nothing_and_tells_nobody(
         ):
             with pytest.raises(CommandError, match=why):
                 await accept(msgspec.structs.replace(invitation, **change).word, None)
-        other = Known("wss://10.0.0.5:1", ANA, Digest(b"o" * 32))
+        other = SavedEngine("wss://10.0.0.5:1", ANA, Digest(b"o" * 32))
         engines.begin("shop", other)
         engines.remember("shop", other)
         with pytest.raises(Malformed, match="another engine is called shop here already"):
@@ -166,18 +175,18 @@ async def test_an_invitation_that_is_no_good_leaves_nothing_and_tells_nobody(
 
 @pytest.mark.parametrize("begun", [True, False])
 async def test_who_was_interrupted_after_his_key_was_ordered_in_pastes_the_line_again(
-    inviting: Inviting, engines: Engines, monkeypatch: pytest.MonkeyPatch, *, begun: bool
+    inviting: Inviting, engines: SavedEngines, monkeypatch: pytest.MonkeyPatch, *, begun: bool
 ) -> None:
     """Whether the epoch in which it counts has begun meanwhile or not."""
-    say, begin = Afar.say, inviting.court.begin_epoch
+    say, begin = RemoteEngine.say, inviting.court.begin_epoch
 
-    async def interrupted(afar: Afar, make: Callable[[], Command]) -> Reply:
+    async def interrupted(afar: RemoteEngine, make: Callable[[], SignedCommand]) -> CommandReply:
         await say(afar, make)
         raise asyncio.CancelledError
 
     async with inviting.open() as invitation:
         with monkeypatch.context() as patch:
-            patch.setattr(Afar, "say", interrupted)
+            patch.setattr(RemoteEngine, "say", interrupted)
             if not begun:
                 patch.setattr(inviting.court, "begin_epoch", lambda: None)
             with pytest.raises(asyncio.CancelledError):

@@ -7,14 +7,13 @@ import pytest
 from msgspec.structs import replace
 
 from engine.cli import CommandError, operator
-from engine.cli.engine_selection import engine_named
-from engine.cli.operator_client import Asking
-from engine.cli.submit import standing_of
-from engine.consensus.cluster.operator_requests import LawStanding
+from engine.cli.engine_selection import select_engine
+from engine.cli.operator_client import OperatorClient
+from engine.cli.submit import fetch_config_status
+from engine.consensus.cluster.operator_requests import ClusterConfigStatus
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
-from engine.stream import local_instances as runs
-from engine.stream import remote as afar
-from engine.stream.saved_engines import Engines
+from engine.stream import local_instances, remote
+from engine.stream.saved_engines import SavedEngines
 from main import make_parser
 from tests.unit.cli.test_policy_command import Run
 
@@ -22,25 +21,25 @@ from tests.unit.cli.test_policy_command import Run
 def test_who_has_neither_a_run_nor_a_key_is_told_how_to_get_one(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    monkeypatch.setattr(runs, "live_runs", list)
-    monkeypatch.setattr(afar, "live_runs", list)
-    monkeypatch.setattr(afar, "Engines", lambda: Engines(tmp_path))
+    monkeypatch.setattr(local_instances, "live_instances", list)
+    monkeypatch.setattr(remote, "live_instances", list)
+    monkeypatch.setattr(remote, "SavedEngines", lambda: SavedEngines(tmp_path))
 
     with pytest.raises(
         CommandError, match=r"engine --config FILE, .* main.py operator invite NAME"
     ):
-        engine_named(make_parser("freeze").parse_args(["freeze"]))
+        select_engine(make_parser("freeze").parse_args(["freeze"]))
 
 
 @pytest.mark.parametrize("older", [{"fold": 2}, {"people": {}}])
 async def test_an_older_run_is_to_be_upgraded_first_and_stays_closed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, older: dict[str, object]
 ) -> None:
-    async def standing_there(asking: Asking) -> LawStanding:
-        return replace(await standing_of(asking), **older)
+    async def standing_there(asking: OperatorClient) -> ClusterConfigStatus:
+        return replace(await fetch_config_status(asking), **older)
 
     run = Run(tmp_path)
-    monkeypatch.setattr(operator, "standing_of", standing_there)
+    monkeypatch.setattr(operator, "fetch_config_status", standing_there)
     args = make_parser("operator").parse_args(
         ["operator", "invite", "ana", "--listen", "127.0.0.2:0"]
     )

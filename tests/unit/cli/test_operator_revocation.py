@@ -7,7 +7,13 @@ import pytest
 
 from engine.consensus.cluster.catalogues import NEWEST, RELEASED, Catalogue
 from engine.consensus.cluster.epoch_config import amendments_of
-from engine.core.types import Accepted, AuthorId, Dismissed, Duty, Invited
+from engine.core.types import (
+    AuthorId,
+    InvitationAccepted,
+    KeyRevoked,
+    OperatorInvited,
+    OperatorRole,
+)
 from tests.court import OPERATOR, OTHER_OPERATOR
 from tests.unit.consensus.cluster.test_join_tokens import TOKEN, joined, token
 from tests.unit.server.nodes.instance import Instance
@@ -19,7 +25,9 @@ Output = pytest.CaptureFixture[str]
 
 def invite(instance: Instance, author: AuthorId, name: str) -> None:
     court = instance.court
-    instance.say(author, Invited(court.command(), name, *court.key_of(name), Duty.GOVERN, 9))
+    instance.say(
+        author, OperatorInvited(court.command(), name, *court.key_of(name), OperatorRole.GOVERN, 9)
+    )
 
 
 def with_guests(folder: Path, monkeypatch: pytest.MonkeyPatch, catalogue: Catalogue) -> Instance:
@@ -29,7 +37,7 @@ def with_guests(folder: Path, monkeypatch: pytest.MonkeyPatch, catalogue: Catalo
     invite(instance, OTHER_OPERATOR, "cem")
     invite(instance, OPERATOR, "dora")
     instance.court.begin_epoch()
-    instance.say("ben", Accepted("ben", *instance.court.key_of("ben", "own")))
+    instance.say("ben", InvitationAccepted("ben", *instance.court.key_of("ben", "own")))
     instance.court.begin_epoch()
     return instance
 
@@ -79,7 +87,7 @@ async def test_an_invitation_is_for_a_responder_by_default(
     async with instance.running():
         await instance.command("operator invite ana")
 
-    assert amendments_of(instance.council.genesis).invitations["ana"].duty is Duty.RESPOND
+    assert amendments_of(instance.council.genesis).invitations["ana"].duty is OperatorRole.RESPOND
 
 
 async def test_a_node_is_listed_also_if_its_token_has_ended(
@@ -90,7 +98,7 @@ async def test_a_node_is_listed_also_if_its_token_has_ended(
     instance.say(OTHER_OPERATOR, token(court))
     court.begin_epoch()
     instance.say(TOKEN, joined(court, "web1"))
-    instance.say(OTHER_OPERATOR, Dismissed(court.command(), TOKEN))
+    instance.say(OTHER_OPERATOR, KeyRevoked(court.command(), TOKEN))
     court.begin_epoch()
     async with instance.running():
         await instance.command(f"operator dismiss {OTHER_OPERATOR}")

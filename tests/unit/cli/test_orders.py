@@ -5,33 +5,32 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.cli import CommandError, policy
-from engine.cli import submit as order
-from engine.cli.operator_client import Asking
-from engine.cli.submit import have_ordered, standing_of, until_next_epoch
+from engine.cli import CommandError, policy, submit
+from engine.cli.operator_client import OperatorClient
+from engine.cli.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
 from engine.cli.trust import _trust
 from engine.consensus.cluster.fleet_manifest import EVERY_REPAIR
-from engine.consensus.cluster.operator_requests import LawStanding
-from engine.core.types import CommandId, Configured, Duty, Policy
+from engine.consensus.cluster.operator_requests import ClusterConfigStatus
+from engine.core.types import CommandId, OperatorRole, Policy, PolicyChanged
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.stream.commands import Operator
 from tests.court import COMMUNICATION, OPERATOR
 from tests.unit.cli.test_policy_command import WANTED, Run
 
 
-def _configured(command: CommandId) -> Configured:
-    return Configured(command, WANTED.encoded)
+def _configured(command: CommandId) -> PolicyChanged:
+    return PolicyChanged(command, WANTED.encoded)
 
 
-async def _order(run: Run, within_s: float) -> LawStanding:
+async def _order(run: Run, within_s: float) -> ClusterConfigStatus:
     async with serve_freeze_socket(run.paths.swarm_socket, run.replacements.answer):
-        asking = Asking(run.paths)
+        asking = OperatorClient(run.paths)
         own, council = asking.operator, run.court.council
         asking.operator = Operator(
             own.name, own.signer, own.cluster, lambda: council.constitutions[-1].epoch
         )
-        ordered = await have_ordered(asking, _configured, 5)
-        return await until_next_epoch(asking, ordered, run.told.append, within_s)
+        ordered = await submit_and_wait(asking, _configured, 5)
+        return await wait_for_next_epoch(asking, ordered, run.told.append, within_s)
 
 
 async def test_an_order_counts_though_its_epoch_ended_before_anybody_looked(tmp_path: Path) -> None:
@@ -48,7 +47,7 @@ async def test_an_order_whose_epoch_goes_on_says_where_it_will_count(tmp_path: P
 async def test_an_order_that_comes_as_an_epoch_ends_is_given_again_in_the_next(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(order, "SAY_AGAIN_S", 0.1)
+    monkeypatch.setattr(submit, "RESUBMIT_AFTER_S", 0.1)
     run = Run(tmp_path, Run.begin)
     run.another_says(run.court.replaced(COMMUNICATION))
     run.number = 40  # Too near to the end of the epoch.
@@ -62,17 +61,21 @@ async def test_an_order_that_comes_as_an_epoch_ends_is_given_again_in_the_next(
 async def test_what_takes_another_duty_is_refused_before_anything_is_ordered_or_told(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    async def responding(asking: Asking, command: str = "") -> LawStanding:
-        return replace(await standing_of(asking, command), people={OPERATOR: Duty.RESPOND})
+    async def responding(asking: OperatorClient, command: str = "") -> ClusterConfigStatus:
+        return replace(
+            await fetch_config_status(asking, command), people={OPERATOR: OperatorRole.RESPOND}
+        )
 
     run = Run(tmp_path)
-    for module in (order, policy):
+    for module in (submit, policy):
         monkeypatch.setattr(module, "standing_of", responding)
     async with serve_freeze_socket(run.paths.swarm_socket, run.replacements.answer):
         with pytest.raises(CommandError, match="takes the duty to govern, and yours is to respond"):
-            await _trust(Asking(run.paths), "payments", EVERY_REPAIR, Policy.AUTO, anyway=True)
+            await _trust(
+                OperatorClient(run.paths), "payments", EVERY_REPAIR, Policy.AUTO, anyway=True
+            )
         with pytest.raises(CommandError, match="takes the duty to govern"):
-            await policy._order(run.paths, WANTED, 5)
+            await policy._apply_policy(run.paths, WANTED, 5)
 
     assert capsys.readouterr().out == ""
     assert run.court.council.changes.boundary is None

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.program import ANYWHERE
+from engine.cli.program import PORTABLE_COMMANDS
 from engine.stream.hub import Hub
-from engine.stream.wire import Command, Reply
+from engine.stream.wire import CommandReply, SignedCommand
 from main import COMMANDS
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -34,7 +34,7 @@ def test_what_people_use_works_there_and_the_rest_says_that_it_needs_linux(
         f"freeze --run-dir {tmp_path}",
         "doctor --plain",
         "up",
-        *(f"{it.name} --help" for it in COMMANDS if it.name in ANYWHERE),
+        *(f"{it.name} --help" for it in COMMANDS if it.name in PORTABLE_COMMANDS),
     )
     said = subprocess.run(
         _on(system, *commands),
@@ -66,8 +66,8 @@ def test_what_people_use_works_there_and_the_rest_says_that_it_needs_linux(
     assert "internal error" not in said
 
 
-async def _takes_all(command: Command) -> Reply:
-    return Reply(command.id, True)
+async def _takes_all(command: SignedCommand) -> CommandReply:
+    return CommandReply(command.id, True)
 
 
 @pytest.mark.parametrize("system", SYSTEMS)

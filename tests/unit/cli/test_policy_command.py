@@ -7,13 +7,18 @@ import pytest
 
 import main
 from engine.cli import CommandError
-from engine.cli.policy import Ordering, _check_looser, _left_out, in_words
+from engine.cli.policy import (
+    PolicyChangeRequest,
+    _confirm_looser_defaults,
+    _omitted_risks,
+    format_policy_status,
+)
 from engine.consensus.cluster import genesis as genesis_file
-from engine.consensus.cluster.operator_requests import PolicyStanding
+from engine.consensus.cluster.operator_requests import PolicyStatus
 from engine.consensus.cluster.policy import (
     DRILL_RULES,
-    DRY_RULES,
-    Handover,
+    DRY_RUN_RULES,
+    EscalationConfig,
     Limits,
     Rules,
     read_rules,
@@ -21,12 +26,12 @@ from engine.consensus.cluster.policy import (
 )
 from engine.consensus.ledger.replay import Replay
 from engine.core.clock import SystemClock
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.process.supervisor import Supervisor
 from engine.core.signing import Ed25519Signer
 from engine.core.types import Operation, Submission
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
-from engine.server.agent_replacement import Replacements
+from engine.server.agent_replacement import AgentReplacementManager
 from tests.court import COMMUNICATION, OPERATOR, OTHER_OPERATOR, VERIFIER, Court
 
 WANTED = Rules(automation=DRILL_RULES.automation, limits=Limits(attempts=2))
@@ -38,7 +43,7 @@ class Run:
 
     def __init__(self, folder: Path, after: Callable[["Run"], None] = lambda _: None) -> None:
         self.court = Court()
-        self.paths = RunPaths(folder / "run").make()
+        self.paths = DataPaths(folder / "run").make()
         self.number = 1
         self.told: list[str] = []
         self._after = after
@@ -47,7 +52,7 @@ class Run:
         genesis.operators[OPERATOR] = key.public_key
         self.court.council = self.court.new_council()
         genesis_file.write(genesis, self.paths.genesis)
-        self.replacements = Replacements(
+        self.replacements = AgentReplacementManager(
             self.paths, Replay(self.court.council), VERIFIER,
             Supervisor(SystemClock(), lambda _: None), SystemClock(), self._relay,
         )  # fmt: skip
@@ -67,10 +72,12 @@ class Run:
         """End the epoch."""
         self.court.council.begin(self.court.council.changes.charter(bytes(32)))
 
-    async def order(self, wanted: Rules = WANTED, within_s: float = 5) -> PolicyStanding:
+    async def order(self, wanted: Rules = WANTED, within_s: float = 5) -> PolicyStatus:
         """Run the command before the door."""
         async with serve_freeze_socket(self.paths.swarm_socket, self.replacements.answer):
-            return await Ordering(self.paths, wanted, self.told.append).carry_out(within_s)
+            return await PolicyChangeRequest(self.paths, wanted, self.told.append).carry_out(
+                within_s
+            )
 
 
 async def test_an_order_is_told_step_by_step_until_its_epoch_has_begun(tmp_path: Path) -> None:
@@ -135,22 +142,20 @@ async def test_without_an_engine_one_line_says_so(tmp_path: Path) -> None:
     run = Run(tmp_path)
 
     with pytest.raises(CommandError, match=r"the engine of .*run does not answer; is it up\?"):
-        await Ordering(run.paths, WANTED, run.told.append).carry_out(1)
+        await PolicyChangeRequest(run.paths, WANTED, run.told.append).carry_out(1)
 
 
 def test_what_is_shown_names_the_policy_its_epoch_and_what_is_ordered() -> None:
-    standing = PolicyStanding(
-        2, 400, WANTED.digest, WANTED, 1, 49, pending=DRILL_RULES, boundary=576
-    )
+    standing = PolicyStatus(2, 400, WANTED.digest, WANTED, 1, 49, pending=DRILL_RULES, boundary=576)
 
-    lines = list(in_words(standing))
+    lines = list(format_policy_status(standing))
 
     assert lines[0] == (f"in force    {WANTED.digest.hex()[:12]}: low auto, medium auto, high auto")
     assert lines[1] == "since       epoch 1, from entry 49 on"
     assert "limits      attempts 2, repeats 1, actions_per_ten_minutes 8" in lines
     assert lines[-2] == f"ordered     {DRILL_RULES.digest.hex()[:12]}: limits.attempts 4 (was 2)"
     assert lines[-1] == "from        epoch 3 on, after entry 576 (now 400)"
-    assert list(in_words(PolicyStanding(0, 1, WANTED.digest, WANTED, 0, 1)))[-1] == (
+    assert list(format_policy_status(PolicyStatus(0, 1, WANTED.digest, WANTED, 0, 1)))[-1] == (
         "ordered     nothing else"
     )
 
@@ -188,9 +193,9 @@ def test_what_is_left_out_loosens_nothing_unsaid_and_at_a_terminal_nothing_unask
     file = tmp_path / "short.toml"
     file.write_text("[automation]\nmedium = 'auto'\nhigh = 'observe'\n[spans]\nask_ms = 40000")
 
-    _check_looser(DRILL_RULES, read_rules(file), _left_out(file))
+    _confirm_looser_defaults(DRILL_RULES, read_rules(file), _omitted_risks(file))
     assert capsys.readouterr().out == ""
-    _check_looser(DRY_RULES, read_rules(file), _left_out(file))
+    _confirm_looser_defaults(DRY_RUN_RULES, read_rules(file), _omitted_risks(file))
     said = capsys.readouterr().out
     assert 'automation.low, so "observe" becomes the default "auto"' in said
     assert "medium" not in said
@@ -199,7 +204,7 @@ def test_what_is_left_out_loosens_nothing_unsaid_and_at_a_terminal_nothing_unask
         monkeypatch.setattr(f"sys.{stream}.isatty", lambda: True)
     monkeypatch.setattr("builtins.input", lambda _: "")
     with pytest.raises(CommandError, match="nothing was ordered"):
-        _check_looser(DRY_RULES, read_rules(file), _left_out(file))
+        _confirm_looser_defaults(DRY_RUN_RULES, read_rules(file), _omitted_risks(file))
 
 
 def test_set_without_a_file_says_how(capsys: pytest.CaptureFixture[str]) -> None:
@@ -211,8 +216,10 @@ def test_the_hand_over_of_the_run_itself_may_stand_in_the_file(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     run, file = Run(tmp_path), tmp_path / "wanted.toml"
-    write_rules(Rules(handover=Handover(command=("page",))), run.paths.policy)
-    write_rules(Rules(limits=Limits(attempts=2), handover=Handover(command=("page",))), file)
+    write_rules(Rules(handover=EscalationConfig(command=("page",))), run.paths.policy)
+    write_rules(
+        Rules(limits=Limits(attempts=2), handover=EscalationConfig(command=("page",))), file
+    )
 
     main.main(["policy", "set", str(file), "--run-dir", str(run.paths.root)])
 

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from engine.cli.program import Renaming, rename_output, unsuitable
+from engine.cli.program import ProgramNameRewriter, platform_error, rename_output
 
 
 @pytest.mark.parametrize(
@@ -23,7 +23,7 @@ def test_only_a_call_of_ours_gets_the_other_name(said: str, read: str) -> None:
     written = io.BytesIO()
     stream = io.TextIOWrapper(written, encoding="utf-8")
 
-    with Renaming(stream, "ic", ["up", "policy", "evaluate"]) as renaming:
+    with ProgramNameRewriter(stream, "ic", ["up", "policy", "evaluate"]) as renaming:
         length = renaming.write(said)
         renaming.flush()
 
@@ -58,10 +58,10 @@ def test_a_pipe_on_windows_gets_every_letter(monkeypatch: pytest.MonkeyPatch) ->
 def test_another_platform_or_python_is_one_sentence(
     platform: str, version: tuple[int, int], reason: str
 ) -> None:
-    assert unsuitable(platform, version).partition(": ")[0] == reason
+    assert platform_error(platform, version).partition(": ")[0] == reason
 
 
 def test_what_people_look_with_needs_no_linux() -> None:
-    assert not unsuitable("darwin", (3, 12), "console")
-    assert not unsuitable("win32", (3, 12), None)
-    assert unsuitable("win32", (3, 10), "console")
+    assert not platform_error("darwin", (3, 12), "console")
+    assert not platform_error("win32", (3, 12), None)
+    assert platform_error("win32", (3, 10), "console")

@@ -6,9 +6,9 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import pytest
 
 import main
-from engine.cli.doctor import text_of
+from engine.cli.doctor import format_finding
 from engine.cli.doctor_settings import examine_settings
-from engine.cli.finding import Status
+from engine.cli.finding import DoctorStatus
 from engine.core.net.url_passwords import mask_url_passwords
 
 PASSWORD = "made-up-password"
@@ -48,17 +48,17 @@ def finding(tmp_path, url, more=""):
 def test_doctor_names_a_missing_tenant_and_sends_a_configured_one(tmp_path, address):
     missing = finding(tmp_path, f"http://{address}")
 
-    assert missing.status is Status.MISSING
+    assert missing.status is DoctorStatus.MISSING
     assert "tenant" in missing.detail
-    assert finding(tmp_path, f"http://{address}", 'tenant = "team-a"').status is Status.OK
+    assert finding(tmp_path, f"http://{address}", 'tenant = "team-a"').status is DoctorStatus.OK
 
 
 @pytest.mark.parametrize("more", ["", 'tenant = "team-a"', 'token_file = "token"'])
 def test_doctor_prints_no_password(tmp_path, address, more):
     found = finding(tmp_path, f"http://reader:{PASSWORD}@{address}", more)
 
-    assert "reader:<secret>@" in text_of(found, plain=True)
-    assert PASSWORD not in text_of(found, plain=True)
+    assert "reader:<secret>@" in format_finding(found, plain=True)
+    assert PASSWORD not in format_finding(found, plain=True)
 
 
 @pytest.mark.parametrize(

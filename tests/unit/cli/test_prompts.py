@@ -4,7 +4,7 @@ import sys
 
 import pytest
 
-from engine.cli.prompts import Questions
+from engine.cli.prompts import TerminalPrompter
 
 
 class Terminal:
@@ -31,7 +31,7 @@ MODES = ("observe", "ask", "auto")
 
 def test_answers_may_be_short_and_enter_takes_the_default(monkeypatch: pytest.MonkeyPatch) -> None:
     terminal = Terminal(monkeypatch, "AS", "", "a", "perhaps", "auto")
-    questions = Questions(take_defaults=False)
+    questions = TerminalPrompter(take_defaults=False)
 
     assert questions.choice("What?", MODES, "observe") == "ask"
     assert questions.choice("What?", MODES, "observe") == "observe"
@@ -45,6 +45,6 @@ def test_where_nobody_is_asked_the_default_is_said(
 ) -> None:
     terminal = Terminal(monkeypatch, "no")
 
-    assert Questions(take_defaults=True).agreed("Write it?", default=True)
+    assert TerminalPrompter(take_defaults=True).agreed("Write it?", default=True)
     assert terminal.asked == []
     assert capsys.readouterr().out == "Write it? yes (taken; nobody was asked)\n"

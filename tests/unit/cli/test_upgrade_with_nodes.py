@@ -8,7 +8,7 @@ import pytest
 from engine.cli import CommandError, upgrade
 from engine.consensus.cluster.catalogues import NEWEST, RELEASED
 from engine.consensus.cluster.node_status import NodeInfo
-from engine.core.types import AuthorId, Enrolled, Post
+from engine.core.types import AuthorId, EnrolledRole, MemberEnrolled
 from engine.server.nodes.node_registry import NodeRegistry
 from engine.stream.state import ScreenState
 from main import make_parser
@@ -26,7 +26,8 @@ def with_nodes(folder: Path, monkeypatch: pytest.MonkeyPatch, *current: AuthorId
     court, registry = instance.court, NodeRegistry(MANIFEST, "1")
     for name, place in ((DB1, DB1), (WEB1, WEB1), (AuthorId("engine"), "")):
         instance.say(
-            OPERATOR, Enrolled(court.command(), name, Post.HANDS, *court.key_of(name), place)
+            OPERATOR,
+            MemberEnrolled(court.command(), name, EnrolledRole.HANDS, *court.key_of(name), place),
         )
     court.begin_epoch()
     registry.follow(instance.council.constitutions)
@@ -37,7 +38,7 @@ def with_nodes(folder: Path, monkeypatch: pytest.MonkeyPatch, *current: AuthorId
         return ScreenState(nodes=registry.rows(1, frozen=False, bus_servers=())), ""
 
     monkeypatch.setattr(upgrade, "read_state", read_state, raising=False)
-    monkeypatch.setattr(upgrade, "KNOWN_WITHIN_S", 0.0)
+    monkeypatch.setattr(upgrade, "VERSION_REPORT_TIMEOUT_S", 0.0)
     return instance
 
 

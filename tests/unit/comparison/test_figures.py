@@ -4,36 +4,40 @@ import pytest
 
 from chaos.drill.measurement import RunRecord
 from lab.comparison.figures import (
-    failure_in_words,
+    describe_failure,
+    had_no_impact,
     outage_of,
     ratio_of,
     steps_of,
     summary_of,
-    unhurt,
 )
-from lab.comparison.prevention import left_alone, pairs_of
-from lab.comparison.schedule import Cell
-from lab.comparison.survival import Lasted
+from lab.comparison.prevention import pairs_of, summarize_fault_free_runs
+from lab.comparison.schedule import ComparisonRunKey
+from lab.comparison.survival import ObservedDuration
 from tests.unit.chaos.drilled import drilled, never_recovered, quiet
 
 CAP_S = 60.0
 
 
 def test_an_outage_is_what_customers_felt() -> None:
-    assert outage_of(drilled(impact_s=1.5, recover_s=4.0), CAP_S) == Lasted(2.5, over=True)
-    assert outage_of(drilled(impact_s=None, recover_s=25.0), CAP_S) == Lasted(0, over=True)
+    assert outage_of(drilled(impact_s=1.5, recover_s=4.0), CAP_S) == ObservedDuration(
+        2.5, over=True
+    )
+    assert outage_of(drilled(impact_s=None, recover_s=25.0), CAP_S) == ObservedDuration(
+        0, over=True
+    )
     assert outage_of(quiet(), CAP_S) is None
 
 
 def test_an_outage_without_end_counts_at_the_cap_however_late_it_began() -> None:
-    assert outage_of(never_recovered(impact_s=42.0), CAP_S) == Lasted(60, over=False)
+    assert outage_of(never_recovered(impact_s=42.0), CAP_S) == ObservedDuration(60, over=False)
 
 
 def test_a_fault_that_had_hurt_nobody_yet_counts_for_nobody_and_is_told() -> None:
     early = never_recovered(impact_s=None)
 
-    assert unhurt(early)
-    assert outage_of(early, CAP_S) == Lasted(0, over=True)
+    assert had_no_impact(early)
+    assert outage_of(early, CAP_S) == ObservedDuration(0, over=True)
 
 
 @pytest.mark.parametrize("gap", [{"carried_out": False}, {"took_effect": False}])
@@ -63,9 +67,9 @@ def test_steps_are_timed_from_the_first_request_that_failed() -> None:
     steps = steps_of([drilled(impact_s=1.0, detect_s=2.5), foreseen, blind], CAP_S)
 
     assert steps["noticed"] == [
-        Lasted(1.5, over=True),
-        Lasted(0, over=True),
-        Lasted(60, over=False),
+        ObservedDuration(1.5, over=True),
+        ObservedDuration(0, over=True),
+        ObservedDuration(60, over=False),
     ]
     assert [it.seconds for it in steps["served again"]] == [3, 0, 3]
 
@@ -90,15 +94,15 @@ def test_two_responders_are_compared_on_the_faults_that_both_met() -> None:
 
 
 def test_why_a_run_failed_is_said_of_every_responder() -> None:
-    assert failure_in_words(drilled(), CAP_S) == ""
-    assert failure_in_words(never_recovered(), CAP_S) == "not recovered"
+    assert describe_failure(drilled(), CAP_S) == ""
+    assert describe_failure(never_recovered(), CAP_S) == "not recovered"
     stuck = never_recovered(failure="orders were still under way at the end")
-    assert failure_in_words(stuck, CAP_S) == f"not recovered; {stuck.failure}"
-    assert failure_in_words(never_recovered(failure="not recovered"), CAP_S) == "not recovered"
+    assert describe_failure(stuck, CAP_S) == f"not recovered; {stuck.failure}"
+    assert describe_failure(never_recovered(failure="not recovered"), CAP_S) == "not recovered"
     masked = drilled("restart", fault_present_at_recovery=True)
-    assert failure_in_words(masked, CAP_S) == "recovered with the fault still in"
-    assert failure_in_words(quiet("restart", needless_actions=1), CAP_S) == "needless actions: 1"
-    assert failure_in_words(drilled(failure="the cause was not found"), CAP_S).endswith("not found")
+    assert describe_failure(masked, CAP_S) == "recovered with the fault still in"
+    assert describe_failure(quiet("restart", needless_actions=1), CAP_S) == "needless actions: 1"
+    assert describe_failure(drilled(failure="the cause was not found"), CAP_S).endswith("not found")
 
 
 # --- prevention -----------------------------------------------------------------------------------
@@ -109,7 +113,7 @@ def slow(policy: str, impact_s: float | None, **changes: object) -> RunRecord:
 
 
 def pair(ours: RunRecord, theirs: RunRecord) -> list[str]:
-    cells = {Cell(it.experiment, it.seed, it.policy): it for it in (ours, theirs)}
+    cells = {ComparisonRunKey(it.experiment, it.seed, it.policy): it for it in (ours, theirs)}
     return [pair.in_words for pair in pairs_of(cells)]
 
 
@@ -133,6 +137,6 @@ def test_a_pair_needs_both_runs_and_a_fault_that_can_be_foreseen() -> None:
 def test_what_the_swarm_does_on_quiet_runs_stands_beside_it() -> None:
     runs = [quiet(), quiet(seed=2, needless_actions=1, warned_s=3.0), quiet("restart"), drilled()]
 
-    found = left_alone(runs)
+    found = summarize_fault_free_runs(runs)
 
     assert (found.runs, found.actions, found.warnings) == (2, 1, 1)

@@ -6,16 +6,23 @@ import pytest
 
 from chaos.drill.measurement import RunRecord
 from lab.comparison.page import write_pages
-from lab.comparison.run_store import KeptRun, KeptRuns, Setting, Step
-from lab.comparison.schedule import POLICIES, Cell
+from lab.comparison.run_store import (
+    ComparisonRunStore,
+    ComparisonSettings,
+    RunTimelineStep,
+    StoredRun,
+)
+from lab.comparison.schedule import POLICIES, ComparisonRunKey
 from tests.unit.chaos.drilled import drilled, kept, never_recovered, quiet
 
-SETTING = Setting(60.0, 5)
+SETTING = ComparisonSettings(60.0, 5)
 MACHINE = {"system": "Linux", "python": "3.11", "cores": 2}
 
 
-def pages(folder: Path, *runs: KeptRun, asked: tuple[Cell, ...] = ()) -> tuple[str, str]:
-    there = KeptRuns(folder, SETTING)
+def pages(
+    folder: Path, *runs: StoredRun, asked: tuple[ComparisonRunKey, ...] = ()
+) -> tuple[str, str]:
+    there = ComparisonRunStore(folder, SETTING)
     for run in runs:
         there.keep(run)
     page = write_pages(there, asked, SETTING, MACHINE)
@@ -51,7 +58,9 @@ def test_each_responder_has_its_row_and_failing_counts_at_the_cap(tmp_path: Path
 
 
 def test_what_is_missing_is_shown_as_missing(tmp_path: Path) -> None:
-    asked = tuple(Cell("kill-payments", seed, policy) for seed in (1, 2) for policy in POLICIES)
+    asked = tuple(
+        ComparisonRunKey("kill-payments", seed, policy) for seed in (1, 2) for policy in POLICIES
+    )
 
     html, markdown = pages(tmp_path, kept(drilled()), asked=asked)
 
@@ -80,11 +89,11 @@ def test_each_run_tells_its_story_and_brings_its_certificate(tmp_path: Path) -> 
     (tmp_path / "drill").mkdir()
     ledger = tmp_path / "drill" / "ledger.sqlite"
     ledger.write_bytes(b"")
-    run = KeptRun(
+    run = StoredRun(
         drilled(ledger=str(ledger)),
         40.0,
         1.0,
-        (Step(1.5, "detection-1", "saw <b>it</b>"),),
+        (RunTimelineStep(1.5, "detection-1", "saw <b>it</b>"),),
         (("certificate-1f.json", '{"plan": 1}'),),
     )
 
@@ -102,7 +111,7 @@ def test_each_run_tells_its_story_and_brings_its_certificate(tmp_path: Path) -> 
 
 @pytest.mark.parametrize("loads", [1.0, 9.0])
 def test_a_busy_machine_is_said_to_be_one(tmp_path: Path, loads: float) -> None:
-    _, markdown = pages(tmp_path, KeptRun(drilled(), 40.0, loads))
+    _, markdown = pages(tmp_path, StoredRun(drilled(), 40.0, loads))
 
     assert ("The machine was busy" in markdown) is (loads > 3)
 

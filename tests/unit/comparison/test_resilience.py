@@ -5,10 +5,10 @@ from pathlib import Path
 import pytest
 
 from engine.core.codec import Malformed
-from lab.comparison.resilience import Held, Weights, read_weights, score_of
+from lab.comparison.resilience import RequirementWeights, Weights, read_weights, score_of
 from tests.unit.chaos.drilled import drilled, never_recovered, quiet
 
-EVEN = Weights(Held(1, 1, 1, 1, 1, 1, 1))
+EVEN = Weights(RequirementWeights(1, 1, 1, 1, 1, 1, 1))
 
 
 def test_everything_held() -> None:
@@ -29,7 +29,7 @@ def test_what_was_not_run_counts_nothing() -> None:
 
 
 def test_the_most_costly_loss_comes_first() -> None:
-    weights = Weights(Held(1, 1, 1, 4, 1, 1, 1), {"leak": 3})
+    weights = Weights(RequirementWeights(1, 1, 1, 4, 1, 1, 1), {"leak": 3})
     runs = {"kill-payments": [drilled(diagnosis_right=False)], "leak": [never_recovered("swarm")]}
 
     score = score_of(["kill-payments", "leak"], runs, weights)

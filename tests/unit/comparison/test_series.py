@@ -8,28 +8,30 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from chaos.drill.experiments import draw
+from chaos.drill.experiments import plan_experiment
 from chaos.drill.measurement import ActionTaken, RunRecord
 from engine.core.codec import Malformed
-from lab.comparison.run_store import KeptRuns, Setting, Step
+from lab.comparison.run_store import ComparisonRunStore, ComparisonSettings, RunTimelineStep
 from lab.comparison.run_timeline import steps_of
-from lab.comparison.schedule import Cell, Task, expected_s, missing, tasks_of
-from lab.comparison.series import Series
+from lab.comparison.schedule import ComparisonRunKey, PlannedRun, expected_s, missing, tasks_of
+from lab.comparison.series import ComparisonRunner
 from tests.unit.chaos.drilled import drilled, kept
 
-SETTING = Setting(60.0, 5)
-TASKS = tasks_of([draw("kill-payments", 1), draw("quiet", 1)], ["swarm", "off", "swarm"])
+SETTING = ComparisonSettings(60.0, 5)
+TASKS = tasks_of(
+    [plan_experiment("kill-payments", 1), plan_experiment("quiet", 1)], ["swarm", "off", "swarm"]
+)
 
 
-async def fine(task: Task) -> RunRecord:
+async def fine(task: PlannedRun) -> RunRecord:
     return drilled(task.policy, task.plan.seed, task.plan.name)
 
 
 async def sitting(
-    folder: Path, perform: Callable[[Task], Awaitable[RunRecord]]
-) -> tuple[KeptRuns, list[str]]:
-    runs, said = KeptRuns(folder, SETTING), list[str]()
-    await Series(runs, TASKS, 60.0, perform, said.append).run(lambda: None)
+    folder: Path, perform: Callable[[PlannedRun], Awaitable[RunRecord]]
+) -> tuple[ComparisonRunStore, list[str]]:
+    runs, said = ComparisonRunStore(folder, SETTING), list[str]()
+    await ComparisonRunner(runs, TASKS, 60.0, perform, said.append).run(lambda: None)
     return runs, said
 
 
@@ -45,7 +47,7 @@ def test_policies_take_turns_and_nothing_is_asked_for_twice() -> None:
 def test_the_time_to_go_is_learnt_from_runs_of_the_same_kind() -> None:
     guessed = expected_s(TASKS, 60.0, {})
 
-    learnt = expected_s(TASKS, 60.0, {Cell("kill-payments", 7, "off"): 1_000.0})
+    learnt = expected_s(TASKS, 60.0, {ComparisonRunKey("kill-payments", 7, "off"): 1_000.0})
 
     assert 100 < guessed < 400
     assert learnt - guessed == pytest.approx(1_000 - expected_s(TASKS[1:2], 60.0, {}))
@@ -55,8 +57,8 @@ def test_the_time_to_go_is_learnt_from_runs_of_the_same_kind() -> None:
 async def test_each_run_is_on_disk_when_the_next_begins(tmp_path: Path) -> None:
     there: list[int] = []
 
-    async def counting(task: Task) -> RunRecord:
-        there.append(len(list(KeptRuns(tmp_path, SETTING))))
+    async def counting(task: PlannedRun) -> RunRecord:
+        there.append(len(list(ComparisonRunStore(tmp_path, SETTING))))
         return await fine(task)
 
     _, said = await sitting(tmp_path, counting)
@@ -67,7 +69,7 @@ async def test_each_run_is_on_disk_when_the_next_begins(tmp_path: Path) -> None:
 
 
 async def test_a_series_that_was_broken_off_goes_on(tmp_path: Path) -> None:
-    async def until_second(task: Task) -> RunRecord:
+    async def until_second(task: PlannedRun) -> RunRecord:
         if task == TASKS[1]:
             raise asyncio.CancelledError
         return await fine(task)
@@ -81,9 +83,9 @@ async def test_a_series_that_was_broken_off_goes_on(tmp_path: Path) -> None:
 
 
 async def test_runs_side_by_side_are_all_done_once(tmp_path: Path) -> None:
-    under_way, most, done = set[Task](), 0, list[Task]()
+    under_way, most, done = set[PlannedRun](), 0, list[PlannedRun]()
 
-    async def meeting(task: Task) -> RunRecord:
+    async def meeting(task: PlannedRun) -> RunRecord:
         nonlocal most
         under_way.add(task)
         most = max(most, len(under_way))
@@ -92,8 +94,8 @@ async def test_runs_side_by_side_are_all_done_once(tmp_path: Path) -> None:
         done.append(task)
         return await fine(task)
 
-    runs, said = KeptRuns(tmp_path, SETTING), list[str]()
-    await Series(runs, TASKS, 60.0, meeting, said.append, at_once=3).run(lambda: None)
+    runs, said = ComparisonRunStore(tmp_path, SETTING), list[str]()
+    await ComparisonRunner(runs, TASKS, 60.0, meeting, said.append, at_once=3).run(lambda: None)
 
     assert most == 3
     assert sorted(task.cell for task in done) == sorted(task.cell for task in TASKS)
@@ -103,7 +105,7 @@ async def test_runs_side_by_side_are_all_done_once(tmp_path: Path) -> None:
 async def test_what_is_under_way_is_ended_when_its_neighbour_breaks_off(tmp_path: Path) -> None:
     tidied: list[str] = []
 
-    async def breaking_off(task: Task) -> RunRecord:
+    async def breaking_off(task: PlannedRun) -> RunRecord:
         if task == TASKS[0]:
             await asyncio.sleep(0)
             raise asyncio.CancelledError
@@ -114,23 +116,23 @@ async def test_what_is_under_way_is_ended_when_its_neighbour_breaks_off(tmp_path
             tidied.append(task.plan.name)
         return await fine(task)
 
-    runs = KeptRuns(tmp_path, SETTING)
+    runs = ComparisonRunStore(tmp_path, SETTING)
     with pytest.raises(asyncio.CancelledError):
-        await Series(runs, TASKS, 60.0, breaking_off, print, at_once=2).run(lambda: None)
+        await ComparisonRunner(runs, TASKS, 60.0, breaking_off, print, at_once=2).run(lambda: None)
 
     assert tidied == ["kill-payments"]
 
 
 async def test_a_run_that_cannot_be_carried_out_is_a_row_and_is_tried_again(tmp_path: Path) -> None:
-    async def broken(task: Task) -> RunRecord:
+    async def broken(task: PlannedRun) -> RunRecord:
         if task.plan.name == "quiet":
             raise PermissionError("needs root")
         return await fine(task)
 
     runs, _ = await sitting(tmp_path, broken)
-    failed = runs.get(Cell("quiet", 1, "off"))
+    failed = runs.get(ComparisonRunKey("quiet", 1, "off"))
     again, said = await sitting(tmp_path, fine)
-    mended = again.get(Cell("quiet", 1, "off"))
+    mended = again.get(ComparisonRunKey("quiet", 1, "off"))
 
     assert failed is not None
     assert (failed.record.carried_out, failed.record.failure) == (False, "needs root")
@@ -143,9 +145,9 @@ async def test_a_run_that_cannot_be_carried_out_is_a_row_and_is_tried_again(tmp_
 async def test_a_run_that_hangs_does_not_stop_the_series(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("lab.comparison.series.LONGEST_S", -59.9)
+    monkeypatch.setattr("lab.comparison.series.RUN_TIMEOUT_S", -59.9)
 
-    async def hanging(task: Task) -> RunRecord:
+    async def hanging(task: PlannedRun) -> RunRecord:
         if task == TASKS[0]:
             await asyncio.Event().wait()
         return await fine(task)
@@ -157,7 +159,7 @@ async def test_a_run_that_hangs_does_not_stop_the_series(
 
 
 async def test_a_responder_that_failed_is_not_tried_again(tmp_path: Path) -> None:
-    async def failing(task: Task) -> RunRecord:
+    async def failing(task: PlannedRun) -> RunRecord:
         return drilled(task.policy, 1, task.plan.name, failure="not recovered")
 
     await sitting(tmp_path, failing)
@@ -167,7 +169,7 @@ async def test_a_responder_that_failed_is_not_tried_again(tmp_path: Path) -> Non
 
 
 async def test_a_fault_that_did_not_take_effect_is_put_in_again(tmp_path: Path) -> None:
-    async def spared(task: Task) -> RunRecord:
+    async def spared(task: PlannedRun) -> RunRecord:
         return msgspec.structs.replace(await fine(task), took_effect=task != TASKS[1])
 
     await sitting(tmp_path, spared)
@@ -184,9 +186,9 @@ def test_a_run_keeps_its_ledger_after_the_drill_s_own_is_gone(tmp_path: Path) ->
     (drill / "genesis.json").write_bytes(b"keys")
     record = drilled(ledger=str(drill / "ledger.sqlite"))
 
-    KeptRuns(tmp_path / "report", SETTING).keep(kept(record))
+    ComparisonRunStore(tmp_path / "report", SETTING).keep(kept(record))
     shutil.rmtree(drill)
-    (run,) = KeptRuns(tmp_path / "report", SETTING)
+    (run,) = ComparisonRunStore(tmp_path / "report", SETTING)
 
     assert run.record.ledger is not None
     copy = tmp_path / "report" / run.record.ledger
@@ -194,26 +196,26 @@ def test_a_run_keeps_its_ledger_after_the_drill_s_own_is_gone(tmp_path: Path) ->
 
 
 def test_runs_with_another_cap_do_not_get_into_one_comparison(tmp_path: Path) -> None:
-    KeptRuns(tmp_path, Setting(40.0, 15, "kill-30-percent"))
+    ComparisonRunStore(tmp_path, ComparisonSettings(40.0, 15, "kill-30-percent"))
 
     with pytest.raises(Malformed, match="--cap 40 --agents 15 --against-swarm kill-30-percent"):
-        KeptRuns(tmp_path, SETTING)
+        ComparisonRunStore(tmp_path, SETTING)
 
 
 def test_a_damaged_run_is_named_with_its_remedy(tmp_path: Path) -> None:
-    KeptRuns(tmp_path, SETTING).keep(kept(drilled()))
+    ComparisonRunStore(tmp_path, SETTING).keep(kept(drilled()))
     (path,) = tmp_path.glob("runs/*/run.json")
     path.write_bytes(path.read_bytes()[:50])
 
     with pytest.raises(Malformed, match=f"delete {path.parent}"):
-        KeptRuns(tmp_path, SETTING)
+        ComparisonRunStore(tmp_path, SETTING)
 
 
 def test_a_folder_that_is_a_file_is_refused(tmp_path: Path) -> None:
     (tmp_path / "report").write_text("notes")
 
     with pytest.raises(Malformed, match="name another folder"):
-        KeptRuns(tmp_path / "report", SETTING)
+        ComparisonRunStore(tmp_path / "report", SETTING)
 
 
 def test_a_script_s_steps_stand_between_what_customers_felt() -> None:
@@ -222,8 +224,8 @@ def test_a_script_s_steps_stand_between_what_customers_felt() -> None:
     )
 
     assert steps == (
-        Step(0.0, "drill", "broke payments"),
-        Step(1.0, "customers", "the first request failed"),
-        Step(2.0, "restart", "restarted payments"),
-        Step(4.0, "customers", "served again"),
+        RunTimelineStep(0.0, "drill", "broke payments"),
+        RunTimelineStep(1.0, "customers", "the first request failed"),
+        RunTimelineStep(2.0, "restart", "restarted payments"),
+        RunTimelineStep(4.0, "customers", "served again"),
     )

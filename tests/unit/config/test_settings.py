@@ -8,14 +8,14 @@ from engine.config.loader import (
     prepare,
     read_policy,
     read_settings,
+    services_with_unapplied_bindings,
     settings_of,
-    unordered,
     with_bindings,
 )
 from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.core.aws.bindings import EcsService
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.remediation.resources.bindings import Supervisord
 
 FLEET = """
@@ -117,14 +117,14 @@ def test_a_command_that_others_could_change_is_refused_with_the_remedy(folder: P
 
 
 def test_a_run_keeps_its_settings_and_what_its_genesis_pins(folder: Path) -> None:
-    path, paths = _write(folder, GOOD), RunPaths(folder / "run").make()
+    path, paths = _write(folder, GOOD), DataPaths(folder / "run").make()
     assert settings_of(paths) is None
     assert prepare(path, paths) == settings_of(paths)
     settings = settings_of(paths)
     pinned = with_bindings(read_manifest(folder / "fleet.toml"), settings)
     assert read_manifest(paths.manifest) == pinned
-    assert unordered(pinned, settings) == []
-    assert unordered(pinned, None) == ["orders"]
+    assert services_with_unapplied_bindings(pinned, settings) == []
+    assert services_with_unapplied_bindings(pinned, None) == ["orders"]
     paths.genesis.write_text("founded")
     (folder / "fleet.toml").write_text(FLEET.replace("tiny", "other"))
     prepare(path, paths)
@@ -199,7 +199,7 @@ path = "/var/log/payments.json"
 
 
 def test_one_file_may_hold_the_fleet_with_names_as_people_write_them(tmp_path: Path) -> None:
-    path, paths = _write(tmp_path, WHOLE), RunPaths(tmp_path / "run").make()
+    path, paths = _write(tmp_path, WHOLE), DataPaths(tmp_path / "run").make()
 
     settings, manifest, rules = read_settings(path)
 
@@ -223,7 +223,7 @@ def test_one_file_may_hold_the_fleet_with_names_as_people_write_them(tmp_path: P
 
 def test_a_manifest_of_its_own_may_have_names_as_people_write_them(folder: Path) -> None:
     (folder / "fleet.toml").write_text(FLEET.replace('"orders"', '"OrderService"'))
-    path, paths = _write(folder, "fleet = 'fleet.toml'"), RunPaths(folder / "run").make()
+    path, paths = _write(folder, "fleet = 'fleet.toml'"), DataPaths(folder / "run").make()
 
     _, manifest, _ = read_settings(path)
     prepare(path, paths)

@@ -5,37 +5,37 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.settings_reload import is_awaited, take_up
-from engine.config import reload as settings_watch
+from engine.cli.settings_reload import has_live_changes, reload_settings
+from engine.config import reload
 from engine.config.loader import prepare, read_settings, settings_of
-from engine.config.reload import heed_settings
-from engine.core.paths import RunPaths
+from engine.config.reload import watch_settings
+from engine.core.paths import DataPaths
 
 FLEET = '[[service]]\nname = "web"\n'
 
 
 @pytest.fixture
 def file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    monkeypatch.setattr(settings_watch, "LOOK_EVERY_S", 0.001)
+    monkeypatch.setattr(reload, "POLL_INTERVAL_S", 0.001)
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     file = tmp_path / "shop.toml"
     file.write_text(FLEET)
     return file
 
 
-def edited(file: Path, paths: RunPaths, text: str) -> list[str]:
+def edited(file: Path, paths: DataPaths, text: str) -> list[str]:
     former = settings_of(paths)
     file.write_text(text)
-    return list(take_up(paths, file, former, read_settings(file)[0]))
+    return list(reload_settings(paths, file, former, read_settings(file)[0]))
 
 
 async def test_another_page_is_taken_up_and_the_same_settings_are_not(
     file: Path, tmp_path: Path
 ) -> None:
-    paths = RunPaths(tmp_path / "run").make()
+    paths = DataPaths(tmp_path / "run").make()
     known = prepare(file, paths)
     changed = asyncio.Event()
-    heeding = asyncio.create_task(heed_settings(paths, lambda: known, changed))
+    heeding = asyncio.create_task(watch_settings(paths, lambda: known, changed))
 
     assert edited(file, paths, f"# mine\n{FLEET}") == []
     await asyncio.sleep(0.05)
@@ -44,9 +44,9 @@ async def test_another_page_is_taken_up_and_the_same_settings_are_not(
     page = 'health = "http://127.0.0.1:8080/up"\n'
     promise = '[promise]\nurl = "http://127.0.0.1:8080/"\n'
     file.write_text(f"{promise}{FLEET}{page}")
-    assert is_awaited(paths, read_settings(file)[0])
+    assert has_live_changes(paths, read_settings(file)[0])
     said = edited(file, paths, f"{promise}{FLEET}{page}")
-    assert not is_awaited(paths, read_settings(file)[0])
+    assert not has_live_changes(paths, read_settings(file)[0])
 
     assert said == ["taken up within seconds: health, promise"]
     await asyncio.wait_for(changed.wait(), 5)
@@ -54,11 +54,11 @@ async def test_another_page_is_taken_up_and_the_same_settings_are_not(
 
 
 async def test_what_changed_before_anybody_looked_is_taken_up(file: Path, tmp_path: Path) -> None:
-    paths = RunPaths(tmp_path / "run").make()
+    paths = DataPaths(tmp_path / "run").make()
     known, changed = prepare(file, paths), asyncio.Event()
     edited(file, paths, f'{FLEET}health = "http://127.0.0.1:8080/up"\n')
 
-    heeding = asyncio.create_task(heed_settings(paths, lambda: known, changed))
+    heeding = asyncio.create_task(watch_settings(paths, lambda: known, changed))
 
     await asyncio.wait_for(changed.wait(), 5)
     heeding.cancel()
@@ -67,7 +67,7 @@ async def test_what_changed_before_anybody_looked_is_taken_up(file: Path, tmp_pa
 def test_what_needs_a_new_start_or_an_order_comes_with_its_command(
     file: Path, tmp_path: Path
 ) -> None:
-    paths = RunPaths(tmp_path / "run").make()
+    paths = DataPaths(tmp_path / "run").make()
     prepare(file, paths)
 
     said = edited(file, paths, f'agents = 7\n[automation]\nlow = "ask"\n{FLEET}')

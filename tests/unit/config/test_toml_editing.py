@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from engine.config.discovery.settings_text import is_said_again, with_alias, with_mode
+from engine.config.discovery.settings_text import is_last_requested_mode, with_alias, with_mode
 from engine.config.loader import read_settings
 from engine.core.codec import Malformed
 from engine.core.io.toml_files import replace_toml, toml_text
-from engine.server.nodes.names import renamed
+from engine.server.nodes.names import resolve_name_conflicts
 
 TEXT = """\
 name = 'shop'
@@ -87,7 +87,7 @@ def test_a_service_is_renamed_in_every_reference_and_nowhere_else(mark: str, end
     wanted = TEXT.replace("'search'", "'search-db1'").replace("search = ", "search-db1 = ")
     wanted = wanted.replace("resources.search", "resources.search-db1")
 
-    assert renamed(_styled(TEXT, mark, end), "db1", {"search": "web1"}) == _styled(
+    assert resolve_name_conflicts(_styled(TEXT, mark, end), "db1", {"search": "web1"}) == _styled(
         wanted, mark, end
     )
 
@@ -99,7 +99,7 @@ def test_the_mode_changes_and_the_comments_stay(mark: str, end: str) -> None:
     wanted = TEXT.replace("'ask'", "'auto'").replace("'observe'", "'auto'")
     wanted = wanted.replace("# agreed", "# it repairs alone; else: observe, ask # agreed")
     assert edited == _styled(wanted, mark, end)
-    assert is_said_again(edited, "auto")
+    assert is_last_requested_mode(edited, "auto")
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,7 @@ import pytest
 from engine.config.loader import read_settings
 from engine.consensus.cluster.fleet_manifest import MAX_SERVICES
 from engine.core.codec import Malformed
-from engine.core.io.toml_files import MAX_BYTES, MAX_DOTS, MAX_PARTS, parsed, tables_in
+from engine.core.io.toml_files import MAX_BYTES, MAX_DOTS, MAX_PARTS, parse_toml, read_toml
 from tests.parser_limits import assert_held_at_its_limit
 
 TEXT = 'name = "Zahlungen für Käufer"\r\n[service]\r\nport = 8080\r\n'
@@ -18,7 +18,7 @@ def test_a_file_says_the_same_in_every_encoding_of_unicode(tmp_path: Path, encod
     path = tmp_path / "settings.toml"
     path.write_bytes(TEXT.encode(encoding))
 
-    assert tables_in(path) == {"name": "Zahlungen für Käufer", "service": {"port": 8080}}
+    assert read_toml(path) == {"name": "Zahlungen für Käufer", "service": {"port": 8080}}
 
 
 def test_a_file_in_an_old_code_page_is_refused_with_its_line(tmp_path: Path) -> None:
@@ -26,7 +26,7 @@ def test_a_file_in_an_old_code_page_is_refused_with_its_line(tmp_path: Path) -> 
     path.write_bytes(b"a = 1\n" + TEXT.encode("cp1252"))
 
     with pytest.raises(Malformed, match=r"settings\.toml: line 2 is no UTF-8; save the file"):
-        tables_in(path)
+        read_toml(path)
 
 
 @pytest.mark.parametrize(
@@ -45,14 +45,14 @@ def test_what_is_too_much_is_refused_by_name_and_limit(tmp_path: Path, text: str
     path.write_text(text)
 
     with pytest.raises(Malformed, match=rf"settings\.toml: .*{why}"):
-        tables_in(path)
+        read_toml(path)
 
 
 def test_the_dearest_toml_is_read_in_time() -> None:
     def tables(share: float) -> str:
         return "".join(f"[a.b{it}]\n" for it in range(int(MAX_PARTS * share / 2)))
 
-    assert_held_at_its_limit(parsed, tables)
+    assert_held_at_its_limit(parse_toml, tables)
 
 
 def test_the_largest_fleet_is_read_in_time(tmp_path: Path) -> None:

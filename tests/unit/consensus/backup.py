@@ -2,11 +2,11 @@
 
 from collections.abc import Sequence
 
-from engine.consensus.effects import Effect, Receive, Tick, Trace
-from engine.consensus.messages import Packet, Proposal, Vote, encode_packet
+from engine.consensus.effects import Effect, PacketTrace, Receive, Tick
+from engine.consensus.messages import Packet, ProposalPacket, Vote, encode_packet
 from engine.consensus.replica import Replica
-from engine.consensus.resume import Resume
-from engine.consensus.settings import Settings
+from engine.consensus.resume import ReplicaStartState
+from engine.consensus.settings import ConsensusSettings
 from tests.unit.consensus.speaking import Speaker
 
 
@@ -14,7 +14,10 @@ class Backup:
     """Replica ``place`` of five, begun anew or from what ``resume`` holds."""
 
     def __init__(
-        self, settings: Settings | None = None, resume: Resume | None = None, place: int = 1
+        self,
+        settings: ConsensusSettings | None = None,
+        resume: ReplicaStartState | None = None,
+        place: int = 1,
     ) -> None:
         self.speaker = it = Speaker()
         self.me = it.members.ids[place]
@@ -22,8 +25,8 @@ class Backup:
             it.committee,
             self.me,
             it.members.signers[self.me],
-            settings or Settings(),
-            resume or Resume(),
+            settings or ConsensusSettings(),
+            resume or ReplicaStartState(),
         )
         self.now_ms = 0
         self.first = self.replica.step(Tick(0))
@@ -34,12 +37,12 @@ class Backup:
 
     def refusal(self, by: int, packet: Packet) -> str:
         *_, last = self.hear(by, packet)
-        assert isinstance(last, Trace)
+        assert isinstance(last, PacketTrace)
         return last.refused
 
-    def proposal(self, number: int, *batch: bytes, view: int = 0) -> Proposal:
+    def proposal(self, number: int, *batch: bytes, view: int = 0) -> ProposalPacket:
         digest = self.speaker.digest(batch)
-        return Proposal(self.speaker.pre_prepare(view, number, digest), batch)
+        return ProposalPacket(self.speaker.pre_prepare(view, number, digest), batch)
 
     def submission(self, counter: int) -> bytes:
         return self.speaker.members.submission(counter)

@@ -6,9 +6,9 @@ from pathlib import Path
 
 from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.ledger.sqlite import SqliteLedger
-from engine.consensus.runtime import Fold, ReplicaRuntime
+from engine.consensus.runtime import ApplicationState, ReplicaRuntime
 from engine.core.clock import SystemClock
-from engine.core.types import AgentId, Entry
+from engine.core.types import AgentId, LedgerEntry
 from tests.unit.consensus.speaking import Speaker
 
 
@@ -34,11 +34,11 @@ class One:
             votes=self.votes,
             clock=SystemClock(),
             on_evidence=lambda it: self.accused.append((it.culprit, it.kind)),
-            fold=Fold(self.fold, convicted),
+            fold=ApplicationState(self.fold, convicted),
         )
         self.task = asyncio.create_task(self.runtime.run())
 
-    def fold(self, entry: Entry) -> Collection[AgentId]:
+    def fold(self, entry: LedgerEntry) -> Collection[AgentId]:
         self.folded.append((entry.sequence_number, self.store.head[0]))
         return self.convicted
 

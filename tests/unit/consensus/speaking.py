@@ -8,15 +8,15 @@ from engine.consensus.messages import (
     Batch,
     Checkpoint,
     Commit,
-    Message,
+    ConsensusMessage,
     NewView,
     Prepare,
-    Prepared,
+    PreparedCertificate,
     PrePrepare,
     StableCheckpoint,
     ViewChange,
 )
-from engine.core.types import Entry
+from engine.core.types import LedgerEntry
 from lab.simulator.members import Members
 
 
@@ -30,7 +30,7 @@ class Speaker:
         self.head = (self.committee.cluster, self.genesis.epoch)
         self.genesis_checkpoint = StableCheckpoint(0, self.committee.cluster, ())
 
-    def sign(self, message: Message) -> bytes:
+    def sign(self, message: ConsensusMessage) -> bytes:
         agent = self.members.ids[message.replica]
         return self.committee.sign(self.members.signers[agent], message)
 
@@ -49,12 +49,12 @@ class Speaker:
 
     def prepared(
         self, view: int, number: int, digest: bytes, backups: int | None = None
-    ) -> Prepared:
+    ) -> PreparedCertificate:
         primary = self.committee.primary_of(view)
         others = [place for place in range(self.committee.n) if place != primary]
         voters = others[: self.committee.quorum - 1 if backups is None else backups]
         votes = tuple(self.prepare(by, view, number, digest) for by in voters)
-        return Prepared(self.pre_prepare(view, number, digest), votes)
+        return PreparedCertificate(self.pre_prepare(view, number, digest), votes)
 
     def stable(self, number: int, chain: bytes, voters: int | None = None) -> StableCheckpoint:
         count = self.committee.quorum if voters is None else voters
@@ -62,16 +62,22 @@ class Speaker:
         return StableCheckpoint(number, chain, tuple(self.sign(vote) for vote in votes))
 
     def view_change(
-        self, by: int, view: int, *prepared: Prepared, stable: StableCheckpoint | None = None
+        self,
+        by: int,
+        view: int,
+        *prepared: PreparedCertificate,
+        stable: StableCheckpoint | None = None,
     ) -> ViewChange:
         return ViewChange(*self.head, by, view, stable or self.genesis_checkpoint, prepared)
 
-    def new_view(self, view: int, votes: Sequence[Message], *headers: bytes) -> NewView:
+    def new_view(self, view: int, votes: Sequence[ConsensusMessage], *headers: bytes) -> NewView:
         primary = self.committee.primary_of(view)
         return NewView(*self.head, primary, view, tuple(map(self.sign, votes)), headers)
 
-    def entry(self, number: int, *batch: bytes, view: int = 0, voters: int | None = None) -> Entry:
+    def entry(
+        self, number: int, *batch: bytes, view: int = 0, voters: int | None = None
+    ) -> LedgerEntry:
         count = self.committee.quorum if voters is None else voters
         digest = self.digest(batch)
         votes = tuple(self.commit(by, view, number, digest) for by in range(count))
-        return Entry(number, view, batch, votes)
+        return LedgerEntry(number, view, batch, votes)

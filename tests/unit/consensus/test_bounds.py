@@ -5,26 +5,26 @@ from collections.abc import Sequence
 import pytest
 
 from engine.consensus.bus.memory import MemoryBus
-from engine.consensus.cluster.quorum import NEW_VIEW_BYTES, view_change_bytes_of
-from engine.consensus.effects import Broadcast, Effect, ReportEvidence, Send, Submit, Trace
-from engine.consensus.evidence import MOST_ORDERED_BYTES
+from engine.consensus.cluster.quorum import NEW_VIEW_BYTES, max_view_change_bytes
+from engine.consensus.effects import Broadcast, Effect, PacketTrace, ReportEvidence, Send, Submit
+from engine.consensus.evidence import MAX_EVIDENCE_BYTES
 from engine.consensus.inbox import Inbox
-from engine.consensus.log import MOST_ACCEPTED, Slot
+from engine.consensus.log import MAX_ACCEPTED_PER_SLOT, LogSlot
 from engine.consensus.messages import (
     Batches,
     Entries,
     FetchBatches,
-    Prepared,
-    Relay,
-    Stable,
+    PreparedCertificate,
+    RelayPacket,
     StableCheckpoint,
+    StableCheckpointPacket,
     ViewChange,
     Vote,
     decode_packet,
 )
-from engine.consensus.serving import MOST_BYTES, EntryServer
-from engine.consensus.settings import Settings, settings_for
-from engine.core.types import AgentId, AuthorId, Entry
+from engine.consensus.serving import MAX_RESPONSE_BYTES, EntryServer
+from engine.consensus.settings import ConsensusSettings, settings_for
+from engine.core.types import AgentId, AuthorId, LedgerEntry
 from tests.unit.consensus.backup import Backup
 from tests.unit.consensus.speaking import Speaker
 
@@ -45,20 +45,20 @@ def test_an_inbox_is_bounded_by_source_in_messages_and_bytes_and_counts_what_it_
 
 
 def test_a_slot_keeps_the_newest_few_of_all_batches_ever_put_there() -> None:
-    slot = Slot(1, 0)
+    slot = LogSlot(1, 0)
 
-    for view in (*range(MOST_ACCEPTED + 1), 2):
+    for view in (*range(MAX_ACCEPTED_PER_SLOT + 1), 2):
         slot.accept(bytes([view] * 32), b"header of view %d" % view)
 
     assert [digest[0] for digest in slot.accepted] == [1, 3, 4, 2]
 
 
 def _refusals(effects: list[Effect]) -> list[str]:
-    return [it.refused for it in effects if isinstance(it, Trace)]
+    return [it.refused for it in effects if isinstance(it, PacketTrace)]
 
 
 def test_a_submission_longer_than_allowed_is_refused_unread() -> None:
-    backup = Backup(Settings(submission_bytes=100))
+    backup = Backup(ConsensusSettings(submission_bytes=100))
 
     effects = list(backup.replica.step(Submit(bytes(101))))
 
@@ -66,9 +66,9 @@ def test_a_submission_longer_than_allowed_is_refused_unread() -> None:
 
 
 @pytest.mark.parametrize(
-    "settings", [Settings(pending_per_author=2), Settings(pending_submissions=2)]
+    "settings", [ConsensusSettings(pending_per_author=2), ConsensusSettings(pending_submissions=2)]
 )
-def test_who_submits_when_too_many_wait_is_told_so(settings: Settings) -> None:
+def test_who_submits_when_too_many_wait_is_told_so(settings: ConsensusSettings) -> None:
     backup = Backup(settings)
 
     said = [_refusals(list(backup.replica.step(Submit(backup.submission(it))))) for it in (1, 2, 3)]
@@ -78,7 +78,7 @@ def test_who_submits_when_too_many_wait_is_told_so(settings: Settings) -> None:
 
 
 def test_a_batch_of_too_many_bytes_gets_no_vote() -> None:
-    backup = Backup(Settings(batch_bytes=300))
+    backup = Backup(ConsensusSettings(batch_bytes=300))
     batch = [backup.submission(counter) for counter in (1, 2)]
     assert len(batch[0]) <= 300 < sum(map(len, batch))
 
@@ -87,7 +87,7 @@ def test_a_batch_of_too_many_bytes_gets_no_vote() -> None:
 
 
 def test_who_asks_for_batches_gets_what_is_known_and_fits_one_batch() -> None:
-    backup = Backup(Settings(batch_bytes=300))
+    backup = Backup(ConsensusSettings(batch_bytes=300))
     first, second = (backup.submission(counter) for counter in (1, 2))
     backup.hear(0, backup.proposal(1, first))
     backup.hear(0, backup.proposal(2, second))
@@ -104,18 +104,18 @@ def test_who_asks_for_batches_gets_what_is_known_and_fits_one_batch() -> None:
 
 
 def test_what_is_handed_on_at_a_time_fits_one_batch_and_the_rest_follows() -> None:
-    backup = Backup(Settings(batch_bytes=300))
+    backup = Backup(ConsensusSettings(batch_bytes=300))
     waiting = [backup.submission(counter) for counter in (1, 2)]
     for submission in waiting:
         backup.replica.step(Submit(submission))
 
     packets = [
         decode_packet(effect.frame)
-        for effect in backup.wait(2 * Settings().relay_ms - 50)
+        for effect in backup.wait(2 * ConsensusSettings().relay_ms - 50)
         if isinstance(effect, Send)
     ]
 
-    assert packets == [Relay((submission,)) for submission in waiting]
+    assert packets == [RelayPacket((submission,)) for submission in waiting]
 
 
 @pytest.mark.parametrize("n", [4, 5, 7, 13, 15, 31])
@@ -124,7 +124,9 @@ def test_no_honest_replica_says_more_of_a_view_than_others_take(n: int) -> None:
     committee, period = speaker.committee, settings_for(n, speaker.genesis.f).checkpoint_period
     newest = 2**62
     vote = speaker.prepare(1, newest, newest, A)
-    proof = Prepared(speaker.pre_prepare(newest, newest, A), (vote,) * (committee.quorum - 1))
+    proof = PreparedCertificate(
+        speaker.pre_prepare(newest, newest, A), (vote,) * (committee.quorum - 1)
+    )
     stable = StableCheckpoint(newest, A, speaker.stable(newest, A).proof)
     change = speaker.view_change(1, newest, *([proof] * 2 * period), stable=stable)
 
@@ -134,21 +136,23 @@ def test_no_honest_replica_says_more_of_a_view_than_others_take(n: int) -> None:
         )
     )  # fmt: skip
 
-    assert len(speaker.sign(change)) <= view_change_bytes_of(n, speaker.genesis.f)
+    assert len(speaker.sign(change)) <= max_view_change_bytes(n, speaker.genesis.f)
     assert len(beginning) <= NEW_VIEW_BYTES
-    assert max(NEW_VIEW_BYTES, 2 * view_change_bytes_of(n, speaker.genesis.f)) <= MOST_ORDERED_BYTES
+    assert (
+        max(NEW_VIEW_BYTES, 2 * max_view_change_bytes(n, speaker.genesis.f)) <= MAX_EVIDENCE_BYTES
+    )
 
 
 def test_a_padded_checkpoint_makes_no_view_change_longer() -> None:
     """A liar that pads what honest replicas repeat would make theirs too long to be taken."""
-    backup = Backup(Settings(checkpoint_period=1))
+    backup = Backup(ConsensusSettings(checkpoint_period=1))
     committed = backup.speaker.entry(1, backup.submission(1))
     backup.hear(3, Entries((committed,)))
     proof = backup.speaker.stable(1, backup.replica.chain)
     padded = StableCheckpoint(1, proof.chain, (*proof.proof, bytes(NEW_VIEW_BYTES)))
 
-    refused = backup.refusal(2, Stable(padded))
-    taken = backup.refusal(3, Stable(proof))
+    refused = backup.refusal(2, StableCheckpointPacket(padded))
+    taken = backup.refusal(3, StableCheckpointPacket(proof))
     backup.replica.step(Submit(backup.submission(2)))
     said = [decode_packet(it.frame) for it in backup.wait(2_000) if isinstance(it, Broadcast)]
 
@@ -161,7 +165,7 @@ def test_a_padded_checkpoint_makes_no_view_change_longer() -> None:
 def test_what_says_more_of_a_view_is_refused_unchecked_and_is_no_evidence() -> None:
     backup = Backup()
     it = backup.speaker
-    stuffed = it.view_change(2, 1, Prepared(bytes(view_change_bytes_of(5, 1)), ()))
+    stuffed = it.view_change(2, 1, PreparedCertificate(bytes(max_view_change_bytes(5, 1)), ()))
     beginning = it.new_view(2, [], bytes(NEW_VIEW_BYTES))
 
     said = [
@@ -181,7 +185,7 @@ class Shelf:
 
     def __init__(self, length: int) -> None:
         self.entries = [
-            Entry(number, 0, (bytes(MOST_BYTES // 3 + number),), ())
+            LedgerEntry(number, 0, (bytes(MAX_RESPONSE_BYTES // 3 + number),), ())
             for number in range(1, length + 1)
         ]
 
@@ -189,13 +193,13 @@ class Shelf:
     def head(self) -> tuple[int, bytes]:
         return len(self.entries), A
 
-    def append(self, entries: Sequence[Entry], received_ns: int) -> None:
+    def append(self, entries: Sequence[LedgerEntry], received_ns: int) -> None:
         self.entries += entries
 
     def sync(self) -> None:
         """On this shelf everything stays."""
 
-    def read(self, first: int, limit: int) -> list[Entry]:
+    def read(self, first: int, limit: int) -> list[LedgerEntry]:
         return self.entries[first - 1 : first - 1 + limit]
 
 

@@ -5,10 +5,10 @@ from typing import Any
 import msgspec
 import pytest
 
-from engine.consensus.cluster.epoch_changes import Charter
+from engine.consensus.cluster.epoch_changes import EpochConfig
 from engine.consensus.cluster.genesis import Genesis
-from engine.consensus.committee import Refused
-from engine.consensus.frame_cache import MEANING_BYTES, Readings
+from engine.consensus.committee import FrameRejected
+from engine.consensus.frame_cache import ENTRY_OVERHEAD_BYTES, VerifiedFrameCache
 from engine.consensus.messages import Prepare
 from engine.core.codec import decode, encode
 from engine.core.types import Signed
@@ -18,7 +18,9 @@ ZERO = bytes(32)
 
 
 def test_the_oldest_are_forgotten_when_all_take_too_much() -> None:
-    readings: Readings[int] = Readings(most_bytes=2 * (MEANING_BYTES + 4))
+    readings: VerifiedFrameCache[int] = VerifiedFrameCache(
+        most_bytes=2 * (ENTRY_OVERHEAD_BYTES + 4)
+    )
 
     for place in range(3):
         readings.keep(bytes([place]) * 4, place)
@@ -28,7 +30,7 @@ def test_the_oldest_are_forgotten_when_all_take_too_much() -> None:
 
 
 def test_a_frame_longer_than_all_that_may_be_kept_is_not_kept() -> None:
-    readings: Readings[int] = Readings(most_bytes=MEANING_BYTES + 10)
+    readings: VerifiedFrameCache[int] = VerifiedFrameCache(most_bytes=ENTRY_OVERHEAD_BYTES + 10)
 
     readings.keep(bytes(11), 1)
 
@@ -44,10 +46,10 @@ def test_a_vote_whose_signature_was_wrong_is_checked_again() -> None:
     forged = encode(Signed(envelope.payload, bytes(64)))
 
     for _ in range(2):
-        with pytest.raises(Refused, match="signature does not fit"):
+        with pytest.raises(FrameRejected, match="signature does not fit"):
             committee.open(forged)
     assert committee.open(good) == vote
-    with pytest.raises(Refused, match="signature does not fit"):
+    with pytest.raises(FrameRejected, match="signature does not fit"):
         committee.open(forged)
 
 
@@ -57,7 +59,7 @@ def test_a_submission_that_was_found_good_is_no_message_for_it() -> None:
 
     committee.open_submission(submission)
 
-    with pytest.raises(Refused, match="malformed"):
+    with pytest.raises(FrameRejected, match="malformed"):
         committee.read(submission)
 
 
@@ -72,11 +74,11 @@ def test_what_one_epoch_found_good_says_nothing_in_the_next() -> None:
     following = committee.amended(charter)
 
     assert following is committee.amended(charter)
-    with pytest.raises(Refused, match="of another epoch"):
+    with pytest.raises(FrameRejected, match="of another epoch"):
         following.open(good)
 
 
-def _after(genesis: Genesis) -> Charter:
+def _after(genesis: Genesis) -> EpochConfig:
     """The charter of the next epoch, in which nobody has another key."""
     fields: dict[str, Any] = {**msgspec.structs.asdict(genesis), "epoch": 1}
-    return Charter(**fields, founded=genesis.cluster, after=8, begins=genesis.cluster)
+    return EpochConfig(**fields, founded=genesis.cluster, after=8, begins=genesis.cluster)

@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.consensus.clients import REMEMBERED_PER_AUTHOR, ClientTable, Pending
+from engine.consensus.clients import REMEMBERED_PER_AUTHOR, ClientTable, SubmissionQueue
 from engine.core.types import AuthorId
 from lab.simulator.members import OPERATOR
 from tests.unit.consensus.speaking import Speaker
@@ -46,7 +46,7 @@ def test_what_is_too_old_to_be_remembered_counts_as_ordered() -> None:
 
 
 def test_one_author_cannot_fill_the_place_of_others() -> None:
-    pending = Pending(most=5, most_per_author=3, most_bytes_per_author=100)
+    pending = SubmissionQueue(most=5, most_per_author=3, most_bytes_per_author=100)
 
     taken = [pending.add((ANN, counter), b"x", 0) for counter in range(4)]
 
@@ -55,7 +55,7 @@ def test_one_author_cannot_fill_the_place_of_others() -> None:
 
 
 def test_one_author_cannot_fill_the_memory_of_others() -> None:
-    pending = Pending(most=5, most_per_author=3, most_bytes_per_author=100)
+    pending = SubmissionQueue(most=5, most_per_author=3, most_bytes_per_author=100)
 
     assert pending.add((ANN, 1), bytes(60), 0)
     assert not pending.add((ANN, 2), bytes(41), 0)
@@ -67,7 +67,7 @@ def test_one_author_cannot_fill_the_memory_of_others() -> None:
 
 
 def test_a_batch_keeps_the_order_and_both_limits() -> None:
-    pending = Pending(most=10, most_per_author=10, most_bytes_per_author=100)
+    pending = SubmissionQueue(most=10, most_per_author=10, most_bytes_per_author=100)
     for counter in range(4):
         pending.add((ANN, counter), bytes(10), 0)
 
@@ -82,7 +82,7 @@ def test_a_batch_keeps_the_order_and_both_limits() -> None:
 
 @given(st.lists(st.tuples(st.sampled_from(["add", "mark", "discard", "view"]), st.integers(0, 5))))
 def test_how_many_are_in_no_batch_is_known_without_counting(steps: list[tuple[str, int]]) -> None:
-    pending = Pending(most=4, most_per_author=9, most_bytes_per_author=100)
+    pending = SubmissionQueue(most=4, most_per_author=9, most_bytes_per_author=100)
     for step, counter in steps:
         if step == "add" and (ANN, counter) not in pending.waiting:
             pending.add((ANN, counter), b"a", 0)
@@ -97,7 +97,7 @@ def test_how_many_are_in_no_batch_is_known_without_counting(steps: list[tuple[st
 
 
 def test_what_an_author_overtook_himself_is_forgotten() -> None:
-    pending = Pending(most=10, most_per_author=2, most_bytes_per_author=100)
+    pending = SubmissionQueue(most=10, most_per_author=2, most_bytes_per_author=100)
     pending.add((ANN, 1), b"x", 0)
     pending.add((ANN, 7), b"x", 0)
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from engine.consensus.committee import Refused
+from engine.consensus.committee import FrameRejected
 from engine.core.signing import Domain
 from engine.core.types import AuthorId
 from lab.simulator.members import OPERATOR, HashSigner
@@ -33,7 +33,7 @@ def test_a_submission_of_an_author_whom_nobody_knows_is_refused(speaker: Speaker
         stranger, 1, speaker.members.note(1), signer=HashSigner(b"stranger")
     )
 
-    with pytest.raises(Refused, match="unknown author"):
+    with pytest.raises(FrameRejected, match="unknown author"):
         speaker.committee.open_submission(frame)
 
 
@@ -43,7 +43,7 @@ def test_a_submission_with_a_counter_that_nobody_can_reach_is_refused(
 ) -> None:
     frame = speaker.members.signed(OPERATOR, counter, speaker.members.note(1))
 
-    with pytest.raises(Refused, match="impossible counter"):
+    with pytest.raises(FrameRejected, match="impossible counter"):
         speaker.committee.open_submission(frame)
 
 

@@ -2,16 +2,16 @@
 
 import pytest
 
-from engine.consensus.checkpoint import Diverged
-from engine.consensus.cluster.epoch_changes import Charter, claim
+from engine.consensus.checkpoint import ReplicaDiverged
+from engine.consensus.cluster.epoch_changes import EpochConfig, claim
 from engine.consensus.cluster.policy import Limits, Rules
-from engine.consensus.effects import Began
+from engine.consensus.effects import EpochStartProof
 from engine.consensus.epochs import Epochs
-from engine.consensus.resume import begun_by, first_with
-from engine.consensus.settings import Settings
+from engine.consensus.resume import first_committee_with_key, vote_log_committee
+from engine.consensus.settings import ConsensusSettings
 from engine.core.codec import encode
 from engine.core.signing import Domain
-from engine.core.types import CommandId, Configured, Replaced, Signed, Submission
+from engine.core.types import AgentKeyReplaced, CommandId, PolicyChanged, Signed, Submission
 from lab.simulator.members import OPERATOR, HashSigner
 from tests.unit.consensus.speaking import Speaker
 
@@ -23,14 +23,14 @@ class Log:
 
     def __init__(self, key: str = "successor") -> None:
         self.speaker = Speaker()
-        self.epochs = Epochs(self.speaker.committee, Settings(checkpoint_period=PERIOD))
+        self.epochs = Epochs(self.speaker.committee, ConsensusSettings(checkpoint_period=PERIOD))
         self.agent = self.speaker.members.ids[2]
         self.signer = HashSigner(key.encode())
 
-    def order(self) -> Replaced:
+    def order(self) -> AgentKeyReplaced:
         """The operator's order for another key of agent 2."""
         claimed = claim(self.agent, self.speaker.genesis, self.signer)
-        return Replaced(CommandId("replace"), self.agent, self.signer.public_key, claimed)
+        return AgentKeyReplaced(CommandId("replace"), self.agent, self.signer.public_key, claimed)
 
     def write(self, *batch: bytes) -> bool:
         return self.epochs.take(self.speaker.entry(self.epochs.head[0] + 1, *batch))
@@ -54,12 +54,12 @@ def test_an_order_among_other_operations_is_found_and_ends_the_epoch_in_its_time
 def test_an_order_for_another_policy_ends_the_epoch_and_its_charter_holds_it() -> None:
     log = Log()
     rules = Rules(limits=Limits(attempts=2))
-    order = Configured(CommandId("policy"), encode(rules))
+    order = PolicyChanged(CommandId("policy"), encode(rules))
 
     log.write(log.speaker.members.signed(OPERATOR, 1, order))
     resumed = Epochs(
         log.speaker.committee,
-        Settings(checkpoint_period=PERIOD),
+        ConsensusSettings(checkpoint_period=PERIOD),
         log.epochs.head,
         log.epochs.kept(),
     )
@@ -68,7 +68,7 @@ def test_an_order_for_another_policy_ends_the_epoch_and_its_charter_holds_it() -
         pass
 
     charter = log.epochs.constitution
-    assert isinstance(charter, Charter)
+    assert isinstance(charter, EpochConfig)
     assert (charter.rules, charter.policy, charter.after) == (rules, rules.digest, 3 * PERIOD)
     assert charter.agents == log.speaker.genesis.agents
     assert log.epochs.revision == (2, 0)
@@ -99,11 +99,11 @@ def test_what_is_kept_of_a_log_goes_on_as_the_log_itself() -> None:
     members = log.speaker.members
     late = HashSigner(b"late")
     claimed = claim(log.agent, log.epochs.constitution, late)
-    order = Replaced(CommandId("again"), log.agent, late.public_key, claimed)
+    order = AgentKeyReplaced(CommandId("again"), log.agent, late.public_key, claimed)
     log.write(members.signed(OPERATOR, 2, order, epoch=1))
     kept = Epochs(
         Log().speaker.committee,
-        Settings(checkpoint_period=PERIOD),
+        ConsensusSettings(checkpoint_period=PERIOD),
         log.epochs.head,
         log.epochs.kept(),
     )
@@ -147,10 +147,10 @@ def test_the_chain_of_a_log_leads_through_its_charters() -> None:
 def test_votes_of_an_epoch_that_the_ledger_lost_are_kept_in_that_epoch() -> None:
     log = Log()
     log.end_epoch()
-    began = Began(log.epochs.constitution, ())  # type: ignore[arg-type]
+    began = EpochStartProof(log.epochs.constitution, ())  # type: ignore[arg-type]
 
-    emptied = begun_by(Log().epochs, [began])
-    known = begun_by(log.epochs, [began])
+    emptied = vote_log_committee(Log().epochs, [began])
+    known = vote_log_committee(log.epochs, [began])
 
     assert emptied is not None
     assert known is not None
@@ -162,10 +162,10 @@ def test_votes_of_another_epoch_than_the_ledgers_stop_the_replica() -> None:
     log, other = Log(), Log("another successor")
     log.end_epoch()
     other.end_epoch()
-    began = Began(other.epochs.constitution, ())  # type: ignore[arg-type]
+    began = EpochStartProof(other.epochs.constitution, ())  # type: ignore[arg-type]
 
-    with pytest.raises(Diverged, match="people must look"):
-        begun_by(log.epochs, [began])
+    with pytest.raises(ReplicaDiverged, match="people must look"):
+        vote_log_committee(log.epochs, [began])
 
 
 def test_a_key_votes_from_the_first_epoch_on_that_names_it() -> None:
@@ -173,7 +173,7 @@ def test_a_key_votes_from_the_first_epoch_on_that_names_it() -> None:
     log.end_epoch()
     first = log.speaker.members.signers[log.agent]
 
-    assert first_with(first.public_key, log.agent, log.epochs).epoch == 0
-    assert first_with(log.signer.public_key, log.agent, log.epochs).epoch == 1
+    assert first_committee_with_key(first.public_key, log.agent, log.epochs).epoch == 0
+    assert first_committee_with_key(log.signer.public_key, log.agent, log.epochs).epoch == 1
     # A key that never counted: the votes made with it count nowhere.
-    assert first_with(bytes(32), log.agent, log.epochs).epoch == 0
+    assert first_committee_with_key(bytes(32), log.agent, log.epochs).epoch == 0

@@ -2,24 +2,24 @@
 
 import pytest
 
-from engine.consensus.cluster.epoch_changes import Charter
-from engine.consensus.cluster.genesis import Member
+from engine.consensus.cluster.epoch_changes import EpochConfig
+from engine.consensus.cluster.genesis import AgentMember
 from engine.consensus.evidence import (
-    MOST_ORDERED_BYTES,
+    MAX_EVIDENCE_BYTES,
+    ByzantineEvidence,
     Contradiction,
-    Evidence,
     bad_new_view,
     conflict,
-    convicts,
+    make_evidence_checker,
     no_contradiction,
     shortest_conflict,
     verify_evidence,
 )
-from engine.consensus.messages import Checkpoint, Ordered, Status
-from engine.consensus.settings import Settings
+from engine.consensus.messages import Checkpoint, OrderedReply, ReplicaStatusMessage
+from engine.consensus.settings import ConsensusSettings
 from engine.core.codec import decode, encode
 from engine.core.signing import Domain
-from engine.core.types import AgentId, AuthorId, Convicted, Signed, Submission
+from engine.core.types import AgentId, AuthorId, EquivocationProven, Signed, Submission
 from lab.simulator.members import OPERATOR
 from tests.unit.consensus.speaking import Speaker
 
@@ -29,7 +29,10 @@ A, B = bytes([1] * 32), bytes([2] * 32)
 
 def _pairs(it: Speaker) -> dict[str, tuple[bytes, bytes]]:
     checkpoints = [it.sign(Checkpoint(*it.head, 2, 64, chain)) for chain in (A, B)]
-    statuses = [it.sign(Status(*it.head, 2, view, True, 7, A if view else B, 0)) for view in (0, 1)]
+    statuses = [
+        it.sign(ReplicaStatusMessage(*it.head, 2, view, True, 7, A if view else B, 0))
+        for view in (0, 1)
+    ]
     view_changes = [
         it.sign(it.view_change(2, 1, *proofs)) for proofs in ((), [it.prepared(0, 1, A)])
     ]
@@ -54,8 +57,8 @@ def test_two_conflicting_messages_convict_their_signer_for_anyone(kind: str) -> 
     assert (evidence.culprit, evidence.kind) == ("agent-2", kind)
     assert evidence == conflict(second, first, speaker.committee)
     assert verify_evidence(evidence, speaker.genesis, speaker.members.verifier, WINDOW)
-    operation = Convicted(evidence.culprit, evidence.kind, evidence.first, evidence.second)
-    assert convicts(speaker.members.verifier)(operation, [speaker.genesis])
+    operation = EquivocationProven(evidence.culprit, evidence.kind, evidence.first, evidence.second)
+    assert make_evidence_checker(speaker.members.verifier)(operation, [speaker.genesis])
 
 
 def _new_views(it: Speaker, *digests: bytes) -> list[bytes]:
@@ -101,17 +104,17 @@ def test_two_new_views_that_begin_with_the_same_convict_as_they_are() -> None:
 
 def test_evidence_is_orderable_as_long_as_a_submission_of_it_is_taken() -> None:
     culprit = AgentId(AuthorId("agent-1"))
-    half = MOST_ORDERED_BYTES // 2
-    longest = Evidence(culprit, "double-new-view", bytes(half), bytes(half))
-    too_long = Evidence(culprit, "double-new-view", bytes(half), bytes(half + 1))
+    half = MAX_EVIDENCE_BYTES // 2
+    longest = ByzantineEvidence(culprit, "double-new-view", bytes(half), bytes(half))
+    too_long = ByzantineEvidence(culprit, "double-new-view", bytes(half), bytes(half + 1))
     members = Speaker().members
-    charge = Convicted(culprit, longest.kind, longest.first, longest.second)
+    charge = EquivocationProven(culprit, longest.kind, longest.first, longest.second)
 
     frame = members.signed(OPERATOR, 1, charge)
 
     assert longest.is_orderable
     assert not too_long.is_orderable
-    assert len(frame) <= Settings().submission_bytes
+    assert len(frame) <= ConsensusSettings().submission_bytes
 
 
 def test_a_new_view_convicts_however_much_was_prepared_before_it() -> None:
@@ -124,8 +127,8 @@ def test_a_new_view_convicts_however_much_was_prepared_before_it() -> None:
 
     assert evidence is not None
     assert evidence.is_orderable
-    charge = Convicted(evidence.culprit, evidence.kind, evidence.first, evidence.second)
-    assert convicts(speaker.members.verifier)(charge, [speaker.genesis])
+    charge = EquivocationProven(evidence.culprit, evidence.kind, evidence.first, evidence.second)
+    assert make_evidence_checker(speaker.members.verifier)(charge, [speaker.genesis])
 
 
 def test_a_new_view_against_its_own_contents_convicts_the_primary() -> None:
@@ -157,8 +160,8 @@ def _innocent(it: Speaker) -> dict[str, tuple[bytes, bytes]]:
         "a vote in another cluster": (vote, other),
         "garbage": (vote, b"garbage"),
         "two words to authors": (
-            it.sign(Ordered(*it.head, 2, 1, ())),
-            it.sign(Ordered(*it.head, 2, 2, ())),
+            it.sign(OrderedReply(*it.head, 2, 1, ())),
+            it.sign(OrderedReply(*it.head, 2, 2, ())),
         ),
     }
 
@@ -169,7 +172,7 @@ def test_nobody_is_convicted_by(pair: str) -> None:
     first, second = _innocent(speaker)[pair]
 
     assert conflict(first, second, speaker.committee) is None
-    claimed = Evidence(speaker.members.ids[2], "double-prepare", first, second)
+    claimed = ByzantineEvidence(speaker.members.ids[2], "double-prepare", first, second)
     assert not verify_evidence(claimed, speaker.genesis, speaker.members.verifier, WINDOW)
 
 
@@ -177,7 +180,7 @@ def test_evidence_does_not_convict_another_than_the_signer() -> None:
     speaker = Speaker()
     first, second = sorted((speaker.prepare(2, 0, 1, A), speaker.prepare(2, 0, 1, B)))
 
-    claimed = Evidence(speaker.members.ids[3], "double-prepare", first, second)
+    claimed = ByzantineEvidence(speaker.members.ids[3], "double-prepare", first, second)
 
     assert not verify_evidence(claimed, speaker.genesis, speaker.members.verifier, WINDOW)
 
@@ -205,9 +208,9 @@ def _tale(speaker: Speaker, author: AuthorId, counter: int) -> bytes:
     return speaker.members.submission(counter, author)
 
 
-def _told_apart(speaker: Speaker, author: AuthorId) -> Evidence:
+def _told_apart(speaker: Speaker, author: AuthorId) -> ByzantineEvidence:
     first, second = sorted(_tale(speaker, author, counter) for counter in (1, 2))
-    return Evidence(AgentId(author), "two-tales", first, second)
+    return ByzantineEvidence(AgentId(author), "two-tales", first, second)
 
 
 def test_two_submissions_convict_where_the_application_says_that_they_contradict() -> None:
@@ -222,17 +225,17 @@ def test_two_submissions_convict_where_the_application_says_that_they_contradict
     assert not verified(no_contradiction)
 
 
-def _no_contradictions(it: Speaker) -> dict[str, Evidence]:
+def _no_contradictions(it: Speaker) -> dict[str, ByzantineEvidence]:
     two, three = it.members.ids[2:4]
     told = _told_apart(it, two)
     low, high = sorted((_tale(it, two, 1), _tale(it, three, 2)))
     forged = told.second[:-1] + bytes([told.second[-1] ^ 1])
     return {
-        "of two agents": Evidence(two, "two-tales", low, high),
+        "of two agents": ByzantineEvidence(two, "two-tales", low, high),
         "of an operator": _told_apart(it, OPERATOR),
-        "with a forged signature": Evidence(two, "two-tales", told.first, forged),
-        "the same twice": Evidence(two, "two-tales", told.first, told.first),
-        "under another name": Evidence(two, "double-prepare", told.first, told.second),
+        "with a forged signature": ByzantineEvidence(two, "two-tales", told.first, forged),
+        "the same twice": ByzantineEvidence(two, "two-tales", told.first, told.first),
+        "under another name": ByzantineEvidence(two, "double-prepare", told.first, told.second),
     }
 
 
@@ -252,22 +255,22 @@ def test_no_application_can_convict_by_two_submissions(pair: str) -> None:
 def test_what_was_signed_in_an_older_epoch_convicts_until_the_key_is_replaced() -> None:
     speaker = Speaker()
     first, second = sorted((speaker.prepare(2, 0, 1, A), speaker.prepare(2, 0, 1, B)))
-    lie = Convicted(speaker.members.ids[2], "double-prepare", first, second)
+    lie = EquivocationProven(speaker.members.ids[2], "double-prepare", first, second)
     founding = speaker.genesis
     charters = {}
     for replaced in (2, 3):
         agent = speaker.members.ids[replaced]
         _, signer = speaker.members.successor(agent, 1)
         members = tuple(
-            Member(it.id, it.role, signer.public_key) if it.id == agent else it
+            AgentMember(it.id, it.role, signer.public_key) if it.id == agent else it
             for it in founding.agents
         )
         fields = {name: getattr(founding, name) for name in founding.__struct_fields__}
         fields |= {"agents": members, "epoch": 1}
-        charters[replaced] = Charter(
+        charters[replaced] = EpochConfig(
             **fields, founded=founding.cluster, after=24, begins=founding.cluster
         )
-    proves = convicts(speaker.members.verifier)
+    proves = make_evidence_checker(speaker.members.verifier)
 
     assert proves(lie, [founding])
     assert proves(lie, [founding, charters[3]])

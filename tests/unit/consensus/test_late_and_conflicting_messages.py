@@ -2,19 +2,19 @@
 
 import pytest
 
-from engine.consensus.checkpoint import Diverged
-from engine.consensus.effects import Broadcast, Execute, ReportEvidence, Send, Serve, Trace
+from engine.consensus.checkpoint import ReplicaDiverged
+from engine.consensus.effects import Broadcast, Execute, PacketTrace, ReportEvidence, Send, Serve
 from engine.consensus.messages import (
     Entries,
     Fetch,
-    Ordered,
-    Proposal,
-    Stable,
-    Status,
+    OrderedReply,
+    ProposalPacket,
+    ReplicaStatusMessage,
+    StableCheckpointPacket,
     Vote,
     decode_packet,
 )
-from engine.consensus.settings import Settings
+from engine.consensus.settings import ConsensusSettings
 from tests.unit.consensus.backup import Backup
 
 A, B = bytes([1] * 32), bytes([2] * 32)
@@ -22,7 +22,7 @@ A, B = bytes([1] * 32), bytes([2] * 32)
 
 @pytest.fixture
 def backup() -> Backup:
-    return Backup(Settings(checkpoint_period=2))
+    return Backup(ConsensusSettings(checkpoint_period=2))
 
 
 def _executed(backup: Backup, count: int) -> bytes:
@@ -36,7 +36,9 @@ def _executed(backup: Backup, count: int) -> bytes:
 
 def test_two_places_at_one_head_convict_whoever_claims_both(backup: Backup) -> None:
     it = backup.speaker
-    statuses = [Vote(it.sign(Status(*it.head, 3, 0, True, 7, chain, 0))) for chain in (A, B)]
+    statuses = [
+        Vote(it.sign(ReplicaStatusMessage(*it.head, 3, 0, True, 7, chain, 0))) for chain in (A, B)
+    ]
     backup.hear(3, statuses[0])
 
     effects = backup.hear(3, statuses[1])
@@ -61,7 +63,7 @@ def test_a_vote_that_everyone_was_shown_before_the_batch_was_known_is_not_shown_
     backup: Backup,
 ) -> None:
     good = backup.proposal(1, backup.submission(1))
-    unfitting = Proposal(good.frame, (backup.submission(2),))
+    unfitting = ProposalPacket(good.frame, (backup.submission(2),))
     assert "does not fit" in backup.refusal(0, unfitting)
     lie = Vote(backup.speaker.prepare(3, 0, 1, A))
 
@@ -114,11 +116,11 @@ def test_a_primary_that_shows_another_header_of_its_own_convicts_itself(backup: 
 
 def test_a_trace_says_where_a_message_belongs(backup: Backup) -> None:
     it = backup.speaker
-    *_, notice = backup.hear(2, Vote(it.sign(Ordered(*it.head, 2, 7, ()))))
+    *_, notice = backup.hear(2, Vote(it.sign(OrderedReply(*it.head, 2, 7, ()))))
     *_, vote = backup.hear(2, Vote(it.prepare(2, 5, 1, A)))
     *_, question = backup.hear(2, Fetch(1, 1))
 
-    traces = [it for it in (notice, vote, question) if isinstance(it, Trace)]
+    traces = [it for it in (notice, vote, question) if isinstance(it, PacketTrace)]
     assert [it.place for it in traces] == [(0, 7, b""), (5, 1, A), (0, 0, b"")]
 
 
@@ -137,7 +139,7 @@ def test_who_votes_twice_for_another_batch_is_shown_the_header_once(backup: Back
 
 def test_a_view_may_begin_below_what_is_settled_here(backup: Backup) -> None:
     chain = _executed(backup, 2)
-    backup.hear(3, Stable(backup.speaker.stable(2, chain)))
+    backup.hear(3, StableCheckpointPacket(backup.speaker.stable(2, chain)))
     it = backup.speaker
     digest = it.digest((backup.submission(1),))
     votes = [it.view_change(by, 2, it.prepared(0, 1, digest)) for by in (0, 2, 3, 4)]
@@ -156,7 +158,7 @@ def test_a_view_that_begins_with_another_batch_than_was_committed_stops_the_repl
     votes = [it.view_change(by, 2, it.prepared(0, 1, A)) for by in (0, 2, 3, 4)]
     beginning = Vote(it.sign(it.new_view(2, votes, it.pre_prepare(2, 1, A))))
 
-    with pytest.raises(Diverged, match="another batch at 1"):
+    with pytest.raises(ReplicaDiverged, match="another batch at 1"):
         backup.hear(2, beginning)
 
 
@@ -165,7 +167,7 @@ def _unsigned(it: Backup) -> dict[str, tuple[int, bytes]]:
     votes = [speaker.view_change(by, 2) for by in (0, 2, 3, 4)]
     return {
         "header": (0, speaker.pre_prepare(0, 1, speaker.digest((it.submission(1),)))),
-        "status": (3, speaker.sign(Status(*speaker.head, 3, 0, True, 1, A, 0))),
+        "status": (3, speaker.sign(ReplicaStatusMessage(*speaker.head, 3, 0, True, 1, A, 0))),
         "view-change": (3, speaker.sign(speaker.view_change(3, 1))),
         "new-view": (2, speaker.sign(speaker.new_view(2, votes))),
     }
@@ -175,7 +177,7 @@ def _unsigned(it: Backup) -> dict[str, tuple[int, bytes]]:
 def test_what_its_signer_did_not_sign_counts_for_nothing(backup: Backup, what: str) -> None:
     by, frame = _unsigned(backup)[what]
     forged = frame[:-1] + bytes([frame[-1] ^ 1])
-    packet = Proposal(forged, (backup.submission(1),)) if what == "header" else Vote(forged)
+    packet = ProposalPacket(forged, (backup.submission(1),)) if what == "header" else Vote(forged)
 
     assert backup.refusal(by, packet) == "signature does not fit"
     assert (backup.replica.view, backup.replica.entered) == (0, True)

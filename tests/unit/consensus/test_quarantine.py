@@ -7,30 +7,30 @@ from engine.consensus.effects import (
     Broadcast,
     Effect,
     Execute,
-    Halted,
+    PacketTrace,
     Receive,
+    ReplicaHalted,
     ReportEvidence,
     Serve,
     Submit,
     Tick,
-    Trace,
 )
 from engine.consensus.messages import (
     Entries,
     Fetch,
     Packet,
     Prepare,
-    Proposal,
-    Status,
+    ProposalPacket,
+    ReplicaStatusMessage,
     ViewChange,
     Vote,
     decode_packet,
     encode_packet,
 )
 from engine.consensus.replica import Replica
-from engine.consensus.resume import Resume
-from engine.consensus.settings import Settings
-from engine.core.types import AgentId, Entry
+from engine.consensus.resume import ReplicaStartState
+from engine.consensus.settings import ConsensusSettings
+from engine.core.types import AgentId, LedgerEntry
 from tests.unit.consensus.speaking import Speaker
 
 A, B = bytes([1] * 32), bytes([2] * 32)
@@ -39,7 +39,7 @@ A, B = bytes([1] * 32), bytes([2] * 32)
 class Member:
     """One replica of five; the log convicts whom the test says, at the entry that it says."""
 
-    def __init__(self, me: int = 1, resume: Resume | None = None) -> None:
+    def __init__(self, me: int = 1, resume: ReplicaStartState | None = None) -> None:
         self.speaker = it = Speaker()
         self.convicted: dict[int, Collection[AgentId]] = {}
         self.applied: list[int] = []
@@ -48,13 +48,13 @@ class Member:
             it.committee,
             it.members.ids[me],
             it.members.signers[it.members.ids[me]],
-            Settings(checkpoint_period=8),
-            resume or Resume(),
+            ConsensusSettings(checkpoint_period=8),
+            resume or ReplicaStartState(),
             self.apply,
         )
         self.replica.step(Tick(0))
 
-    def apply(self, entry: Entry) -> Collection[AgentId]:
+    def apply(self, entry: LedgerEntry) -> Collection[AgentId]:
         self.applied.append(entry.sequence_number)
         return {
             agent
@@ -77,7 +77,7 @@ class Member:
         return self.replica.step(Receive(self.id(by), encode_packet(packet)))
 
     def refusal(self, by: int, packet: Packet) -> str:
-        return next(it.refused for it in self.hear(by, packet) if isinstance(it, Trace))
+        return next(it.refused for it in self.hear(by, packet) if isinstance(it, PacketTrace))
 
     def wait(self, ms: int) -> list[Effect]:
         effects: list[Effect] = []
@@ -88,14 +88,14 @@ class Member:
 
     def said(self, effects: Sequence[Effect]) -> list[object]:
         packets = [decode_packet(it.frame) for it in effects if isinstance(it, Broadcast)]
-        frames = [it.frame for it in packets if isinstance(it, (Vote, Proposal))]
+        frames = [it.frame for it in packets if isinstance(it, (Vote, ProposalPacket))]
         return [self.speaker.committee.read(frame) for frame in frames]
 
     def propose(self, number: int, primary: int, view: int) -> bytes:
         """Have the primary propose; the digest."""
         batch = (self.speaker.members.submission(number),)
         digest = self.speaker.digest(batch)
-        self.hear(primary, Proposal(self.speaker.pre_prepare(view, number, digest), batch))
+        self.hear(primary, ProposalPacket(self.speaker.pre_prepare(view, number, digest), batch))
         return digest
 
 
@@ -189,13 +189,13 @@ def test_the_convicted_cannot_help_others_to_force_a_view_change() -> None:
 def test_where_the_convicted_say_they_are_counts_for_nothing() -> None:
     member = Member()
     for by in (3, 4):
-        status = Status(*member.speaker.head, by, 0, True, 70, A, 64)
+        status = ReplicaStatusMessage(*member.speaker.head, by, 0, True, 70, A, 64)
         member.hear(by, Vote(member.speaker.sign(status)))
     assert not member.replica.ready
 
     member.convict(4)
     for by in (0, 2, 3):
-        status = Status(*member.speaker.head, by, 0, True, 1, member.replica.chain, 0)
+        status = ReplicaStatusMessage(*member.speaker.head, by, 0, True, 1, member.replica.chain, 0)
         member.hear(by, Vote(member.speaker.sign(status)))
 
     assert member.replica.ready
@@ -215,7 +215,7 @@ def test_a_restart_restores_the_quarantine() -> None:
     member.convict(0)
 
     again = Member(
-        resume=Resume((1, member.replica.chain), None, (), convicted={member.id(0)}),
+        resume=ReplicaStartState((1, member.replica.chain), None, (), convicted={member.id(0)}),
     )
 
     assert (again.replica.view, again.replica.entered) == (1, False)
@@ -246,8 +246,8 @@ def test_more_than_f_convictions_halt_the_replica_at_that_entry() -> None:
     effects = member.hear(4, Entries(tuple(entries)))
 
     assert member.applied == [1, 2]
-    assert [it for it in effects if isinstance(it, Halted)] == [
-        Halted((member.id(3), member.id(4)))
+    assert [it for it in effects if isinstance(it, ReplicaHalted)] == [
+        ReplicaHalted((member.id(3), member.id(4)))
     ]
     assert (member.replica.phase, member.replica.ready) == ("halted", False)
 
@@ -260,8 +260,8 @@ def test_proofs_against_more_than_f_halt_the_replica_before_they_are_ordered() -
             effects += member.hear(by, Vote(member.speaker.commit(by, 0, 1, digest)))
 
     assert len([it for it in effects if isinstance(it, ReportEvidence)]) == 2
-    assert [it for it in effects if isinstance(it, Halted)] == [
-        Halted((member.id(2), member.id(3)))
+    assert [it for it in effects if isinstance(it, ReplicaHalted)] == [
+        ReplicaHalted((member.id(2), member.id(3)))
     ]
 
 
@@ -273,7 +273,7 @@ def test_a_halted_replica_votes_no_more_but_says_where_it_is_and_serves() -> Non
     said = member.said(member.replica.step(Submit(member.speaker.members.submission(3))))
     said += member.said(member.wait(5000))
 
-    assert {type(message) for message in said} == {Status}
+    assert {type(message) for message in said} == {ReplicaStatusMessage}
     vote = Vote(member.speaker.prepare(2, 0, 2, digest))
     assert "halted" in member.refusal(2, vote)
     assert [it for it in member.hear(2, Fetch(1, 8)) if isinstance(it, Serve)]
@@ -283,7 +283,7 @@ def test_a_halted_replica_votes_no_more_but_says_where_it_is_and_serves() -> Non
 def test_a_replica_whose_ledger_convicts_more_than_f_starts_halted() -> None:
     speaker = Speaker()
     records: tuple[AnyRecord, ...] = ()
-    resume = Resume((1, A), None, records, convicted=speaker.members.ids[2:4])
+    resume = ReplicaStartState((1, A), None, records, convicted=speaker.members.ids[2:4])
 
     member = Member(resume=resume)
 

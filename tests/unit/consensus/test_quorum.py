@@ -5,8 +5,8 @@ from itertools import combinations
 import pytest
 
 from engine.consensus.cluster.quorum import (
-    most_checkpoint_period_of,
-    most_replicas_of,
+    max_checkpoint_period,
+    max_replicas_for,
     quorum_of,
     weak_quorum_of,
 )
@@ -50,10 +50,10 @@ def test_no_cluster_has_no_quorum(n: int, f: int) -> None:
 
 @pytest.mark.parametrize("period", [1, 2, 8, 64])
 def test_the_largest_cluster_can_have_its_period_and_one_more_replica_cannot(period: int) -> None:
-    most = most_replicas_of(period)
+    most = max_replicas_for(period)
 
-    assert most_checkpoint_period_of(most, (most - 1) // 3) >= period
-    assert most_checkpoint_period_of(most + 1, most // 3) < period
+    assert max_checkpoint_period(most, (most - 1) // 3) >= period
+    assert max_checkpoint_period(most + 1, most // 3) < period
 
 
 def _smallest_overlap(n: int, size: int) -> int:

@@ -2,17 +2,17 @@
 
 import pytest
 
-from engine.consensus.checkpoint import Diverged
+from engine.consensus.checkpoint import ReplicaDiverged
 from engine.consensus.effects import (
     Broadcast,
     Compact,
     Execute,
+    PacketTrace,
     Persist,
     ReportEvidence,
     Send,
     Submit,
     Tick,
-    Trace,
 )
 from engine.consensus.messages import (
     Checkpoint,
@@ -20,18 +20,18 @@ from engine.consensus.messages import (
     Fetch,
     FetchBatches,
     NewView,
-    Ordered,
+    OrderedReply,
     Packet,
     PrePrepare,
-    Proposal,
-    Stable,
-    Status,
+    ProposalPacket,
+    ReplicaStatusMessage,
+    StableCheckpointPacket,
     Vote,
     decode_packet,
 )
 from engine.consensus.replica import Replica
-from engine.consensus.resume import Resume
-from engine.consensus.settings import Settings, settings_for
+from engine.consensus.resume import ReplicaStartState
+from engine.consensus.settings import ConsensusSettings, settings_for
 from engine.core.types import AgentId, AuthorId
 from tests.unit.consensus.backup import Backup
 from tests.unit.consensus.speaking import Speaker
@@ -48,7 +48,7 @@ def test_a_vote_is_written_before_it_is_sent(backup: Backup) -> None:
     effects = backup.hear(0, backup.proposal(1, backup.submission(1)))
 
     kinds = [type(effect) for effect in effects]
-    assert kinds == [Persist, Persist, Broadcast, Trace]
+    assert kinds == [Persist, Persist, Broadcast, PacketTrace]
 
 
 def _refusals(it: Backup) -> dict[str, tuple[int, Packet]]:
@@ -57,7 +57,7 @@ def _refusals(it: Backup) -> dict[str, tuple[int, Packet]]:
     foreign = Speaker(name="other").members.submission(1)
     agent = it.speaker.members.submission(1, AuthorId("agent-3"))
     return {
-        "batch does not fit": (0, Proposal(it.speaker.pre_prepare(0, 1, digest), (two,))),
+        "batch does not fit": (0, ProposalPacket(it.speaker.pre_prepare(0, 1, digest), (two,))),
         "batch of 0": (0, it.proposal(1)),
         "batch of 65": (0, it.proposal(1, *(it.submission(n) for n in range(1, 66)))),
         "repeats": (0, it.proposal(1, one, one)),
@@ -68,16 +68,16 @@ def _refusals(it: Backup) -> dict[str, tuple[int, Packet]]:
         "another than its signer": (2, it.proposal(1, one)),
         "another than the primary": (
             2,
-            Proposal(it.speaker.pre_prepare(0, 1, digest, by=2), (one,)),
+            ProposalPacket(it.speaker.pre_prepare(0, 1, digest, by=2), (one,)),
         ),
         "prepare of the primary": (0, Vote(it.speaker.prepare(0, 0, 1, digest))),
         "signature does not fit": (2, Vote(it.speaker.prepare(2, 0, 1, digest)[:-1] + b"?")),
         "kept until": (2, Vote(it.speaker.prepare(2, 5, 1, digest))),
         "wrong primary": (2, Vote(it.speaker.sign(NewView(*it.speaker.head, 2, 1, (), ())))),
-        "not for replicas": (2, Vote(it.speaker.sign(Ordered(*it.speaker.head, 2, 1, ())))),
+        "not for replicas": (2, Vote(it.speaker.sign(OrderedReply(*it.speaker.head, 2, 1, ())))),
         "from no peer": (1, Fetch(1, 1)),
         "of no member": (2, Vote(encode_as_stranger(it))),
-        "without a quorum": (2, Stable(it.speaker.stable(64, A, voters=3))),
+        "without a quorum": (2, StableCheckpointPacket(it.speaker.stable(64, A, voters=3))),
         "0 replicas committed": (2, Entries((it.speaker.entry(1, one, voters=0),))),
     }
 
@@ -160,7 +160,7 @@ def test_messages_of_the_next_view_are_kept_until_it_begins(backup: Backup) -> N
 
 
 def test_what_one_peer_may_have_kept_is_bounded_and_drops_are_counted() -> None:
-    backup = Backup(Settings(future_frames=3))
+    backup = Backup(ConsensusSettings(future_frames=3))
 
     for number in range(1, 9):
         backup.hear(2, Vote(backup.speaker.prepare(2, 5, number, A)))
@@ -201,26 +201,26 @@ def test_a_process_that_stood_still_itself_does_not_blame_the_primary(backup: Ba
 
 
 def test_fetched_entries_are_executed_and_checkpointed() -> None:
-    backup = Backup(Settings(checkpoint_period=2))
+    backup = Backup(ConsensusSettings(checkpoint_period=2))
     entries = tuple(
         backup.speaker.entry(number, backup.submission(number)) for number in range(1, 4)
     )
 
     effects = list(backup.hear(3, Entries(entries)))
     chain = next(it.chain for it in effects if isinstance(it, Execute) and it.entry == entries[1])
-    effects += backup.hear(3, Stable(backup.speaker.stable(2, chain)))
+    effects += backup.hear(3, StableCheckpointPacket(backup.speaker.stable(2, chain)))
 
     assert [it.entry for it in effects if isinstance(it, Execute)] == list(entries)
     assert any(isinstance(it, Compact) for it in effects)
 
 
 def test_a_quorum_with_another_history_stops_the_replica() -> None:
-    backup = Backup(Settings(checkpoint_period=2))
+    backup = Backup(ConsensusSettings(checkpoint_period=2))
     entries = tuple(backup.speaker.entry(number) for number in (1, 2))
     backup.hear(3, Entries(entries))
 
-    with pytest.raises(Diverged, match="compare the ledgers"):
-        backup.hear(3, Stable(backup.speaker.stable(2, A)))
+    with pytest.raises(ReplicaDiverged, match="compare the ledgers"):
+        backup.hear(3, StableCheckpointPacket(backup.speaker.stable(2, A)))
 
 
 def test_a_batch_is_handed_to_whoever_asks_a_few_times_a_tick(backup: Backup) -> None:
@@ -237,7 +237,7 @@ def test_it_is_ready_once_a_quorum_was_heard_and_nobody_is_ahead(backup: Backup)
     it = backup.speaker
 
     def status(by: int, executed: int) -> Vote:
-        return Vote(it.sign(Status(*it.head, by, 0, True, executed, A, 0)))
+        return Vote(it.sign(ReplicaStatusMessage(*it.head, by, 0, True, executed, A, 0)))
 
     ready = [backup.replica.ready]
     for executed, heard in ((0, (0, 2, 3)), (5, (0, 2))):
@@ -252,16 +252,16 @@ def test_a_stranger_is_no_replica() -> None:
     it = Speaker()
     with pytest.raises(ValueError, match="no agent of this cluster"):
         Replica(
-            it.committee, AgentId(AuthorId("x")), it.members.operator, Settings(), Resume()
+            it.committee, AgentId(AuthorId("x")), it.members.operator, ConsensusSettings(), ReplicaStartState()
         )  # fmt: skip
 
 
 def test_settings_whose_new_view_nobody_would_take_are_refused_with_what_would_do() -> None:
-    Settings().checked_for(7, 2)
+    ConsensusSettings().checked_for(7, 2)
     it = Speaker(13, 4)
     me = it.members.ids[0]
     with pytest.raises(ValueError, match=r"use \d+ or less"):
-        Replica(it.committee, me, it.members.signers[me], Settings(), Resume())
+        Replica(it.committee, me, it.members.signers[me], ConsensusSettings(), ReplicaStartState())
 
 
 @pytest.mark.parametrize("n", range(1, 32))
@@ -271,14 +271,16 @@ def test_every_committee_has_settings_that_fit(n: int) -> None:
     settings = settings_for(n, f)
 
     assert settings.checked_for(n, f).checkpoint_period >= 4
-    assert n > 7 or settings == Settings()
+    assert n > 7 or settings == ConsensusSettings()
 
 
 @pytest.mark.parametrize(("n", "under_way"), [(5, 4), (15, 2)])
 def test_a_large_cluster_has_fewer_batches_under_way(n: int, under_way: int) -> None:
     speaker = Speaker(n, (n - 1) // 3)
     me, settings = speaker.members.ids[0], settings_for(n, speaker.genesis.f)
-    primary = Replica(speaker.committee, me, speaker.members.signers[me], settings, Resume())
+    primary = Replica(
+        speaker.committee, me, speaker.members.signers[me], settings, ReplicaStartState()
+    )
 
     effects = [
         effect
@@ -287,13 +289,15 @@ def test_a_large_cluster_has_fewer_batches_under_way(n: int, under_way: int) -> 
     ]
 
     packets = [decode_packet(it.frame) for it in effects if isinstance(it, Broadcast)]
-    assert sum(isinstance(packet, Proposal) for packet in packets) == under_way
+    assert sum(isinstance(packet, ProposalPacket) for packet in packets) == under_way
 
 
 def test_a_primary_that_was_idle_for_long_is_not_given_up_at_its_next_proposal() -> None:
     speaker = Speaker()
     me = speaker.members.ids[0]
-    primary = Replica(speaker.committee, me, speaker.members.signers[me], Settings(), Resume())
+    primary = Replica(
+        speaker.committee, me, speaker.members.signers[me], ConsensusSettings(), ReplicaStartState()
+    )
     for now_ms in range(0, 10_000, 50):
         primary.step(Tick(now_ms))
 

@@ -5,18 +5,18 @@ from collections.abc import Sequence
 import pytest
 
 from engine.consensus.effects import (
-    Accepted,
     AnyRecord,
     Broadcast,
-    Certified,
     Compact,
     Effect,
-    Entered,
     Execute,
+    NewViewRecord,
     Persist,
-    Settled,
+    PreparedRecord,
+    PrePrepareRecord,
+    StableCheckpointRecord,
     Tick,
-    Voted,
+    VoteRecord,
 )
 from engine.consensus.messages import (
     AnyMessage,
@@ -25,17 +25,17 @@ from engine.consensus.messages import (
     Commit,
     Entries,
     Prepare,
-    Proposal,
-    Stable,
+    ProposalPacket,
+    StableCheckpointPacket,
     ViewChange,
     Vote,
     decode_packet,
 )
-from engine.consensus.resume import Resume
-from engine.consensus.settings import Settings
+from engine.consensus.resume import ReplicaStartState
+from engine.consensus.settings import ConsensusSettings
 from tests.unit.consensus.backup import Backup
 
-SETTINGS = Settings(checkpoint_period=2)
+SETTINGS = ConsensusSettings(checkpoint_period=2)
 
 
 def written(effects: Sequence[Effect]) -> list[AnyRecord]:
@@ -52,12 +52,12 @@ def written(effects: Sequence[Effect]) -> list[AnyRecord]:
 def said(backup: Backup, effects: Sequence[Effect]) -> list[AnyMessage]:
     """The votes and proposals that went to everyone."""
     packets = [decode_packet(it.frame) for it in effects if isinstance(it, Broadcast)]
-    frames = [it.frame for it in packets if isinstance(it, (Vote, Proposal))]
+    frames = [it.frame for it in packets if isinstance(it, (Vote, ProposalPacket))]
     return [backup.speaker.committee.read(frame) for frame in frames]
 
 
 def restarted(records: Sequence[AnyRecord], head: tuple[int, bytes] | None = None) -> Backup:
-    return Backup(SETTINGS, Resume(head, None, records))
+    return Backup(SETTINGS, ReplicaStartState(head, None, records))
 
 
 def settled(backup: Backup) -> tuple[list[Effect], bytes]:
@@ -65,7 +65,10 @@ def settled(backup: Backup) -> tuple[list[Effect], bytes]:
     entries = [backup.speaker.entry(number, backup.submission(number)) for number in (1, 2)]
     effects = list(backup.hear(3, Entries(tuple(entries))))
     chain = next(it.chain for it in effects[::-1] if isinstance(it, Execute))
-    return [*effects, *backup.hear(3, Stable(backup.speaker.stable(2, chain)))], chain
+    return [
+        *effects,
+        *backup.hear(3, StableCheckpointPacket(backup.speaker.stable(2, chain))),
+    ], chain
 
 
 def test_a_replica_that_asked_for_a_view_still_asks_for_it_after_a_restart() -> None:
@@ -90,7 +93,7 @@ def test_what_a_checkpoint_forgets_is_not_the_view_change_under_way() -> None:
     effects, chain = settled(backup)
     again = restarted(written(effects), (2, chain))
 
-    assert isinstance(written(effects)[0], Settled)
+    assert isinstance(written(effects)[0], StableCheckpointRecord)
     assert (again.replica.view, again.replica.entered) == (7, False)
 
 
@@ -123,7 +126,9 @@ def test_a_batch_taken_in_an_older_view_is_there_but_not_voted_on_again() -> Non
     effects += backup.hear(2, backup.new_view(2))
 
     again = restarted(written(effects))
-    repeated = again.hear(2, Proposal(again.speaker.pre_prepare(2, 1, _digest(two)), two.batch))
+    repeated = again.hear(
+        2, ProposalPacket(again.speaker.pre_prepare(2, 1, _digest(two)), two.batch)
+    )
 
     assert [vote.digest for vote in said(again, repeated) if isinstance(vote, Prepare)] == [
         _digest(two)
@@ -131,7 +136,7 @@ def test_a_batch_taken_in_an_older_view_is_there_but_not_voted_on_again() -> Non
     assert again.replica.holdings["batches"] == 3
 
 
-def _digest(proposal: Proposal) -> bytes:
+def _digest(proposal: ProposalPacket) -> bytes:
     return Backup().speaker.digest(proposal.batch)
 
 
@@ -145,13 +150,19 @@ def _prepared(backup: Backup) -> list[Effect]:
 
 
 @pytest.mark.parametrize(
-    ("kept", "kind"), [([Accepted], Prepare), ([Accepted, Voted, Certified], Commit)]
+    ("kept", "kind"),
+    [([PrePrepareRecord], Prepare), ([PrePrepareRecord, VoteRecord, PreparedRecord], Commit)],
 )
 def test_a_vote_that_a_crash_came_before_is_given_after_it(
     kept: list[type[AnyRecord]], kind: type[Prepare] | type[Commit]
 ) -> None:
     records = written(_prepared(Backup(SETTINGS)))
-    assert [type(record) for record in records] == [Accepted, Voted, Certified, Voted]
+    assert [type(record) for record in records] == [
+        PrePrepareRecord,
+        VoteRecord,
+        PreparedRecord,
+        VoteRecord,
+    ]
 
     again = restarted(records[: len(kept)])
 
@@ -170,9 +181,9 @@ def test_a_replica_that_has_halted_or_left_its_view_gives_no_vote_after_a_crash(
     leaving = Backup(SETTINGS)
     for by in (3, 4):
         leaving.hear(by, Vote(leaving.speaker.sign(leaving.speaker.view_change(by, 7))))
-    asked = Voted(leaving.replica._state.view_change_frame)
+    asked = VoteRecord(leaving.replica._state.view_change_frame)
 
-    halted = Backup(SETTINGS, Resume(None, None, records, liars))
+    halted = Backup(SETTINGS, ReplicaStartState(None, None, records, liars))
     left = restarted([*records, asked])
 
     for backup in (halted, left):
@@ -198,7 +209,7 @@ def test_a_header_without_its_batch_is_not_voted_on_after_a_crash() -> None:
 def test_a_checkpoint_vote_beyond_a_ledger_that_lost_its_end_is_not_counted_until_then() -> None:
     backup = Backup(SETTINGS)
     effects, chain = settled(backup)
-    votes = [it for it in written(effects[:-2]) if isinstance(it, Voted)]
+    votes = [it for it in written(effects[:-2]) if isinstance(it, VoteRecord)]
     assert votes
 
     behind = restarted(votes)
@@ -218,7 +229,7 @@ def test_a_checkpoint_that_a_crash_came_before_is_signed_after_it_and_no_other_i
 
     before, after = restarted([], (2, chain)), restarted([voted], (2, chain))
 
-    assert isinstance(voted, Voted)
+    assert isinstance(voted, VoteRecord)
     assert isinstance(backup.speaker.committee.read(voted.frame), Checkpoint)
     assert (written(before.first), written(after.first)) == ([voted], [])
     for by, frame in enumerate(after.speaker.stable(2, chain, voters=5).proof):
@@ -231,7 +242,7 @@ def test_nothing_at_or_below_the_stable_checkpoint_is_taken_up_again() -> None:
     backup = Backup(SETTINGS)
     records = written(_prepared(backup))
     _, chain = settled(backup)
-    stable = Settled(backup.speaker.stable(2, chain))
+    stable = StableCheckpointRecord(backup.speaker.stable(2, chain))
 
     again = restarted([*records, stable], (2, chain))
 
@@ -245,5 +256,5 @@ def test_the_newest_view_counts_and_its_beginning_is_kept() -> None:
 
     again = restarted(written(effects))
 
-    assert sum(isinstance(it, Entered) for it in written(effects)) == 2
+    assert sum(isinstance(it, NewViewRecord) for it in written(effects)) == 2
     assert (again.replica.view, again.replica.entered) == (3, True)

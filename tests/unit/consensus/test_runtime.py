@@ -8,31 +8,31 @@ from pathlib import Path
 
 import pytest
 
-from engine.consensus.announce import Announced, LedgerFetch
+from engine.consensus.announce import EntryAnnouncement, LedgerFetch
 from engine.consensus.bus.memory import MemoryBus
-from engine.consensus.client import MOST_WAITING, Overloaded, Submitter
+from engine.consensus.client import MAX_WAITING, Overloaded, Submitter
 from engine.consensus.clients import ClientTable
-from engine.consensus.cluster.epoch_changes import Changes, claim
+from engine.consensus.cluster.epoch_changes import EpochChanges, claim
 from engine.consensus.cluster.genesis import Genesis
-from engine.consensus.effects import Began
+from engine.consensus.effects import EpochStartProof
 from engine.consensus.ledger.follower import LedgerFollower
 from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.ledger.verify import verify_ledger
-from engine.consensus.messages import Checkpoint, Ordered, Proposal
-from engine.consensus.runtime import Fold, ReplicaRuntime
-from engine.consensus.settings import Settings
+from engine.consensus.messages import Checkpoint, OrderedReply, ProposalPacket
+from engine.consensus.runtime import ApplicationState, ReplicaRuntime
+from engine.consensus.settings import ConsensusSettings
 from engine.consensus.vote_log import VoteLog
 from engine.core.clock import SystemClock
 from engine.core.codec import decode, encode
-from engine.core.io.files import FULL_BYTES
-from engine.core.process.disk_space import Room
+from engine.core.io.files import MIN_FREE_BYTES
+from engine.core.process.disk_space import DiskSpaceGuard
 from engine.core.signing import Domain, Verifier
 from engine.core.types import (
     AgentId,
+    AgentKeyReplaced,
+    AutomationFrozen,
     CommandId,
-    Entry,
-    Frozen,
-    Replaced,
+    LedgerEntry,
     Signed,
     Submission,
     TraceEvent,
@@ -93,8 +93,8 @@ async def four(tmp_path: Path) -> AsyncGenerator[Four]:
     await made.bus.close()
 
 
-def _freeze(name: str) -> list[Frozen]:
-    return [Frozen(CommandId(name))]
+def _freeze(name: str) -> list[AutomationFrozen]:
+    return [AutomationFrozen(CommandId(name))]
 
 
 async def test_what_is_submitted_gets_one_number_everywhere(four: Four) -> None:
@@ -141,7 +141,7 @@ async def test_a_submission_can_be_handed_to_a_replica_directly(four: Four) -> N
 
 
 async def test_a_follower_that_comes_late_fetches_everything_and_is_sealed(four: Four) -> None:
-    members, followed = four.members, list[Entry]()
+    members, followed = four.members, list[LedgerEntry]()
     async with asyncio.timeout(10):
         for name in range(5):
             await four.submitter().submit(_freeze(f"{name}"))
@@ -163,7 +163,7 @@ async def test_a_follower_that_comes_late_fetches_everything_and_is_sealed(four:
 async def test_a_follower_takes_nothing_that_proves_nothing(tmp_path: Path) -> None:
     bus, speaker = MemoryBus(), Speaker(4, 1)
     store = SqliteLedger(tmp_path / "engine.sqlite", speaker.genesis)
-    taken: list[Entry] = []
+    taken: list[LedgerEntry] = []
     follower = LedgerFollower(
         bus, speaker.genesis, speaker.members.verifier, store, SystemClock(),
         lambda entry, _ns: taken.append(entry),
@@ -173,10 +173,12 @@ async def test_a_follower_takes_nothing_that_proves_nothing(tmp_path: Path) -> N
     await until(lambda: len(bus._subscriptions) == 8)
 
     await bus.publish("ledger.agent-0", b"garbage")
-    await bus.publish("ledger.agent-0", encode(Announced(speaker.entry(1, voters=2), b"")))
+    await bus.publish("ledger.agent-0", encode(EntryAnnouncement(speaker.entry(1, voters=2), b"")))
     await bus.publish("head.agent-0", b"garbage of some length")
-    await bus.publish("ledger.agent-1", encode(Announced(speaker.entry(2, submission), b"")))
-    await bus.publish("ledger.agent-1", encode(Announced(speaker.entry(1), b"")))
+    await bus.publish(
+        "ledger.agent-1", encode(EntryAnnouncement(speaker.entry(2, submission), b""))
+    )
+    await bus.publish("ledger.agent-1", encode(EntryAnnouncement(speaker.entry(1), b"")))
 
     await until(lambda: len(taken) == 2)
     assert [entry.batch for entry in taken] == [(), (submission,)]
@@ -214,7 +216,7 @@ async def test_one_liar_cannot_make_an_author_believe_that_he_was_heard(tmp_path
     counter = next(iter(submitter._under_way))
 
     def notice(by: int, number: int) -> bytes:
-        return speaker.sign(Ordered(*speaker.head, by, number, ((OPERATOR, counter),)))
+        return speaker.sign(OrderedReply(*speaker.head, by, number, ((OPERATOR, counter),)))
 
     for frame in (notice(0, 7), notice(0, 7), notice(1, 9)[:-1] + b"?", notice(1, 8), b"x"):
         await bus.publish("ordered.agent-0", frame)
@@ -232,8 +234,8 @@ async def test_an_author_with_too_much_to_say_is_told_so() -> None:
         bus, speaker.members.operator, OPERATOR, speaker.genesis, speaker.members.verifier,
         SystemClock(),
     )  # fmt: skip
-    waiting = [asyncio.create_task(submitter.submit(_freeze("x"))) for _ in range(MOST_WAITING)]
-    await until(lambda: submitter._waiting == MOST_WAITING)
+    waiting = [asyncio.create_task(submitter.submit(_freeze("x"))) for _ in range(MAX_WAITING)]
+    await until(lambda: submitter._waiting == MAX_WAITING)
 
     with pytest.raises(Overloaded):
         await submitter.submit(_freeze("one too many"))
@@ -246,9 +248,9 @@ async def test_an_author_with_too_much_to_say_is_told_so() -> None:
 
 async def test_an_author_speaks_in_the_new_epoch_once_a_quorum_of_the_old_one_proves_it() -> None:
     speaker, bus, members = Speaker(4, 1), MemoryBus(), Members(4, 1)
-    changes = Changes(speaker.genesis, members.verifier, 64)
+    changes = EpochChanges(speaker.genesis, members.verifier, 64)
     _, key = members.successor(members.ids[3], 1)
-    order = Replaced(
+    order = AgentKeyReplaced(
         CommandId("r"), members.ids[3], key.public_key,
         claim(members.ids[3], speaker.genesis, key),
     )  # fmt: skip
@@ -270,7 +272,7 @@ async def test_an_author_speaks_in_the_new_epoch_once_a_quorum_of_the_old_one_pr
     await until(lambda: heard)
 
     for proof in (votes[:2], votes):
-        await bus.publish("ordered.agent-0", encode(Began(charter, tuple(proof))))
+        await bus.publish("ordered.agent-0", encode(EpochStartProof(charter, tuple(proof))))
     await until(lambda: 1 in heard)
 
     assert told == [1]
@@ -303,7 +305,7 @@ async def test_votes_are_forgotten_only_once_the_ledger_holds_what_they_were_for
         runtime = ReplicaRuntime.open(
             agent=agent, genesis=members.genesis, signer=members.signers[agent],
             verifier=members.verifier, bus=bus, store=diary, votes=tmp_path / f"{agent}.votes",
-            clock=clock, settings=Settings(checkpoint_period=4),
+            clock=clock, settings=ConsensusSettings(checkpoint_period=4),
         )  # fmt: skip
         diaries.append(diary)
         tasks.append(asyncio.create_task(runtime.run()))
@@ -330,7 +332,7 @@ async def test_a_vote_is_on_disk_before_an_entry_that_rests_on_it(
     first, second = (it.digest(batch) for batch in batches)
     appended: list[int] = []
 
-    def checked(entries: Sequence[Entry], received_ns: int) -> None:
+    def checked(entries: Sequence[LedgerEntry], received_ns: int) -> None:
         written = one.votes.read_bytes()
         for entry in entries:
             own = it.commit(1, 0, entry.sequence_number, it.digest(entry.batch))
@@ -345,7 +347,7 @@ async def test_a_vote_is_on_disk_before_an_entry_that_rests_on_it(
     await one.listening()
     for number, batch in enumerate(batches, 1):
         header = it.pre_prepare(0, number, it.digest(batch))
-        await one.hear(0, encode(Proposal(header, batch)))
+        await one.hear(0, encode(ProposalPacket(header, batch)))
     for by in (2, 3):
         await one.hear(by, it.prepare(by, 0, 1, first))
     await until(lambda: one.runtime.phase == "prepared")
@@ -393,15 +395,15 @@ async def test_votes_stop_while_the_disk_is_full_and_go_on_when_it_is_not(
 ) -> None:
     """Nothing of what could not be written is left behind, and nobody has to start anything again."""
     free = [0]
-    monkeypatch.setattr("engine.core.process.disk_space.LOOK_EVERY_S", 0.01)
+    monkeypatch.setattr("engine.core.process.disk_space.POLL_INTERVAL_S", 0.01)
     for runtime in four.runtimes.values():
-        monkeypatch.setattr(runtime, "_room", Room(four.folder, lambda _: free[0]))
+        monkeypatch.setattr(runtime, "_room", DiskSpaceGuard(four.folder, lambda _: free[0]))
 
     submitted = asyncio.create_task(four.submitter().submit(_freeze("x")))
 
     await until(lambda: not any(runtime.ready for runtime in four.runtimes.values()))
     assert {store.head[0] for store in four.stores.values()} == {0}
-    free[0] = FULL_BYTES
+    free[0] = MIN_FREE_BYTES
     async with asyncio.timeout(20):
         assert await submitted == 1
     await until(lambda: all(runtime.ready for runtime in four.runtimes.values()))
@@ -421,7 +423,7 @@ async def test_a_vote_that_hits_the_end_of_the_disk_is_written_once_there_is_roo
             raise OSError(errno.EDQUOT, "Disk quota exceeded")
         return write(file, data)
 
-    monkeypatch.setattr("engine.core.process.disk_space.LOOK_EVERY_S", 0.01)
+    monkeypatch.setattr("engine.core.process.disk_space.POLL_INTERVAL_S", 0.01)
     monkeypatch.setattr("engine.consensus.vote_log.os.write", short_of_room)
     async with asyncio.timeout(20):
         await four.submitter().submit(_freeze("x"))
@@ -447,14 +449,14 @@ async def test_a_replica_reads_no_ledger_whose_authors_and_epochs_are_known(tmp_
     members, bus = speaker.members, MemoryBus()
     VoteLog(tmp_path / "votes", may_begin=True).close()
 
-    def read(first: int, _limit: int) -> Sequence[Entry]:
+    def read(first: int, _limit: int) -> Sequence[LedgerEntry]:
         raise AssertionError(f"entry {first} is read")
 
     store.read = read  # type: ignore[method-assign]
     runtime = ReplicaRuntime.open(
         agent=members.ids[1], genesis=members.genesis, signer=members.signers[members.ids[1]],
         verifier=members.verifier, bus=bus, store=store, votes=tmp_path / "votes",
-        clock=SystemClock(), fold=Fold(clients=known, epochs=store.epochs.kept()),
+        clock=SystemClock(), fold=ApplicationState(clients=known, epochs=store.epochs.kept()),
     )  # fmt: skip
 
     assert runtime.executed == 3

@@ -6,7 +6,7 @@ from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.messages import Entries
 from engine.consensus.serving import EntryServer
 from engine.core.codec import decode
-from engine.core.types import AgentId, AuthorId, Entry
+from engine.core.types import AgentId, AuthorId, LedgerEntry
 
 
 class Gone:
@@ -14,13 +14,13 @@ class Gone:
 
     head = (9, b"")
 
-    def append(self, entries: Sequence[Entry], received_ns: int) -> None:
+    def append(self, entries: Sequence[LedgerEntry], received_ns: int) -> None:
         raise AssertionError("nothing is added")
 
     def sync(self) -> None:
         raise AssertionError("nothing is added")
 
-    def read(self, first: int, limit: int) -> Sequence[Entry]:
+    def read(self, first: int, limit: int) -> Sequence[LedgerEntry]:
         raise ValueError(f"the archive with entry {first} is gone")
 
 

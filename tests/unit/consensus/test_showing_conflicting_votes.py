@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 
 from engine.consensus.effects import Broadcast, Effect, Receive, ReportEvidence, Tick
-from engine.consensus.messages import Packet, Proposal, Vote, decode_packet, encode_packet
+from engine.consensus.messages import Packet, ProposalPacket, Vote, decode_packet, encode_packet
 from engine.consensus.replica import Replica
-from engine.consensus.resume import Resume
-from engine.consensus.settings import Settings
+from engine.consensus.resume import ReplicaStartState
+from engine.consensus.settings import ConsensusSettings
 from tests.unit.consensus.speaking import Speaker
 
 B = bytes([2] * 32)
@@ -18,7 +18,9 @@ class Backup:
     def __init__(self) -> None:
         self.speaker = it = Speaker()
         me = it.members.ids[1]
-        self.replica = Replica(it.committee, me, it.members.signers[me], Settings(), Resume())
+        self.replica = Replica(
+            it.committee, me, it.members.signers[me], ConsensusSettings(), ReplicaStartState()
+        )
         self.replica.step(Tick(0))
         self.batch = (it.members.submission(1),)
         self.digest = it.digest(self.batch)
@@ -28,7 +30,7 @@ class Backup:
 
     def propose(self) -> Sequence[Effect]:
         header = self.speaker.pre_prepare(0, 1, self.digest)
-        return self.hear(0, Proposal(header, self.batch))
+        return self.hear(0, ProposalPacket(header, self.batch))
 
 
 def shown(effects: Sequence[Effect], frame: bytes) -> int:

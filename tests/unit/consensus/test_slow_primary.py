@@ -2,14 +2,14 @@
 
 from engine.consensus.effects import Broadcast, Effect, Receive, Submit, Tick
 from engine.consensus.messages import Entries, ViewChange, Vote, decode_packet
-from engine.consensus.pace import Pace
+from engine.consensus.pace import PrimaryPaceMonitor
 from engine.consensus.replica import Replica
-from engine.consensus.resume import Resume
-from engine.consensus.settings import Settings
+from engine.consensus.resume import ReplicaStartState
+from engine.consensus.settings import ConsensusSettings
 from engine.core.codec import encode
 from tests.unit.consensus.speaking import Speaker
 
-SETTINGS = Settings(checkpoint_period=64)
+SETTINGS = ConsensusSettings(checkpoint_period=64)
 
 
 class Backup:
@@ -19,7 +19,9 @@ class Backup:
         self.speaker = Speaker()
         ids = self.speaker.members.ids
         signer = self.speaker.members.signers[ids[1]]
-        self.replica = Replica(self.speaker.committee, ids[1], signer, SETTINGS, Resume())
+        self.replica = Replica(
+            self.speaker.committee, ids[1], signer, SETTINGS, ReplicaStartState()
+        )
         self.now_ms = 0
         self.replica.step(Tick(0))
         self.left: list[int] = []
@@ -94,7 +96,7 @@ def test_a_submission_passed_over_gives_its_primary_up_although_others_are_serve
 
 
 def test_each_view_given_up_for_its_pace_doubles_what_the_next_may_take() -> None:
-    pace = Pace(SETTINGS)
+    pace = PrimaryPaceMonitor(SETTINGS)
     allowed = []
     for _ in range(SETTINGS.backoff_doublings + 3):
         allowed.append(pace.allowed_ms)
@@ -111,7 +113,7 @@ def test_each_view_given_up_for_its_pace_doubles_what_the_next_may_take() -> Non
 
 
 def test_views_that_keep_the_pace_restore_the_floor() -> None:
-    pace = Pace(SETTINGS)
+    pace = PrimaryPaceMonitor(SETTINGS)
     pace.give_up()
     pace.give_up()
 

@@ -1,22 +1,22 @@
 """Two ways to stand still for ever that the simulator found, event by event."""
 
-from engine.consensus.effects import Accepted, Persist
-from engine.consensus.messages import Proposal, Vote
+from engine.consensus.effects import Persist, PrePrepareRecord
+from engine.consensus.messages import ProposalPacket, Vote
 from tests.unit.consensus.backup import Backup
 
 
 def test_a_spoiled_copy_of_a_header_that_was_checked_does_not_get_into_a_proof() -> None:
     backup = Backup()
     good = backup.proposal(1, backup.submission(1))
-    spoiled = Proposal(good.frame[:-1] + bytes([good.frame[-1] ^ 1]), good.batch)
+    spoiled = ProposalPacket(good.frame[:-1] + bytes([good.frame[-1] ^ 1]), good.batch)
     assert "does not fit its digest" in backup.refusal(
-        0, Proposal(good.frame, (backup.submission(2),))
+        0, ProposalPacket(good.frame, (backup.submission(2),))
     )
 
     effects = backup.hear(0, spoiled)
 
     records = [it for effect in effects if isinstance(effect, Persist) for it in effect.records]
-    assert [it.frame for it in records if isinstance(it, Accepted)] == [good.frame]
+    assert [it.frame for it in records if isinstance(it, PrePrepareRecord)] == [good.frame]
 
 
 def test_replicas_that_are_further_count_as_leaving_the_view_that_waits_for_a_quorum() -> None:

@@ -6,10 +6,10 @@ import pytest
 
 from engine.consensus.committee import Committee
 from engine.consensus.effects import Effect, Receive, ReportEvidence, Tick
-from engine.consensus.messages import Commit, Prepare, Proposal
+from engine.consensus.messages import Commit, Prepare, ProposalPacket
 from engine.consensus.replica import Replica
-from engine.consensus.resume import Resume
-from engine.consensus.settings import Settings
+from engine.consensus.resume import ReplicaStartState
+from engine.consensus.settings import ConsensusSettings
 from engine.core.codec import encode
 from engine.core.signing import Domain
 from lab.simulator.members import HashVerifier
@@ -42,12 +42,14 @@ class Backup:
         self.speaker = it = Speaker()
         me, self.verifier = it.members.ids[1], Counting()
         committee = Committee(it.genesis, self.verifier)
-        self.replica = Replica(committee, me, it.members.signers[me], Settings(), Resume())
+        self.replica = Replica(
+            committee, me, it.members.signers[me], ConsensusSettings(), ReplicaStartState()
+        )
         self.replica.step(Tick(0))
         self.batch = (it.members.submission(1),)
         self.digest = it.digest(self.batch)
         header = it.pre_prepare(0, 1, self.digest)
-        self.replica.step(Receive(it.members.ids[0], encode(Proposal(header, self.batch))))
+        self.replica.step(Receive(it.members.ids[0], encode(ProposalPacket(header, self.batch))))
         for by in (2, 3):
             if kind is Commit or by != but:
                 self.hear(by, it.prepare(by, 0, 1, self.digest))

@@ -5,9 +5,14 @@ from collections.abc import Sequence
 import msgspec
 import pytest
 
-from engine.consensus.committee import Refused
-from engine.consensus.messages import Message, Prepared, StableCheckpoint, ViewChange
-from engine.consensus.view_change import check_view_change, plan_of, select
+from engine.consensus.committee import FrameRejected
+from engine.consensus.messages import (
+    ConsensusMessage,
+    PreparedCertificate,
+    StableCheckpoint,
+    ViewChange,
+)
+from engine.consensus.view_change import check_view_change, select, verify_new_view
 from tests.unit.consensus.speaking import Speaker
 
 WINDOW = 128
@@ -65,10 +70,10 @@ def test_an_honest_new_view_is_recomputed_to_the_same_plan(speaker: Speaker) -> 
     votes = [speaker.view_change(by, 1, speaker.prepared(0, 1, A)) for by in (1, 2, 3, 4)]
     message = speaker.new_view(1, votes, speaker.pre_prepare(1, 1, A))
 
-    assert plan_of(message, speaker.committee, WINDOW).slots == ((1, A),)
+    assert verify_new_view(message, speaker.committee, WINDOW).slots == ((1, A),)
 
 
-def _bad_new_views(it: Speaker) -> dict[str, tuple[Sequence[Message], list[bytes]]]:
+def _bad_new_views(it: Speaker) -> dict[str, tuple[Sequence[ConsensusMessage], list[bytes]]]:
     proved = [it.view_change(by, 1, it.prepared(0, 1, A)) for by in (1, 2, 3, 4)]
     header = it.pre_prepare(1, 1, A)
     return {
@@ -94,16 +99,16 @@ def test_a_new_view_of_another_than_its_primary_is_refused(speaker: Speaker) -> 
     votes = [speaker.view_change(by, 1) for by in (1, 2, 3, 4)]
     message = msgspec.structs.replace(speaker.new_view(1, votes), replica=2)
 
-    with pytest.raises(Refused, match="wrong primary"):
-        plan_of(message, speaker.committee, WINDOW)
+    with pytest.raises(FrameRejected, match="wrong primary"):
+        verify_new_view(message, speaker.committee, WINDOW)
 
 
 @pytest.mark.parametrize("lie", _bad_new_views(Speaker()))
 def test_a_new_view_that_lies_is_refused(speaker: Speaker, lie: str) -> None:
     votes, headers = _bad_new_views(speaker)[lie]
 
-    with pytest.raises(Refused):
-        plan_of(speaker.new_view(1, votes, *headers), speaker.committee, WINDOW)
+    with pytest.raises(FrameRejected):
+        verify_new_view(speaker.new_view(1, votes, *headers), speaker.committee, WINDOW)
 
 
 def _bad_view_changes(it: Speaker) -> dict[str, ViewChange]:
@@ -115,23 +120,23 @@ def _bad_view_changes(it: Speaker) -> dict[str, ViewChange]:
     too_many = tuple(it.prepared(0, number, A) for number in range(1, WINDOW + 2))
     return {
         "too few prepares": it.view_change(1, 1, it.prepared(0, 1, A, backups=2)),
-        "one prepare twice": it.view_change(1, 1, Prepared(header, (*votes[:2], votes[1]))),
+        "one prepare twice": it.view_change(1, 1, PreparedCertificate(header, (*votes[:2], votes[1]))),
         "a prepare for another batch": it.view_change(
-            1, 1, Prepared(header, (*votes[:2], another))
+            1, 1, PreparedCertificate(header, (*votes[:2], another))
         ),
         "the primary's own prepare": it.view_change(
-            1, 1, Prepared(header, (*votes[:2], it.prepare(0, 0, 1, A)))
+            1, 1, PreparedCertificate(header, (*votes[:2], it.prepare(0, 0, 1, A)))
         ),
         "a header of another": it.view_change(
-            1, 1, Prepared(it.pre_prepare(0, 1, A, by=2), votes)
+            1, 1, PreparedCertificate(it.pre_prepare(0, 1, A, by=2), votes)
         ),
-        "a vote where a header is due": it.view_change(1, 1, Prepared(votes[0], votes)),
+        "a vote where a header is due": it.view_change(1, 1, PreparedCertificate(votes[0], votes)),
         "a prepare that it does not need": it.view_change(
             1, 1, it.prepared(0, 1, A, backups=4)
         ),
         "a checkpoint that it does not need": it.view_change(1, 1, stable=it.stable(64, C, voters=5)),
         "a forged signature": it.view_change(
-            1, 1, Prepared(header, (*votes[:2], votes[2][:-1] + b"?"))
+            1, 1, PreparedCertificate(header, (*votes[:2], votes[2][:-1] + b"?"))
         ),
         "a view not left yet": it.view_change(1, 1, it.prepared(1, 1, A)),
         "numbers out of order": it.view_change(
@@ -153,5 +158,5 @@ def _bad_view_changes(it: Speaker) -> dict[str, ViewChange]:
 def test_a_view_change_that_proves_less_than_it_claims_is_refused(
     speaker: Speaker, lie: str
 ) -> None:
-    with pytest.raises(Refused):
+    with pytest.raises(FrameRejected):
         check_view_change(_bad_view_changes(speaker)[lie], speaker.committee, WINDOW)

@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from engine.consensus.effects import Voted
+from engine.consensus.effects import VoteRecord
 from engine.consensus.vote_log import VoteLog, VotesDamaged
 
-ONE, TWO, THREE = Voted(b"one"), Voted(b"two"), Voted(b"three")
+ONE, TWO, THREE = VoteRecord(b"one"), VoteRecord(b"two"), VoteRecord(b"three")
 
 
 @pytest.fixture

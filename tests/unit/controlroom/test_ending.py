@@ -7,15 +7,15 @@ from types import SimpleNamespace
 
 import pytest
 
-from controlroom.cli.console import until_left
+from controlroom.cli.console import run_until_exit
 from controlroom.console.app import ConsoleApp
 from engine.cli.launch import _how_it_ended
-from engine.core.paths import RunPaths
-from engine.stream.local_instances import Place
+from engine.core.paths import DataPaths
+from engine.stream.local_instances import EngineLocator
 
 
 async def test_a_console_that_is_asked_to_end_leaves_as_if_by_its_key(tmp_path, monkeypatch):
-    console = ConsoleApp(Place(root=tmp_path))
+    console = ConsoleApp(EngineLocator(root=tmp_path))
     shown = asyncio.Event()
     run = console.run_async
 
@@ -26,7 +26,7 @@ async def test_a_console_that_is_asked_to_end_leaves_as_if_by_its_key(tmp_path, 
         return await run(headless=True, auto_pilot=lambda _: ready())
 
     monkeypatch.setattr(console, "run_async", headless)
-    left = asyncio.create_task(until_left(console))
+    left = asyncio.create_task(run_until_exit(console))
     await asyncio.wait_for(shown.wait(), 30)
 
     os.kill(os.getpid(), signal.SIGTERM)
@@ -48,7 +48,7 @@ async def test_a_console_that_is_asked_to_end_leaves_as_if_by_its_key(tmp_path, 
     ],
 )
 def test_how_an_engine_ended_is_one_sentence(tmp_path, code, last, said):
-    paths = RunPaths(tmp_path).make()
+    paths = DataPaths(tmp_path).make()
     (paths.engine / "engine.err").write_text(f"run folder\n{last}\n")
 
     told = _how_it_ended(SimpleNamespace(returncode=code), paths)

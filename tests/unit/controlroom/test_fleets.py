@@ -10,25 +10,31 @@ import pytest
 from msgspec.structs import replace
 
 from controlroom.cli import console as cli_console
-from controlroom.console.draw.fleets import elsewhere_line, fleets_lines, fleets_top
-from controlroom.console.plain_fleets import Told
-from controlroom.shared.fleet_poller import Fleet, FleetPoller
-from controlroom.shared.fleets import FleetRow, Reached, Standing, row_of, worst_first
+from controlroom.console.draw.fleets import fleets_lines, fleets_top, other_fleets_line
+from controlroom.console.plain_fleets import FleetChangeFormatter
+from controlroom.shared.fleet_poller import FleetEndpoint, FleetPoller
+from controlroom.shared.fleets import (
+    EngineReachability,
+    FleetRow,
+    FleetUrgency,
+    fleet_row,
+    worst_first,
+)
 from controlroom.shared.known_fleets import KnownFleets
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.types import AuthorId, Digest
-from engine.stream.connection import LinkEvent, Received, Waiting
-from engine.stream.link import Wish
+from engine.stream.connection import LinkEvent, ReconnectPending, StateReceived
+from engine.stream.link import StreamSubscription
 from engine.stream.local_instances import register
-from engine.stream.saved_engines import Engines, Known
+from engine.stream.saved_engines import SavedEngine, SavedEngines
 from engine.stream.state import Health, IncidentRow, ScreenState
-from engine.stream.wire import Snapshot
+from engine.stream.wire import StateSnapshot
 from tests import story
 from tests.console.test_console import Stage, waiting_plan
 from tests.unit.controlroom.test_keymap_and_command import _args
 
-HERE = Reached()
-GONE = Reached(story.START_MS, "the engine is silent")
+HERE = EngineReachability()
+GONE = EngineReachability(story.START_MS, "the engine is silent")
 
 
 def incident(**changes: object) -> IncidentRow:
@@ -39,8 +45,8 @@ def incident(**changes: object) -> IncidentRow:
     return replace(row, **(calm | changes))
 
 
-def fleet(name: str, state: ScreenState, reached: Reached = HERE) -> FleetRow:
-    return row_of(name, name, state, reached)
+def fleet(name: str, state: ScreenState, reached: EngineReachability = HERE) -> FleetRow:
+    return fleet_row(name, name, state, reached)
 
 
 def with_incidents(shown: IncidentRow, *beside: IncidentRow) -> ScreenState:
@@ -70,7 +76,7 @@ def test_the_worst_comes_first() -> None:
     found = worst_first(rows)
 
     assert [row.name for row in found] == ["hurts", "asks", "gone", "open", "frozen", "new", "calm"]
-    assert [row.standing for row in found] == list(Standing)
+    assert [row.standing for row in found] == list(FleetUrgency)
 
 
 def test_of_two_alike_the_one_that_asks_comes_first_and_then_the_older() -> None:
@@ -89,13 +95,13 @@ def test_a_fleet_is_as_bad_as_its_worst_incident_whichever_its_engine_shows() ->
 
     row = fleet("shop", with_incidents(incident(), hurts))
 
-    assert (row.standing, row.what, row.more) == (Standing.HURTS, "stock hangs", 1)
+    assert (row.standing, row.what, row.more) == (FleetUrgency.HURTS, "stock hangs", 1)
 
 
 def test_users_who_suffer_count_before_anybody_has_claimed_why() -> None:
     row = fleet("shop", story.failing(story.calm()))
 
-    assert row.standing is Standing.HURTS
+    assert row.standing is FleetUrgency.HURTS
     assert "nothing claimed yet" in row.what
     assert row.ailing == 3
 
@@ -104,11 +110,11 @@ def test_users_who_suffer_count_before_anybody_has_claimed_why() -> None:
 def test_what_the_swarm_leaves_to_people_waits_for_one(status: str) -> None:
     row = fleet("shop", with_incidents(incident(status=status)))
 
-    assert (row.standing, row.asked) == (Standing.ASKS, status)
+    assert (row.standing, row.asked) == (FleetUrgency.ASKS, status)
 
 
 def test_an_incident_that_is_over_leaves_the_fleet_calm() -> None:
-    assert fleet("shop", story.story()[-1]).standing is Standing.CALM
+    assert fleet("shop", story.story()[-1]).standing is FleetUrgency.CALM
 
 
 def test_a_fleet_that_nobody_tells_of_or_mends_is_not_calm() -> None:
@@ -117,19 +123,19 @@ def test_a_fleet_that_nobody_tells_of_or_mends_is_not_calm() -> None:
     blind = {name: replace(row, health=Health.UNKNOWN) for name, row in state.services.items()}
     lame = replace(state, swarm=replace(state.swarm, ready=False), notices=("quorum lost: 3 of 5",))
 
-    assert fleet("blind", replace(state, services=blind)).standing is Standing.WARNED
+    assert fleet("blind", replace(state, services=blind)).standing is FleetUrgency.WARNED
     assert fleet("lame", lame).what == "quorum lost: 3 of 5"
     # Something that is merely to be known does not make it worse.
     assert (
         fleet("calm", replace(state, notices=("one service is told of by nobody",))).standing
-        is Standing.CALM
+        is FleetUrgency.CALM
     )
 
 
 def test_an_engine_that_is_gone_keeps_what_was_known_in_sight() -> None:
     row = fleet("shop", with_incidents(incident(title="stock hangs")), GONE)
 
-    assert row.standing is Standing.UNREACHED
+    assert row.standing is FleetUrgency.UNREACHED
     assert row.what == "the engine is silent; before that: stock hangs"
     assert row.since_ms == GONE.since_ms
     assert (row.services, row.agents) == (0, 0)
@@ -171,8 +177,8 @@ def test_names_of_others_cannot_command_the_terminal() -> None:
 
     assert "\x1b" not in drawn(fleet("shop\x1b[2J", state))
     row = fleet("shop\x1b[2J", with_incidents(incident(title="\x1b[2J", hurts_users=True)))
-    assert "\x1b" not in elsewhere_line("a\x1b", [row], 140).text
-    assert "\x1b" not in "".join(Told(UTC).lines([row], 0))
+    assert "\x1b" not in other_fleets_line("a\x1b", [row], 140).text
+    assert "\x1b" not in "".join(FleetChangeFormatter(UTC).lines([row], 0))
 
 
 def test_the_top_counts_how_many_stand_how() -> None:
@@ -192,7 +198,7 @@ def test_the_top_counts_how_many_stand_how() -> None:
 def test_an_open_fleet_says_what_is_wrong_elsewhere_in_one_line(width: int) -> None:
     worse = fleet("books", with_incidents(incident(hurts_users=True)))
 
-    line = elsewhere_line("shop", [worse, fleet("calm", story.calm())], width).text
+    line = other_fleets_line("shop", [worse, fleet("calm", story.calm())], width).text
 
     assert "shop" in line
     assert "✖ 1 users suffer" in line
@@ -202,7 +208,7 @@ def test_an_open_fleet_says_what_is_wrong_elsewhere_in_one_line(width: int) -> N
 
 
 def test_a_pipe_hears_of_each_change_once() -> None:
-    told = Told(UTC)
+    told = FleetChangeFormatter(UTC)
     calm, open_one = fleet("shop", story.calm()), fleet("shop", with_incidents(incident()))
 
     said = [list(told.lines([row], story.START_MS)) for row in (calm, calm, open_one, open_one)]
@@ -222,7 +228,7 @@ class Scripted:
         self.hz = 0
         self.breaks = False
 
-    def link(self, on_event: Callable[[LinkEvent], None], wish: Wish) -> "Scripted":
+    def link(self, on_event: Callable[[LinkEvent], None], wish: StreamSubscription) -> "Scripted":
         self.tell, self.hz = on_event, wish.hz
         return self
 
@@ -237,32 +243,33 @@ async def test_one_broken_link_hides_no_other_fleet() -> None:
     ill.breaks = True
     now_ms = [1_000]
     watch = FleetPoller(
-        lambda: [Fleet("w", "well", well), Fleet("i", "ill", ill)], lambda: now_ms[0]
+        lambda: [FleetEndpoint("w", "well", well), FleetEndpoint("i", "ill", ill)],
+        lambda: now_ms[0],
     )
     running = asyncio.create_task(watch.run())
     await asyncio.sleep(0)
     await asyncio.sleep(0)
     assert well.tell is not None
-    well.tell(Received(Snapshot(1, 1, story.calm()), 0))
+    well.tell(StateReceived(StateSnapshot(1, 1, story.calm()), 0))
 
     first, second = watch.rows()
 
     assert (first.name, first.standing, second.standing) == (
         "ill",
-        Standing.UNREACHED,
-        Standing.CALM,
+        FleetUrgency.UNREACHED,
+        FleetUrgency.CALM,
     )
     assert "a bug" in first.what
     assert well.hz == 1
     now_ms[0] = 5_000
-    well.tell(Waiting("nobody listens", 0, 1))
+    well.tell(ReconnectPending("nobody listens", 0, 1))
     assert {row.name: row.since_ms for row in watch.rows()} == {"ill": 1_000, "well": 1_000}
     running.cancel()
     await asyncio.gather(running, return_exceptions=True)
 
 
 async def test_only_what_has_ended_can_be_left_out() -> None:
-    known = [Fleet("a", "a", Scripted())]
+    known = [FleetEndpoint("a", "a", Scripted())]
     watch = FleetPoller(lambda: known, lambda: 0)
     watch.look()
 
@@ -277,14 +284,14 @@ async def test_only_what_has_ended_can_be_left_out() -> None:
 # --- which there are ------------------------------------------------------------------------------
 
 
-def remember(engines: Engines, name: str, cluster: bytes) -> None:
-    known = Known("ws://127.0.0.1:1", AuthorId("ana"), Digest(cluster))
+def remember(engines: SavedEngines, name: str, cluster: bytes) -> None:
+    known = SavedEngine("ws://127.0.0.1:1", AuthorId("ana"), Digest(cluster))
     engines.begin(name, known)
     engines.remember(name, known)
 
 
 def test_runs_and_remembered_engines_are_known_and_one_that_is_both_once(tmp_path: Path) -> None:
-    registry, engines = tmp_path / "runs", Engines(tmp_path / "engines")
+    registry, engines = tmp_path / "runs", SavedEngines(tmp_path / "engines")
     stage = Stage(tmp_path / "shop")
     register(stage.paths, os.getpid(), registry)
     find = KnownFleets(registry, engines)
@@ -324,8 +331,8 @@ def test_several_are_offered_where_none_is_named(
     shows_all: bool,
 ) -> None:
     for number in range(runs):
-        register(RunPaths(tmp_path / f"{number}").make(), os.getpid(), tmp_path / "runs")
-    known = KnownFleets(tmp_path / "runs", Engines(tmp_path / "engines"))
+        register(DataPaths(tmp_path / f"{number}").make(), os.getpid(), tmp_path / "runs")
+    known = KnownFleets(tmp_path / "runs", SavedEngines(tmp_path / "engines"))
     monkeypatch.setattr("controlroom.shared.known_fleets.KnownFleets", lambda: known)
     shown: list[str] = []
     monkeypatch.setattr(cli_console, "_show_all", lambda *_: shown.append("all") or 0)

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from controlroom.cli import console as cli_console
-from controlroom.console.app import own_key_ids
+from controlroom.console.app import remappable_key_ids
 from controlroom.shared.keymap import BadKeymap, read_keymap
 
 KNOWN = {"approve", "quit"}
@@ -52,7 +52,7 @@ def test_a_wrong_keymap_gets_one_clear_error(
 def test_every_key_has_a_name_to_remap_it_by() -> None:
     expected = {"approve", "refuse", "freeze", "thaw", "take-over", "note", "pause", "copy", "quit"}
 
-    assert expected <= own_key_ids()
+    assert expected <= remappable_key_ids()
 
 
 def _args(*words: str) -> argparse.Namespace:

@@ -5,10 +5,10 @@ from itertools import pairwise
 
 from msgspec.structs import replace
 
-from controlroom.console.plain_text import Teller, lines
-from engine.stream.connection import Connected, LinkEvent, Received, Waiting
+from controlroom.console.plain_text import EventLineFormatter, describe_changes
+from engine.stream.connection import Connected, LinkEvent, ReconnectPending, StateReceived
 from engine.stream.state import Health, ScreenState, TimelineEntry
-from engine.stream.wire import Snapshot
+from engine.stream.wire import StateSnapshot
 from tests.story import START_MS, calm, story
 
 GOLDEN = """\
@@ -43,7 +43,9 @@ orders>payments +3.1), orders errors 0.02, postgres slow 0.01; ruled out: gatewa
 
 def _told(frames: list[ScreenState]) -> list[str]:
     return [
-        line for old, new in pairwise([ScreenState(), *frames]) for line in lines(old, new, UTC)
+        line
+        for old, new in pairwise([ScreenState(), *frames])
+        for line in describe_changes(old, new, UTC)
     ]
 
 
@@ -62,7 +64,7 @@ def test_nothing_is_told_twice_when_states_are_left_out_or_repeated() -> None:
 
 def test_the_same_state_again_is_worth_no_line() -> None:
     for frame in story():
-        assert lines(frame, replace(frame, at_ms=frame.at_ms + 1000), UTC) == []
+        assert describe_changes(frame, replace(frame, at_ms=frame.at_ms + 1000), UTC) == []
 
 
 def test_what_somebody_does_to_a_service_is_told_once() -> None:
@@ -72,7 +74,7 @@ def test_what_somebody_does_to_a_service_is_told_once() -> None:
     busy = replace(state, services={**state.services, "orders": row})
 
     assert _told([state, busy, busy])[-1].endswith(f"fleet         orders: {work}")
-    assert lines(busy, busy, UTC) == []
+    assert describe_changes(busy, busy, UTC) == []
 
 
 def test_freezing_a_new_leader_and_notices_are_told() -> None:
@@ -84,7 +86,7 @@ def test_freezing_a_new_leader_and_notices_are_told() -> None:
         notices=("telemetry is stale",),
     )
 
-    assert [line[10:] for line in lines(state, after, UTC)] == [
+    assert [line[10:] for line in describe_changes(state, after, UTC)] == [
         "swarm         view 4: detection-1 leads",
         "frozen        all automation",
         "notice        telemetry is stale",
@@ -98,7 +100,7 @@ def test_a_new_epoch_is_told_with_its_policy() -> None:
 
     after = replace(state, swarm=replace(state.swarm, epoch=epoch, policy=policy))
 
-    assert [line[10:] for line in lines(state, after, UTC)] == [
+    assert [line[10:] for line in describe_changes(state, after, UTC)] == [
         f"swarm         epoch {epoch} begins; policy {policy}"
     ]
 
@@ -107,28 +109,28 @@ def test_a_service_that_only_warns_is_not_broken() -> None:
     state = calm()
     services = state.services | {"cart": replace(state.services["cart"], health=Health.WARN)}
 
-    assert lines(state, replace(state, services=services), UTC) == []
+    assert describe_changes(state, replace(state, services=services), UTC) == []
 
 
 def test_no_text_can_give_the_terminal_an_order() -> None:
     state = calm()
     evil = TimelineEntry(START_MS, 1, "noted", "anna", "\x1b[2J\x9b31m\nfake line\r")
 
-    (line,) = lines(state, replace(state, timeline=(evil,)), UTC)
+    (line,) = describe_changes(state, replace(state, timeline=(evil,)), UTC)
 
     assert line.isprintable()
 
 
 def test_an_outage_is_told_once_however_often_the_link_tries() -> None:
-    teller = Teller(UTC)
+    teller = EventLineFormatter(UTC)
     events: list[LinkEvent] = [
-        Waiting("nobody listens", 1, 1),
-        Waiting("nobody listens", 2, 2),
+        ReconnectPending("nobody listens", 1, 1),
+        ReconnectPending("nobody listens", 2, 2),
         Connected("ws://127.0.0.1:1"),
-        Received(Snapshot(1, 1, calm()), 1),
-        Waiting("nobody listens", 3, 1),
+        StateReceived(StateSnapshot(1, 1, calm()), 1),
+        ReconnectPending("nobody listens", 3, 1),
         Connected("ws://127.0.0.1:1"),
-        Received(Snapshot(2, 1, calm()), 1),
+        StateReceived(StateSnapshot(2, 1, calm()), 1),
     ]
 
     said = [line for event in events for line in teller.take(event, START_MS)]
@@ -145,7 +147,7 @@ def test_an_outage_is_told_once_however_often_the_link_tries() -> None:
 
 
 def test_an_incident_that_is_shown_again_is_not_told_again() -> None:
-    teller, frames = Teller(UTC), story()
+    teller, frames = EventLineFormatter(UTC), story()
     last = frames[-1]
     assert last.incident is not None
     entry = TimelineEntry(START_MS, 900, "opened", "detection-1", "catalog is gone")
@@ -154,7 +156,7 @@ def test_an_incident_that_is_shown_again_is_not_told_again() -> None:
     said = [
         line
         for number, state in enumerate([*frames, other, last, other, last])
-        for line in teller.take(Received(Snapshot(number + 1, 1, state), 1), START_MS)
+        for line in teller.take(StateReceived(StateSnapshot(number + 1, 1, state), 1), START_MS)
     ]
 
     assert "\n".join(said[:-2]) + "\n" == GOLDEN
@@ -167,4 +169,4 @@ def test_the_fleet_is_not_green_while_an_incident_waits() -> None:
     waiting = next(it for it in frames if it.incident is not None and not it.incident.closed_ms)
     healthy = replace(waiting, services=calm().services)
 
-    assert not [line for line in lines(waiting, healthy, UTC) if "green" in line]
+    assert not [line for line in describe_changes(waiting, healthy, UTC) if "green" in line]

@@ -6,19 +6,18 @@ import pytest
 from msgspec.structs import replace
 
 from controlroom.console.draw.timeline import mark_of
-from controlroom.shared import drills
-from controlroom.shared import row_accessors as meaning
-from controlroom.shared.command_signing import Hand
-from controlroom.shared.recording_player import LinkLike
+from controlroom.shared import drills, row_accessors
+from controlroom.shared.command_signing import OperatorCommandSigner
+from controlroom.shared.recording_player import StreamConnection
 from controlroom.window.captions import cues
-from controlroom.window.scene.incident_timing import episode
-from controlroom.window.timeline import Mark
+from controlroom.window.scene.incident_timing import compute_incident_timing
+from controlroom.window.timeline import TimelineMark
 from engine.core.types import Digest
-from engine.remediation.actuator.socket_reply import read_answer, refusal
+from engine.remediation.actuator.socket_reply import format_refusal, parse_reply
 from engine.stream.commands import Operator
 from engine.stream.connection import LinkEvent
 from engine.stream.state import DeployRow, DrillRow, Health, ScreenState, TimelineEntry
-from engine.stream.wire import Reply
+from engine.stream.wire import CommandReply
 from tests.court import OPERATOR, signer_of
 from tests.story import calm, story
 
@@ -47,7 +46,7 @@ def judged(*, reworded: bool) -> ScreenState:
 
 @pytest.mark.parametrize("reworded", [True, False])
 def test_a_convicted_agent_is_known_whatever_the_notice_says(reworded: bool) -> None:
-    assert meaning.convicted(judged(reworded=reworded)) == (LIAR,)
+    assert row_accessors.quarantined_agents(judged(reworded=reworded)) == (LIAR,)
 
 
 @pytest.mark.parametrize(
@@ -60,8 +59,8 @@ def test_a_convicted_agent_is_known_whatever_the_notice_says(reworded: bool) -> 
     ],
 )
 def test_a_vote_is_counted_whatever_it_says(said: TimelineEntry, verdict: str) -> None:
-    assert meaning.verdict_of(said) == verdict
-    assert meaning.accepts(said) == (verdict == "accept")
+    assert row_accessors.verdict_of(said) == verdict
+    assert row_accessors.accepts(said) == (verdict == "accept")
 
 
 def test_a_vote_is_drawn_whatever_it_says() -> None:
@@ -77,7 +76,7 @@ def test_a_vote_is_drawn_whatever_it_says() -> None:
     ],
 )
 def test_an_end_is_good_whatever_it_says(said: TimelineEntry, well: bool) -> None:
-    (cue,) = cues([Mark(0.0, said, "shop/checkout#1")])
+    (cue,) = cues([TimelineMark(0.0, said, "shop/checkout#1")])
 
     assert (cue.caption.title == "It is over") == well
 
@@ -90,7 +89,7 @@ def test_an_end_is_good_whatever_it_says(said: TimelineEntry, well: bool) -> Non
     ],
 )
 def test_a_caption_names_the_convicted_agent_whatever_the_entry_says(said: TimelineEntry) -> None:
-    (cue,) = cues([Mark(0.0, said, "")])
+    (cue,) = cues([TimelineMark(0.0, said, "")])
 
     assert cue.caption.title == f"{LIAR} lied, and it is proven"
 
@@ -104,7 +103,7 @@ def test_a_caption_names_the_convicted_agent_whatever_the_entry_says(said: Timel
     ],
 )
 def test_an_entry_is_about_a_service_whatever_it_says(said: TimelineEntry, concerned: bool) -> None:
-    assert meaning.concerns(said, "payments") == concerned
+    assert row_accessors.concerns(said, "payments") == concerned
 
 
 def test_suspect_and_target_are_known_whatever_cause_and_plan_say() -> None:
@@ -119,7 +118,7 @@ def test_suspect_and_target_are_known_whatever_cause_and_plan_say() -> None:
     )
 
     for row in (state.incident, reworded):
-        seen = episode(0.0, replace(state, incident=row))
+        seen = compute_incident_timing(0.0, replace(state, incident=row))
         assert seen is not None
         assert (seen.service, seen.target) == ("payments", "payments")
 
@@ -134,7 +133,9 @@ def test_suspect_and_target_are_known_whatever_cause_and_plan_say() -> None:
     ],
 )
 def test_a_drill_is_good_news_whatever_its_line_says(row: DrillRow, good: bool) -> None:
-    assert drills.news(calm(), replace(calm(), drill=row)) == drills.News(row.last, good)
+    assert drills.finished_drill(calm(), replace(calm(), drill=row)) == drills.DrillResultMessage(
+        row.last, good
+    )
 
 
 @pytest.mark.parametrize(
@@ -147,7 +148,7 @@ def test_a_drill_is_good_news_whatever_its_line_says(row: DrillRow, good: bool) 
     ],
 )
 def test_drift_is_seen_whatever_it_is_called(row: DeployRow, drifted: bool) -> None:
-    assert meaning.has_drifted(row) == drifted
+    assert row_accessors.has_drifted(row) == drifted
 
 
 class Desk:
@@ -156,32 +157,32 @@ class Desk:
     def operator(self) -> Operator:
         return Operator(OPERATOR, signer_of(OPERATOR), Digest(bytes(32)), 0)
 
-    def link(self, on_event: Callable[[LinkEvent], None]) -> LinkLike:
+    def link(self, on_event: Callable[[LinkEvent], None]) -> StreamConnection:
         raise NotImplementedError
 
 
 @pytest.mark.parametrize("what", ["drill", "the drill", "deploy dev", "note"])
 def test_what_goes_into_the_log_is_told_whatever_the_order_is_called(what: str) -> None:
-    hand = Hand(Desk(), lambda: 1)
+    hand = OperatorCommandSigner(Desk(), lambda: 1)
     rehearsal = hand.sign(what, lambda by, now_ms: by.drill("quiet", 1, now_ms), 1)
     logged = hand.sign(what, lambda by, now_ms: by.freeze(now_ms), 1)
 
-    assert hand.told(Reply(rehearsal.id, True)) == (f"{what} is on its way", True)
-    assert hand.told(Reply(logged.id, True)) == (f"{what} is on its way into the log", True)
+    assert hand.told(CommandReply(rehearsal.id, True)) == (f"{what} is on its way", True)
+    assert hand.told(CommandReply(logged.id, True)) == (f"{what} is on its way into the log", True)
 
 
 @pytest.mark.parametrize("why", ["frozen by somebody else", "", "not refused"])
 def test_a_refusal_is_read_as_one_whatever_its_reason(why: str) -> None:
-    assert read_answer(refusal(why)).refused
+    assert parse_reply(format_refusal(why)).refused
 
 
 @pytest.mark.parametrize("line", ["frozen", "thawed", "{}", '{"generation":1}', "not refused"])
 def test_what_is_granted_is_no_refusal(line: str) -> None:
-    answer = read_answer(line)
+    answer = parse_reply(line)
 
     assert (answer.words, answer.refused) == (line, False)
 
 
 def test_who_ends_before_he_answers_has_not_answered() -> None:
     with pytest.raises(ConnectionError):
-        read_answer("")
+        parse_reply("")

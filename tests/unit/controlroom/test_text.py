@@ -1,14 +1,14 @@
 """Of what is too long for the screen, both ends stay: names begin a sentence, reasons end it."""
 
-from controlroom.console.draw.text import within
+from controlroom.console.draw.text import wrap_and_elide
 
 
 def test_a_long_text_loses_its_middle_and_keeps_its_reason() -> None:
     notice = f"payments: {'it goes on failing, and its log says how; ' * 6}in checkout-fees.php:12"
 
-    lines = within(notice, 60, 2)
+    lines = wrap_and_elide(notice, 60, 2)
 
     assert len(lines) == 2
     assert lines[0].startswith("payments: it goes on")
     assert lines[1].endswith("in checkout-fees.php:12")
-    assert within("short enough", 60, 2) == ["short enough"]
+    assert wrap_and_elide("short enough", 60, 2) == ["short enough"]

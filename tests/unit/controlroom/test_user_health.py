@@ -9,16 +9,16 @@ from msgspec.structs import replace
 from controlroom.console.draw.fleet import fleet_lines
 from controlroom.console.draw.incident import top_line
 from controlroom.console.draw.slo import slo_lines
-from controlroom.console.plain_text import lines
-from controlroom.shared.store import Store
-from controlroom.shared.user_health import served
-from controlroom.window.cards import Text, incident_card
-from engine.core.types import AgentId, ServiceName, Tried
+from controlroom.console.plain_text import describe_changes
+from controlroom.shared.store import ScreenStore
+from controlroom.shared.user_health import user_facing_health
+from controlroom.window.cards import CardText, incident_card
+from engine.core.types import AgentId, AgentProbeReport, ServiceName
 from engine.incidents.views import Projection
-from engine.stream.connection import Connected, Received
+from engine.stream.connection import Connected, StateReceived
 from engine.stream.state import Health, IncidentRow, ScreenState
-from engine.stream.wire import Snapshot
-from engine.telemetry.samples import LinkSeen
+from engine.stream.wire import StateSnapshot
+from engine.telemetry.samples import LinkObservation
 from engine.telemetry.sliding_window import USERS, SlidingWindow
 from engine.telemetry.source_register import SourceRegister
 from tests.court import AGENTS, MANIFEST, Court
@@ -27,7 +27,7 @@ NOW_MS = 1_800_000_000_000
 GATEWAY = ServiceName("gateway")
 
 
-def after(*answers: tuple[int, int], tried: Iterable[Tried] = ()) -> ScreenState:
+def after(*answers: tuple[int, int], tried: Iterable[AgentProbeReport] = ()) -> ScreenState:
     """What is shown of a fleet whose page was asked once a minute: errors and milliseconds of each answer.
 
     Since then some agents have ``tried`` it, too.
@@ -42,7 +42,7 @@ def after(*answers: tuple[int, int], tried: Iterable[Tried] = ()) -> ScreenState
     for number, (failed, took_ms) in enumerate(answers, 1):
         errors, busy_ms = errors + failed, busy_ms + took_ms
         at_ms = NOW_MS + 60_000 * number
-        window.add(LinkSeen(at_ms, USERS, GATEWAY, number, errors, 0, busy_ms))
+        window.add(LinkObservation(at_ms, USERS, GATEWAY, number, errors, 0, busy_ms))
         state = projection.state(at_ms + 30_000)
     for it in tried:
         projection.tried(it)
@@ -52,15 +52,18 @@ def after(*answers: tuple[int, int], tried: Iterable[Tried] = ()) -> ScreenState
 
 def shown(state: ScreenState) -> tuple[str, str, str, str, str]:
     """The row of users, the panel below it, the status line, plain output and the window."""
-    store = Store()
+    store = ScreenStore()
     store.take(Connected("ws://127.0.0.1:1"))
-    store.take(Received(Snapshot(1, 1, state), 0))
+    store.take(StateReceived(StateSnapshot(1, 1, state), 0))
     row = next(line.text for line in fleet_lines(state, 48)[1] if line.text.startswith("users"))
     panel = " ".join(line.text for line in slo_lines(state, 46, 8, UTC))
     card = " ".join(
-        span.text for it in incident_card(state).rows if isinstance(it, Text) for span in it.spans
+        span.text
+        for it in incident_card(state).rows
+        if isinstance(it, CardText)
+        for span in it.spans
     )
-    plain = "\n".join(it for it in lines(ScreenState(), state, UTC) if "  users " in it)
+    plain = "\n".join(it for it in describe_changes(ScreenState(), state, UTC) if "  users " in it)
     return row, panel, top_line(store, 0, 200, UTC).text, plain, card
 
 
@@ -85,10 +88,10 @@ def test_every_screen_shows_what_users_get(
     assert said.partition(" ")[0] in others[-1]
 
 
-def told(agent: AgentId, second: int, failing_since: int = 0) -> Tried:
+def told(agent: AgentId, second: int, failing_since: int = 0) -> AgentProbeReport:
     """What ``agent`` says of users so many seconds after they were found well last."""
     since_ms = NOW_MS + 60_000 + 1_000 * failing_since if failing_since else 0
-    return Tried(agent, GATEWAY, NOW_MS + 60_000 + 1_000 * second, since_ms, 20)
+    return AgentProbeReport(agent, GATEWAY, NOW_MS + 60_000 + 1_000 * second, since_ms, 20)
 
 
 ONE, TWO, THREE = AGENTS[:3]
@@ -104,7 +107,7 @@ ONE, TWO, THREE = AGENTS[:3]
     ],
 )
 def test_what_the_agents_were_answered_since_is_shown_at_once(
-    tried: list[Tried], said: str
+    tried: list[AgentProbeReport], said: str
 ) -> None:
     state = after((0, 80), tried=tried)
 
@@ -140,10 +143,12 @@ def test_what_is_broken_is_never_cut_away_for_other_words(width: int) -> None:
         *("fleet/members#2", LONG, "certified", 5, 1, NOW_MS, 0, (), "", "", "", (), 0, False),
         *(0, 0, 0, ""),
     )
-    store = Store()
+    store = ScreenStore()
     store.take(Connected("ws://127.0.0.1:1"))
     open_ones = {"fleet/job#1": replace(row, key="fleet/job#1")}
-    store.take(Received(Snapshot(1, 1, replace(state, incident=row, beside=open_ones)), 0))
+    store.take(
+        StateReceived(StateSnapshot(1, 1, replace(state, incident=row, beside=open_ones)), 0)
+    )
 
     top = top_line(store, 0, width, UTC).text
 
@@ -160,15 +165,17 @@ def test_what_begins_to_hurt_users_comes_before_what_was_chosen_earlier() -> Non
         *(False, 0, 0, 0, ""),
     )
     other = replace(row, key="fleet/loans#2")
-    store = Store()
+    store = ScreenStore()
     store.take(Connected("ws://127.0.0.1:1"))
-    store.take(Received(Snapshot(1, 1, replace(state, incident=other, beside={row.key: row})), 0))
+    store.take(
+        StateReceived(StateSnapshot(1, 1, replace(state, incident=other, beside={row.key: row})), 0)
+    )
     store.look_at(row.key)
     assert store.shown.incident == row
 
     news = replace(row, key="fleet/members#3", opened_ms=state.at_ms + 1_000, hurts_users=True)
     later = replace(state, at_ms=state.at_ms + 2_000, incident=news, beside={row.key: row})
-    store.take(Received(Snapshot(1, 2, later), 0))
+    store.take(StateReceived(StateSnapshot(1, 2, later), 0))
     assert store.shown.incident == news
 
     store.look_at(row.key)
@@ -177,11 +184,11 @@ def test_what_begins_to_hurt_users_comes_before_what_was_chosen_earlier() -> Non
 
 def test_a_success_from_minutes_ago_is_shown_as_no_data() -> None:
     window = SlidingWindow(replace(MANIFEST, call=()), awaits_all=False)
-    window.add(LinkSeen(NOW_MS - 6_000, USERS, GATEWAY, 1, 0, 0, 80))
-    window.add(LinkSeen(NOW_MS, USERS, GATEWAY, 2, 0, 0, 160))
+    window.add(LinkObservation(NOW_MS - 6_000, USERS, GATEWAY, 1, 0, 0, 80))
+    window.add(LinkObservation(NOW_MS, USERS, GATEWAY, 2, 0, 0, 160))
     projection = Projection(Court().council, window)
 
-    fresh, stale = (served(projection.state(NOW_MS + it)) for it in (1_000, 180_000))
+    fresh, stale = (user_facing_health(projection.state(NOW_MS + it)) for it in (1_000, 180_000))
 
     assert fresh is not None
     assert stale is not None

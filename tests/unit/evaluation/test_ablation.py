@@ -10,13 +10,13 @@ from pathlib import Path
 import pytest
 
 from engine.cli import CommandError
-from lab.cli import ablation as worth
+from lab.cli import ablation
 from lab.evaluation.ablation import recorded, results
 from lab.evaluation.ablation.import_hook import without
-from lab.evaluation.ablation.parts import Kind, Part, parts_in
+from lab.evaluation.ablation.parts import AblationKind, AblationPart, parts_in
 from lab.evaluation.ablation.patterns import alternatives
-from lab.evaluation.ablation.results import Found, Known
-from lab.evaluation.ablation.trials import Change, tried, usual
+from lab.evaluation.ablation.results import AblationBaseline, AblationResult
+from lab.evaluation.ablation.trials import ScoreChange, run_baseline, run_trial
 from tests.little_system import ONSET_S
 from tests.recordings import write_recording
 from tests.unit.evaluation.test_degraded_agents import recorded as recording_of
@@ -41,41 +41,41 @@ def cases() -> Iterator[tuple[str, Callable[[], float]]]:
         yield line, lambda line=line, cause=cause: float(cause_of(line) == cause)
 
 
-def lack_of(name: str) -> Change | None:
+def lack_of(name: str) -> ScoreChange | None:
     """What the lack of a part changes; None where it has no part in any case."""
-    touched = usual(cases).touched_by(PARTS[name])
-    return tried(PARTS[name], {"lines": (cases, touched)})["lines"] if touched else None
+    touched = run_baseline(cases).touched_by(PARTS[name])
+    return run_trial(PARTS[name], {"lines": (cases, touched)})["lines"] if touched else None
 
 
 @pytest.mark.parametrize(
     ("name", "change"),
     [
-        ("cause_of", Change(worse=2)),
-        ("is_over", Change(worse=1)),
-        ("CAUSES['refused']", Change(worse=1)),
-        ("CAUSES['melted']", Change()),
-        ("OVER: /no longer/", Change(worse=1)),
-        ("OVER: /in the past/", Change()),
-        ("cause_of: if is_over(line)", Change(worse=1)),
+        ("cause_of", ScoreChange(worse=2)),
+        ("is_over", ScoreChange(worse=1)),
+        ("CAUSES['refused']", ScoreChange(worse=1)),
+        ("CAUSES['melted']", ScoreChange()),
+        ("OVER: /no longer/", ScoreChange(worse=1)),
+        ("OVER: /in the past/", ScoreChange()),
+        ("cause_of: if is_over(line)", ScoreChange(worse=1)),
         ("shortened", None),
     ],
 )
-def test_a_part_is_worth_what_is_answered_worse_without_it(name: str, change: Change) -> None:
+def test_a_part_is_worth_what_is_answered_worse_without_it(name: str, change: ScoreChange) -> None:
     assert lack_of(name) == change
 
 
 def test_a_quick_trial_ends_with_the_first_case_that_gets_worse() -> None:
-    twice = dict.fromkeys(("lines", "more"), (cases, usual(cases).right))
+    twice = dict.fromkeys(("lines", "more"), (cases, run_baseline(cases).right))
 
-    assert tried(PARTS["cause_of"], twice, is_quick=True) == {"lines": Change(worse=1)}
-    assert [*tried(PARTS["CAUSES['melted']"], twice, is_quick=True)] == ["lines", "more"]
+    assert run_trial(PARTS["cause_of"], twice, is_quick=True) == {"lines": ScoreChange(worse=1)}
+    assert [*run_trial(PARTS["CAUSES['melted']"], twice, is_quick=True)] == ["lines", "more"]
 
 
 def test_what_gets_better_is_told_too() -> None:
-    touched = usual(cases).touched_by(PARTS["is_over"])
+    touched = run_baseline(cases).touched_by(PARTS["is_over"])
     wrong = dict.fromkeys(touched, 0.0)
 
-    assert tried(PARTS["is_over"], {"lines": (cases, wrong)})["lines"] == Change(better=3)
+    assert run_trial(PARTS["is_over"], {"lines": (cases, wrong)})["lines"] == ScoreChange(better=3)
 
 
 def test_a_part_without_which_nothing_is_answered_says_what_was_raised() -> None:
@@ -84,7 +84,9 @@ def test_a_part_without_which_nothing_is_answered_says_what_was_raised() -> None
     def broken() -> Iterator[tuple[str, Callable[[], float]]]:
         yield "any", lambda: 1 / 0
 
-    assert tried(part, {"lines": (broken, {"any": 1.0})})["lines"].breaks.startswith("ZeroDivision")
+    assert run_trial(part, {"lines": (broken, {"any": 1.0})})["lines"].breaks.startswith(
+        "ZeroDivision"
+    )
 
 
 def test_who_passes_on_a_list_leaves_it_as_it_is_when_it_is_switched_off() -> None:
@@ -130,9 +132,9 @@ def test_every_part_of_what_judges_can_be_left_out() -> None:
         "engine/analysis/diagnosis/diffs.py",
         "engine/remediation/orchestrators/kubernetes/diagnose/messages.py",
     ):
-        source = (worth.ROOT / module).read_text()
+        source = (ablation.ROOT / module).read_text()
         found = parts_in(module.removesuffix(".py").replace("/", "."), source)
-        assert {it.kind for it in found} == set(Kind)
+        assert {it.kind for it in found} == set(AblationKind)
         for it in found:
             compile(parts.without(it, source), module, "exec")
 
@@ -150,7 +152,7 @@ def test_a_pattern_loses_one_alternative_at_a_time(pattern: str, without_each: l
     assert [rest for _, rest in alternatives(pattern)] == without_each
 
 
-@pytest.mark.parametrize("cases_in", [recorded.causes, recorded.noticed])
+@pytest.mark.parametrize("cases_in", [recorded.diagnosis_cases, recorded.detection_cases])
 def test_recordings_are_cases_that_are_answered_right(
     tmp_path: Path, cases_in: Callable[[Path], Iterator[tuple[str, Callable[[], float]]]]
 ) -> None:
@@ -190,16 +192,16 @@ def little(monkeypatch: pytest.MonkeyPatch) -> list[str]:
             asked.append(piece.part.name.rpartition(".")[2] if piece.part else "as usual")
             yield work(piece)
 
-    monkeypatch.setattr(worth, "_collections", lambda _: {"lines": cases})
-    monkeypatch.setattr(worth, "JUDGE", ("tests/unit/evaluation/little_judge.py",))
-    monkeypatch.setattr(worth, "spread", in_turn)
+    monkeypatch.setattr(ablation, "_collections", lambda _: {"lines": cases})
+    monkeypatch.setattr(ablation, "RULE_SOURCES", ("tests/unit/evaluation/little_judge.py",))
+    monkeypatch.setattr(ablation, "parallel_map", in_turn)
     return asked
 
 
 def test_the_table_says_what_gets_worse_and_how_many_lines_that_has(
     little: list[str], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert worth.run(arguments(tmp_path)) == 0
+    assert ablation.run(arguments(tmp_path)) == 0
 
     told = capsys.readouterr().out
     assert "| `unit.evaluation.little_judge.is_over` | 3 | 1 lines |  |" in told
@@ -211,7 +213,7 @@ def test_the_table_says_what_gets_worse_and_how_many_lines_that_has(
 def test_given_again_it_goes_on_where_it_was_interrupted(
     little: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    in_turn = worth.spread
+    in_turn = ablation.parallel_map
 
     def interrupted(work: Callable, pieces: Iterator, *, fresh: bool) -> Iterator:
         for count, it in enumerate(in_turn(work, pieces, fresh=fresh)):
@@ -219,16 +221,16 @@ def test_given_again_it_goes_on_where_it_was_interrupted(
             if count == 1:
                 raise KeyboardInterrupt
 
-    monkeypatch.setattr(worth, "spread", interrupted)
-    assert worth.run(arguments(tmp_path)) == 130
+    monkeypatch.setattr(ablation, "parallel_map", interrupted)
+    assert ablation.run(arguments(tmp_path)) == 130
     before = little.copy()
     little.clear()
-    monkeypatch.setattr(worth, "spread", in_turn)
+    monkeypatch.setattr(ablation, "parallel_map", in_turn)
     with (tmp_path / "worth.jsonl").open("ab") as file:
         file.write(b'{"type":"part","of')  # As a machine leaves it that has lost its power.
-    assert worth.run(arguments(tmp_path)) == 0
+    assert ablation.run(arguments(tmp_path)) == 0
     after = little.copy()
-    assert worth.run(arguments(tmp_path)) == 0
+    assert ablation.run(arguments(tmp_path)) == 0
 
     assert before[0] == "as usual"
     assert len(before) == 3
@@ -238,27 +240,30 @@ def test_given_again_it_goes_on_where_it_was_interrupted(
 
 
 def test_only_what_is_named_is_tried(little: list[str], tmp_path: Path) -> None:
-    assert worth.run(arguments(tmp_path, only="is_over")) == 0
+    assert ablation.run(arguments(tmp_path, only="is_over")) == 0
     assert little == ["as usual", "is_over"]
 
 
 def test_a_name_that_no_part_has_is_told(little: list[str], tmp_path: Path) -> None:
     with pytest.raises(CommandError, match="--only nobody: no part has that in its name"):
-        worth.run(arguments(tmp_path, only="nobody"))
+        ablation.run(arguments(tmp_path, only="nobody"))
 
 
 def test_recordings_need_their_truth(tmp_path: Path) -> None:
     write_recording(tmp_path / "one")
     with pytest.raises(CommandError, match="no recordings with a truth folder"):
-        worth.run(arguments(tmp_path, recordings=tmp_path))
+        ablation.run(arguments(tmp_path, recordings=tmp_path))
 
 
 def test_results_of_other_sources_and_half_a_line_are_not_believed(tmp_path: Path) -> None:
-    part = Part("engine.a", 0, Kind.RULE, "a.f", "a.f", 3)
-    found, other = Found("now", part, {"lines": Change(worse=1)}), Found("before", part, {})
-    known = Known("now", "lines", usual(cases))
+    part = AblationPart("engine.a", 0, AblationKind.RULE, "a.f", "a.f", 3)
+    found, other = (
+        AblationResult("now", part, {"lines": ScoreChange(worse=1)}),
+        AblationResult("before", part, {}),
+    )
+    known = AblationBaseline("now", "lines", run_baseline(cases))
     file = tmp_path / "worth.jsonl"
-    lines = [worth.msgspec.json.encode(it) for it in (found, other, known)]
+    lines = [ablation.msgspec.json.encode(it) for it in (found, other, known)]
     file.write_bytes(b"\n".join([*lines, lines[0][:40]]))
 
-    assert [*results.kept(file, "now")] == [found, known]
+    assert [*results.read_saved_results(file, "now")] == [found, known]

@@ -1,13 +1,13 @@
 """The baselines that need no figures: whoever was paged, and lines that are louder than before."""
 
-from engine.telemetry.context import Page
+from engine.telemetry.context import ExternalPage
 from engine.telemetry.history import History
 from engine.telemetry.records import LogRecord
 from lab.evaluation.baselines.events import alert_service, spans_and_logs, spans_and_warnings
-from lab.evaluation.method_types import Question
+from lab.evaluation.method_types import DiagnosisQuery
 
 ONSET_S, NOW_S = 1_005.0, 1_305.0
-TOLD = Question(ONSET_S, NOW_S, told=True)
+TOLD = DiagnosisQuery(ONSET_S, NOW_S, told=True)
 
 
 def heard(*lines: tuple[str, str]) -> History:
@@ -22,7 +22,7 @@ def heard(*lines: tuple[str, str]) -> History:
 
 
 def test_whoever_was_paged_is_named_and_nobody_without_a_page() -> None:
-    paged = Question(ONSET_S, NOW_S, page=Page(ONSET_S, "store", "errors", ""))
+    paged = DiagnosisQuery(ONSET_S, NOW_S, page=ExternalPage(ONSET_S, "store", "errors", ""))
 
     assert [each.service for each in alert_service(heard(), paged).ranking] == ["store"]
     assert alert_service(heard(), TOLD).ranking == ()

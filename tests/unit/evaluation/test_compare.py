@@ -8,12 +8,16 @@ import pytest
 from msgspec.structs import replace
 
 from engine.core.codec import Malformed
-from lab.evaluation import ground_truth as truth
-from lab.evaluation import single_series
-from lab.evaluation.calibration import calibration, fitted
+from lab.evaluation import ground_truth, single_series
+from lab.evaluation.calibration import calibration, fit_platt_scaling
 from lab.evaluation.folds import folds, system_of
-from lab.evaluation.ground_truth import Case, Named, Said, Sounded
-from lab.evaluation.pairing import POOLED, Pair, gates, table
+from lab.evaluation.ground_truth import (
+    LabeledRecording,
+    ReportedAlarm,
+    ReportedResult,
+    ReportedSuspect,
+)
+from lab.evaluation.pairing import POOLED, PairedComparisonRow, gates, table
 from main import main
 from tests.recordings import write_recording
 
@@ -21,7 +25,7 @@ FAULTS, CALM = 12, 4
 START_S = 1_800.0
 
 
-def written(folder: Path) -> list[Case]:
+def written(folder: Path) -> list[LabeledRecording]:
     """Two sets of faults of ``b``, and recordings in which nothing happens."""
     for name in ("one", "two"):
         (folder / name / "truth").mkdir(parents=True)
@@ -32,32 +36,38 @@ def written(folder: Path) -> list[Case]:
             told: dict[str, object] = {"fault": is_fault, "kind": "odd" if place % 2 else "even"}
             told |= {"start": START_S, "service": "b"} if is_fault else {}
             (folder / name / "truth" / f"{key}.json").write_text(json.dumps(told))
-    return truth.read(folder)
+    return ground_truth.read(folder)
 
 
-def lines(cases: list[Case], first: str, alarm_s: float | None) -> dict[str, Said]:
+def lines(
+    cases: list[LabeledRecording], first: str, alarm_s: float | None
+) -> dict[str, ReportedResult]:
     """Every fault is answered so; in calm recordings nothing is said."""
     said = {}
     for case in cases:
-        ranking = (Named(first, 2.0), Named("c", 1.0)) if case.truth.fault else ()
-        alarms = (Sounded(alarm_s),) if alarm_s is not None and case.truth.fault else ()
-        said[case.recording.id] = Said(case.recording.id, alarms, ranking)
+        ranking = (
+            (ReportedSuspect(first, 2.0), ReportedSuspect("c", 1.0)) if case.truth.fault else ()
+        )
+        alarms = (ReportedAlarm(alarm_s),) if alarm_s is not None and case.truth.fault else ()
+        said[case.recording.id] = ReportedResult(case.recording.id, alarms, ranking)
     return said
 
 
-def measured(name: str, purpose: str, said: dict[str, Said], cases: list[Case]) -> list[Pair]:
-    (measure,) = [each for each in truth.MEASURES[purpose] if each.name == name]
+def measured(
+    name: str, purpose: str, said: dict[str, ReportedResult], cases: list[LabeledRecording]
+) -> list[PairedComparisonRow]:
+    (measure,) = [each for each in ground_truth.MEASURES[purpose] if each.name == name]
     return table(
         cases, measure, {"own": said}, {"other": lines(cases, "a", START_S - 900.0)}, measure
     )
 
 
 def test_equal_scores_count_with_their_expected_rank() -> None:
-    ranking = [Named("a", 1.0), Named("b", 1.0), Named("c", 0.5)]
+    ranking = [ReportedSuspect("a", 1.0), ReportedSuspect("b", 1.0), ReportedSuspect("c", 0.5)]
 
-    assert truth.shares_of(ranking, "b") == [0.5, 1.0, 1.0, 1.0, 1.0]
-    assert truth.shares_of(ranking, "c")[:3] == [0.0, 0.0, 1.0]
-    assert truth.shares_of(ranking, "stranger") == [0.0] * 5
+    assert ground_truth.top_k_probabilities(ranking, "b") == [0.5, 1.0, 1.0, 1.0, 1.0]
+    assert ground_truth.top_k_probabilities(ranking, "c")[:3] == [0.0, 0.0, 1.0]
+    assert ground_truth.top_k_probabilities(ranking, "stranger") == [0.0] * 5
 
 
 def test_who_is_always_right_is_better_by_all_in_every_group(tmp_path: Path) -> None:
@@ -71,7 +81,7 @@ def test_who_is_always_right_is_better_by_all_in_every_group(tmp_path: Path) -> 
     assert all(row.chance == pytest.approx(1 / 3) for row in rows)
     # All other faults of a set are of ``b`` as well: a constant list is always right here.
     assert all(row.constant == 1.0 for row in rows)
-    (measure, *_) = truth.MEASURES["cause"]
+    (measure, *_) = ground_truth.MEASURES["cause"]
     assert [gate.holds for gate in gates(measure, rows)] == [True, True]
 
 
@@ -80,7 +90,7 @@ def test_an_interval_of_equals_holds_nothing(tmp_path: Path) -> None:
     rows = measured("AC@1", "cause", lines(cases, "a", None), cases)
 
     assert {(row.difference, row.low, row.high) for row in rows} == {(0.0, 0.0, 0.0)}
-    (measure, *_) = truth.MEASURES["cause"]
+    (measure, *_) = ground_truth.MEASURES["cause"]
     assert [gate.holds for gate in gates(measure, rows)] == [False, True]
 
 
@@ -102,7 +112,7 @@ def test_alarms_count_once_they_are_in_time_and_against_one_when_they_are_not(
 def test_false_alarms_of_a_lone_series_are_counted_at_the_same_recall() -> None:
     scores = np.zeros(1_000)
     scores[500], scores[800], scores[[300, 302, 900]] = 3.0, 2.0, 2.5
-    series = single_series.Series(300.0, scores, ((490, 510), (790, 810)))
+    series = single_series.ScoredSeries(300.0, scores, ((490, 510), (790, 810)))
 
     assert single_series.threshold_for([series], 0.5) == 3.0
     assert single_series.threshold_for([series], 1.0) == 2.0
@@ -112,7 +122,7 @@ def test_false_alarms_of_a_lone_series_are_counted_at_the_same_recall() -> None:
     assert days == pytest.approx((1_000 - 150 - 42) * 300.0 / 86_400)
 
 
-def store(path: Path, said: dict[str, Said]) -> Path:
+def store(path: Path, said: dict[str, ReportedResult]) -> Path:
     rows = [
         {
             "recording": name,
@@ -199,7 +209,7 @@ def test_results_that_are_none_get_one_clear_error(tmp_path: Path, text: str) ->
     path.write_text(text)
 
     with pytest.raises(Malformed, match=r"bad\.jsonl"):
-        truth.read_lines(path)
+        ground_truth.read_lines(path)
 
 
 def test_sets_that_begin_alike_are_one_system() -> None:
@@ -216,7 +226,7 @@ def test_ours_is_chosen_on_the_other_systems_and_the_baseline_in_hindsight(tmp_p
         only: {name: (right if name.startswith(only) else wrong)[name] for name in right}
         for only in ("one", "two")
     }
-    (measure, *_) = truth.MEASURES["cause"]
+    (measure, *_) = ground_truth.MEASURES["cause"]
 
     rows = {row.group: row for row in table(cases, measure, both, both, measure)}
 
@@ -234,7 +244,7 @@ def test_of_one_system_one_half_chooses_and_the_other_judges(tmp_path: Path) -> 
     assert {case.recording.id for case in (*fold.judged, *fold.chosen_on)} == {
         case.recording.id for case in cases
     }
-    (measure, *_) = truth.MEASURES["cause"]
+    (measure, *_) = ground_truth.MEASURES["cause"]
     said = lines(cases, "b", None)
     rows = table(cases, measure, {"x": said, "y": said}, {"other": said}, measure)
     assert rows[0].group == "one, one half"
@@ -261,8 +271,8 @@ def test_confidence_is_fitted_on_the_other_systems(tmp_path: Path) -> None:
 def test_a_fit_learns_what_confidence_is_worth() -> None:
     told = [(0.9, 1.0)] * 50 + [(0.9, 0.0)] * 50 + [(0.6, 1.0)] * 20 + [(0.6, 0.0)] * 80
 
-    fit = fitted(told)
+    fit = fit_platt_scaling(told)
 
     assert fit.of(0.9) == pytest.approx(0.5, abs=0.02)
     assert fit.of(0.6) == pytest.approx(0.2, abs=0.02)
-    assert fitted([]).of(0.7) == pytest.approx(0.7)
+    assert fit_platt_scaling([]).of(0.7) == pytest.approx(0.7)

@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from engine.analysis.diagnosis.merging import merged
-from engine.telemetry.recording import Recording, read
-from engine.telemetry.records import LogRecord, Point
-from lab.evaluation.degraded_agents import worst_lie
+from engine.analysis.diagnosis.merging import merge_rankings
+from engine.telemetry.recording import TelemetryRecording, read
+from engine.telemetry.records import LogRecord, MetricPoint
+from lab.evaluation.degraded_agents import worst_case_opinion
 from lab.evaluation.methods import METHODS
 from lab.evaluation.replay import play
 from tests.little_system import CALLS, END_S, ONSET_S, SERVICES, STEP_S, Trouble, records
@@ -16,11 +16,11 @@ from tests.recordings import log, span, write_recording
 CAUSES = [("store", "failing"), ("search", "hot")]
 
 
-def recorded(folder: Path, service: str, kind: str) -> Recording:
+def recorded(folder: Path, service: str, kind: str) -> TelemetryRecording:
     """A recording of the little system with one trouble."""
     samples, logs, spans = [], [], []
     for record in records(Trouble(service, kind), seed=5):
-        if isinstance(record, Point):
+        if isinstance(record, MetricPoint):
             samples.append((record.t, record.service, record.metric, record.value))
         elif isinstance(record, LogRecord):
             logs.append(log(record.t, record.service, record.body, record.severity))
@@ -54,7 +54,7 @@ def recorded(folder: Path, service: str, kind: str) -> Recording:
 
 
 @pytest.fixture(scope="module")
-def slow_pay(tmp_path_factory: pytest.TempPathFactory) -> Recording:
+def slow_pay(tmp_path_factory: pytest.TempPathFactory) -> TelemetryRecording:
     return recorded(tmp_path_factory.mktemp("recordings"), "pay", "slow")
 
 
@@ -69,7 +69,7 @@ def test_the_cause_is_first_whatever_the_traitor_says(
 
 
 @pytest.mark.parametrize("name", METHODS)
-def test_every_method_answers_in_the_same_form(slow_pay: Recording, name: str) -> None:
+def test_every_method_answers_in_the_same_form(slow_pay: TelemetryRecording, name: str) -> None:
     line = play(slow_pay, METHODS[name], told_s=ONSET_S)
 
     assert {entry["service"] for entry in line.ranking} <= set(SERVICES)
@@ -79,7 +79,7 @@ def test_every_method_answers_in_the_same_form(slow_pay: Recording, name: str) -
 def test_the_traitor_lies_as_well_as_it_can() -> None:
     honest = [{"a": 1.0, "b": 0.9}, {"a": 1.0, "b": 0.5}, {"b": 1.0, "a": 0.8}, {"a": 1.0}]
 
-    lie = worst_lie(honest, ["a", "b", "c"], 1)
+    lie = worst_case_opinion(honest, ["a", "b", "c"], 1)
 
     assert lie == {"b": 1.0}
-    assert merged([*honest, lie], 1)["b"] > merged(honest, 1)["b"]
+    assert merge_rankings([*honest, lie], 1)["b"] > merge_rankings(honest, 1)["b"]

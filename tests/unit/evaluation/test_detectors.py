@@ -6,33 +6,35 @@ from pathlib import Path
 
 import pytest
 
-from engine.telemetry.context import Limit
-from engine.telemetry.recording import Recording
-from engine.telemetry.records import Point, Span
-from lab.evaluation.anomalies import Signs
+from engine.telemetry.context import MetricLimit
+from engine.telemetry.recording import TelemetryRecording
+from engine.telemetry.records import MetricPoint, TraceSpan
+from lab.evaluation.anomalies import AnomalyReporter
 from lab.evaluation.baselines.detectors import EwmaZ, PredictLinear
-from lab.evaluation.ground_truth import Case, Said, Sounded, Truth
-from lab.evaluation.method_types import Alarm, Forecast
-from lab.evaluation.method_types import Detector as AnyWatch
+from lab.evaluation.ground_truth import GroundTruth, LabeledRecording, ReportedAlarm, ReportedResult
+from lab.evaluation.method_types import ReplayAlarm, ReplayForecast
+from lab.evaluation.method_types import ReplayDetector as AnyWatch
 from lab.evaluation.own_detector import OwnDetector
-from lab.evaluation.strengths import opened
+from lab.evaluation.strengths import results_by_threshold
 
 STEP_S = 60.0
 
 
-def recording(services: tuple[str, ...], limits: tuple[Limit, ...] = ()) -> Recording:
-    return Recording(Path(), "r", STEP_S, 0.0, 6_000.0, services, (), None, (), limits)
+def recording(
+    services: tuple[str, ...], limits: tuple[MetricLimit, ...] = ()
+) -> TelemetryRecording:
+    return TelemetryRecording(Path(), "r", STEP_S, 0.0, 6_000.0, services, (), None, (), limits)
 
 
-def play(watch: AnyWatch, rows: list[list[Point]]) -> list[Alarm | Forecast]:
+def play(watch: AnyWatch, rows: list[list[MetricPoint]]) -> list[ReplayAlarm | ReplayForecast]:
     return [word for row in rows for word in watch.advance(row[0].t, row)]
 
 
-def lone(count: int) -> list[list[Point]]:
+def lone(count: int) -> list[list[MetricPoint]]:
     rng = random.Random(1)
     values = [50.0 + rng.gauss(0.0, 1.0) for _ in range(count)]
     values[-1] = 500.0
-    return [[Point(STEP_S * i, "only", "value", v)] for i, v in enumerate(values)]
+    return [[MetricPoint(STEP_S * i, "only", "value", v)] for i, v in enumerate(values)]
 
 
 @pytest.mark.parametrize("kind", [OwnDetector, EwmaZ])
@@ -44,24 +46,24 @@ def test_a_lone_signal_has_one_score_a_sample_and_an_alarm_at_its_jump(
     said = play(watch, lone(400))
 
     assert len(watch.scores) == 400
-    assert isinstance(said[-1], Alarm)
+    assert isinstance(said[-1], ReplayAlarm)
     assert said[-1].at_s == STEP_S * 399
     assert max(watch.scores) == watch.scores[-1]
 
 
 def test_several_signals_of_one_service_are_not_lone() -> None:
     watch = OwnDetector(recording(("only",)))
-    rows = [[Point(0.0, "only", "a", 1.0), Point(0.0, "only", "b", 1.0)]]
+    rows = [[MetricPoint(0.0, "only", "a", 1.0), MetricPoint(0.0, "only", "b", 1.0)]]
 
     assert play(watch, rows) == []
     assert not watch.scores
 
 
-def many(broken_from: int) -> list[list[Point]]:
+def many(broken_from: int) -> list[list[MetricPoint]]:
     rng = random.Random(2)
     return [
         [
-            Point(
+            MetricPoint(
                 STEP_S * step,
                 f"s{service}",
                 metric,
@@ -80,19 +82,21 @@ def test_a_broken_service_opens_one_incident(kind: type[OwnDetector] | type[Ewma
 
     said = play(watch, many(broken_from=50))
 
-    assert [type(word) for word in said] == [Alarm]
-    assert isinstance(said[0], Alarm)
+    assert [type(word) for word in said] == [ReplayAlarm]
+    assert isinstance(said[0], ReplayAlarm)
     assert said[0].service == "s2"
     assert 50 * STEP_S <= said[0].at_s <= 55 * STEP_S
 
 
-def late_spans(watch: AnyWatch) -> list[Alarm | Forecast]:
+def late_spans(watch: AnyWatch) -> list[ReplayAlarm | ReplayForecast]:
     rng = random.Random(3)
-    said: list[Alarm | Forecast] = []
+    said: list[ReplayAlarm | ReplayForecast] = []
     for second in range(600):
         slow = 40.0 if second >= 450 else 1.0
         spans = [
-            Span(second, name, "GET", f"t{second}", f"{name}{second}", "", duration, error=False)
+            TraceSpan(
+                second, name, "GET", f"t{second}", f"{name}{second}", "", duration, error=False
+            )
             for name, duration in (
                 ("a", rng.lognormvariate(3, 0.2)),
                 ("b", slow * rng.lognormvariate(3, 0.2)),
@@ -116,9 +120,13 @@ def test_signs_of_strength_1_open_what_the_watch_opens_and_others_sooner_or_late
     }
     for name, (seen, played) in systems.items():
         opened_by_watch = [(word.at_s, word.service) for word in played(OwnDetector(seen))]
-        signs = [word for word in played(Signs(seen)) if isinstance(word, Alarm)]
-        said = Said(seen.id, tuple(Sounded(s.at_s, s.service, s.score) for s in signs))
-        variants = opened([Case("set", seen, Truth(fault=True))], {seen.id: said})
+        signs = [word for word in played(AnomalyReporter(seen)) if isinstance(word, ReplayAlarm)]
+        said = ReportedResult(
+            seen.id, tuple(ReportedAlarm(s.at_s, s.service, s.score) for s in signs)
+        )
+        variants = results_by_threshold(
+            [LabeledRecording("set", seen, GroundTruth(fault=True))], {seen.id: said}
+        )
         found = {
             strength: [(alarm.t, alarm.service) for alarm in lines[seen.id].alarms]
             for strength, lines in variants.items()
@@ -134,17 +142,17 @@ def test_signs_of_strength_1_open_what_the_watch_opens_and_others_sooner_or_late
 def test_a_leak_is_forecast_and_a_wave_below_its_limit_is_not(
     kind: type[OwnDetector] | type[PredictLinear],
 ) -> None:
-    limits = (Limit("s", "leak", 100.0), Limit("s", "wave", 100.0))
+    limits = (MetricLimit("s", "leak", 100.0), MetricLimit("s", "wave", 100.0))
     watch = kind(recording(("s", "other"), limits))
     rows = [
         [
-            Point(STEP_S * i, "s", "leak", 30.0 + max(0, i - 120) * 0.5 + math.sin(i * 2.0)),
-            Point(STEP_S * i, "s", "wave", 50.0 + 5.0 * math.sin(i / 5)),
+            MetricPoint(STEP_S * i, "s", "leak", 30.0 + max(0, i - 120) * 0.5 + math.sin(i * 2.0)),
+            MetricPoint(STEP_S * i, "s", "wave", 50.0 + 5.0 * math.sin(i / 5)),
         ]
         for i in range(258)
     ]
 
-    said = [word for word in play(watch, rows) if isinstance(word, Forecast)]
+    said = [word for word in play(watch, rows) if isinstance(word, ReplayForecast)]
 
     assert {word.metric for word in said} == {"leak"}
     assert said[-1].at_s + said[-1].eta_s == pytest.approx(260 * STEP_S, rel=0.03)

@@ -8,27 +8,32 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from engine.agents.detection import alarmed, anomalies
+from engine.agents.detection import anomalies, incident_subject
 from engine.agents.diagnosis import rank
 from engine.telemetry import recording
-from engine.telemetry.buffer import Tape, reach
+from engine.telemetry.buffer import TelemetryBuffer, buffer_time_range
 from engine.telemetry.observations_to_records import records_of
-from engine.telemetry.recorder import cut
-from engine.telemetry.records import LogRecord, Point
+from engine.telemetry.recorder import export_recording
+from engine.telemetry.records import LogRecord, MetricPoint
 from engine.telemetry.records_to_observations import RecordsToObservations
-from engine.telemetry.samples import HealthSeen, LinkSeen, Missed, StatusSeen
+from engine.telemetry.samples import (
+    HealthObservation,
+    LinkObservation,
+    MissedScrape,
+    StatusObservation,
+)
 from engine.telemetry.sliding_window import SlidingWindow
 from lab.evaluation import replay
 from lab.evaluation.methods import OWN
-from tests.shop_stream import SHOP, Harm, ShopStream
+from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 
 
 class Lived:
     """A stretch that was lived through, judged live and put on a tape."""
 
     def __init__(self, folder: Path, harm: str) -> None:
-        stream, window = ShopStream(seed=5), SlidingWindow(SHOP)
-        tape = Tape(folder / "tape.sqlite")
+        stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP)
+        tape = TelemetryBuffer(folder / "tape.sqlite")
         self.alarm_ms: int | None = None
         self.suspect = ""
         for second in range(58):
@@ -40,21 +45,23 @@ class Lived:
                 tape.see(seen)
             stream.logged.clear()
             seen_now = anomalies(window, SHOP, stream.now_ms)
-            if self.alarm_ms is None and alarmed(seen_now, SHOP) is not None:
+            if self.alarm_ms is None and incident_subject(seen_now, SHOP) is not None:
                 self.alarm_ms = stream.now_ms
         self.suspect = rank(window, SHOP, stream.now_ms).hypotheses[0].service
         tape.close()
         path = folder / "tape.sqlite"
-        self.folder = cut(path, SHOP, *reach(path), folder=folder / "r").folder
+        self.folder = export_recording(
+            path, SHOP, *buffer_time_range(path), folder=folder / "r"
+        ).folder
 
 
-def _begin(stream: ShopStream, harm: str) -> None:
+def _begin(stream: SimulatedShop, harm: str) -> None:
     if harm == "killed":
         stream.kill("payments")
     elif harm == "badly released":
-        stream.release("catalog", "1.1.0", Harm(error_share=0.5))
+        stream.release("catalog", "1.1.0", ServiceImpairment(error_share=0.5))
     else:
-        stream.harm["cart"] = Harm(delay_ms=1_300)
+        stream.harm["cart"] = ServiceImpairment(delay_ms=1_300)
 
 
 @pytest.mark.parametrize("harm", ["killed", "badly released", "late"])
@@ -76,7 +83,7 @@ def test_a_replay_alarms_when_the_agents_did_and_blames_whom_they_blamed(
 
 
 def test_a_quiet_recording_of_the_shop_is_left_quiet(tmp_path: Path) -> None:
-    stream, tape = ShopStream(seed=6), Tape(tmp_path / "tape.sqlite")
+    stream, tape = SimulatedShop(seed=6), TelemetryBuffer(tmp_path / "tape.sqlite")
     for _ in range(90):
         stream.live(1)
         for seen in stream.observe():
@@ -86,7 +93,10 @@ def test_a_quiet_recording_of_the_shop_is_left_quiet(tmp_path: Path) -> None:
     path = tmp_path / "tape.sqlite"
 
     line = replay.play(
-        recording.read(cut(path, SHOP, *reach(path), folder=tmp_path / "r").folder), OWN
+        recording.read(
+            export_recording(path, SHOP, *buffer_time_range(path), folder=tmp_path / "r").folder
+        ),
+        OWN,
     )
 
     assert (line.alarms, line.ranking) == ([], [])
@@ -96,8 +106,8 @@ def test_calls_that_are_told_late_open_no_second_incident_when_the_first_is_over
     tmp_path: Path,
 ) -> None:
     """A service is gone for three seconds, and its callers tell of that when it is back."""
-    stream, tape = ShopStream(seed=1), Tape(tmp_path / "tape.sqlite")
-    late: deque[list[LinkSeen]] = deque()
+    stream, tape = SimulatedShop(seed=1), TelemetryBuffer(tmp_path / "tape.sqlite")
+    late: deque[list[LinkObservation]] = deque()
     for second in range(100):
         if second == 60:
             stream.kill("payments")
@@ -105,9 +115,9 @@ def test_calls_that_are_told_late_open_no_second_incident_when_the_first_is_over
             stream.restart("payments")
         stream.live(1)
         seen = stream.observe()
-        late.append([it for it in seen if isinstance(it, LinkSeen)])
+        late.append([it for it in seen if isinstance(it, LinkObservation)])
         for it in seen:
-            if not isinstance(it, LinkSeen):
+            if not isinstance(it, LinkObservation):
                 tape.see(it)
         if len(late) > 8:
             for it in late.popleft():
@@ -117,30 +127,33 @@ def test_calls_that_are_told_late_open_no_second_incident_when_the_first_is_over
     path = tmp_path / "tape.sqlite"
 
     line = replay.play(
-        recording.read(cut(path, SHOP, *reach(path), folder=tmp_path / "r").folder), OWN
+        recording.read(
+            export_recording(path, SHOP, *buffer_time_range(path), folder=tmp_path / "r").folder
+        ),
+        OWN,
     )
 
     assert [alarm["service"] for alarm in line.alarms] == ["payments"]
 
 
 def test_what_was_told_is_what_was_seen() -> None:
-    stream, converter = ShopStream(seed=1), RecordsToObservations(())
+    stream, converter = SimulatedShop(seed=1), RecordsToObservations(())
     stream.live(3)
-    seen = [*stream.observe(), Missed(stream.now_ms, "links")]
+    seen = [*stream.observe(), MissedScrape(stream.now_ms, "links")]
     # Made from spans: they come seconds after the calls.
-    seen = [replace(it, lag_ms=6_000) if isinstance(it, LinkSeen) else it for it in seen]
+    seen = [replace(it, lag_ms=6_000) if isinstance(it, LinkObservation) else it for it in seen]
     stream.live(1)
     # What is complete shows only when the next moment begins.
     records = [record for each in (*seen, *stream.observe()) for record in records_of(each)]
 
     told = [each for record in records for each in converter.take(record)]
 
-    links = [each for each in seen if isinstance(each, LinkSeen)]
-    assert [each for each in told if isinstance(each, LinkSeen)] == links
-    assert [e for e in told if isinstance(e, HealthSeen)][:6] == [
-        e for e in seen if isinstance(e, HealthSeen)
+    links = [each for each in seen if isinstance(each, LinkObservation)]
+    assert [each for each in told if isinstance(each, LinkObservation)] == links
+    assert [e for e in told if isinstance(e, HealthObservation)][:6] == [
+        e for e in seen if isinstance(e, HealthObservation)
     ]
-    (status,) = [each for each in told if isinstance(each, StatusSeen)]
+    (status,) = [each for each in told if isinstance(each, StatusObservation)]
     assert all(service.alive for service in status.status.services)
     assert {use.kind for service in status.status.services for use in service.uses} == {"files"}
 
@@ -165,7 +178,7 @@ metrics = st.one_of(
 )
 services = st.sampled_from([*(spec.name for spec in SHOP.service), "nobody", ""])
 records = st.one_of(
-    st.builds(Point, st.floats(0, 60), services, metrics, st.floats()),
+    st.builds(MetricPoint, st.floats(0, 60), services, metrics, st.floats()),
     st.builds(LogRecord, st.floats(0, 60), services, st.text(max_size=9), st.text(max_size=40)),
 )
 
@@ -173,7 +186,7 @@ records = st.one_of(
 @settings(max_examples=60, deadline=None)
 @given(st.lists(records, max_size=60))
 def test_no_record_breaks_a_retelling_or_the_window_that_hears_it(
-    found: list[Point | LogRecord],
+    found: list[MetricPoint | LogRecord],
 ) -> None:
     converter, window = RecordsToObservations(()), SlidingWindow(SHOP)
 

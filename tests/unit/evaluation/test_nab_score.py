@@ -3,21 +3,21 @@
 import numpy as np
 import pytest
 
-from lab.evaluation.nab_score import PROFILES, points, standing
-from lab.evaluation.single_series import Series
+from lab.evaluation.nab_score import PROFILES, compute_nab_score, nab_score_curve
+from lab.evaluation.single_series import ScoredSeries
 
 STANDARD, FEW_FALSE_ALARMS, FEW_MISSES = PROFILES
 
 
-def series(*alarms: tuple[int, float], window: tuple[int, int] | None = (500, 599)) -> Series:
+def series(*alarms: tuple[int, float], window: tuple[int, int] | None = (500, 599)) -> ScoredSeries:
     scores = np.zeros(1_000)
     for row, score in alarms:
         scores[row] = score
-    return Series(300.0, scores, (window,) if window else ())
+    return ScoredSeries(300.0, scores, (window,) if window else ())
 
 
 def in_sample(*alarms: tuple[int, float]) -> float:
-    return standing([{"one": [series(*alarms)]}], STANDARD).in_sample
+    return compute_nab_score([{"one": [series(*alarms)]}], STANDARD).in_sample
 
 
 def test_the_first_row_of_a_window_is_perfect_and_later_ones_are_worth_less() -> None:
@@ -35,7 +35,7 @@ def test_silence_is_worth_nothing_and_is_chosen_where_speaking_costs_more() -> N
 def test_a_false_alarm_costs_by_profile_and_little_right_behind_a_window() -> None:
     def cost(row: int, profile_number: int) -> float:
         profile = PROFILES[profile_number]
-        found = points([series((500, 3.0), (row, 3.0))], profile)
+        found = nab_score_curve([series((500, 3.0), (row, 3.0))], profile)
         return 1.0 - found.at(3.0)
 
     assert cost(300, 0) == pytest.approx(STANDARD.false_alarm)
@@ -49,12 +49,12 @@ def test_rows_of_the_probation_neither_earn_nor_cost() -> None:
 
 def test_a_kind_is_judged_by_the_threshold_of_the_others() -> None:
     loud, low = series((500, 9.0), (300, 2.0)), series((500, 2.0))
-    found = standing([{"loud": [loud], "low": [low]}], STANDARD)
+    found = compute_nab_score([{"loud": [loud], "low": [low]}], STANDARD)
 
     # The threshold of "loud" misses the window of "low", that of "low" lets a false alarm through.
     assert found.in_sample == pytest.approx(100.0 - 25.0 * STANDARD.false_alarm)
     assert found.left_out == pytest.approx(50.0 - 25.0 * STANDARD.false_alarm)
-    assert standing([{"loud": [loud]}], STANDARD).left_out is None
+    assert compute_nab_score([{"loud": [loud]}], STANDARD).left_out is None
 
 
 def test_the_variant_is_chosen_on_the_other_kinds_too() -> None:
@@ -62,7 +62,7 @@ def test_the_variant_is_chosen_on_the_other_kinds_too() -> None:
     fits_one = {"one": [good], "two": [bad]}
     fits_two = {"one": [bad], "two": [good]}
 
-    found = standing([fits_one, fits_two], STANDARD)
+    found = compute_nab_score([fits_one, fits_two], STANDARD)
 
     assert found.left_out is not None
     assert found.left_out < 0.0 < found.in_sample

@@ -9,7 +9,7 @@ import pytest
 
 from engine.telemetry.recording import read
 from lab.evaluation.methods import METHODS
-from lab.evaluation.replay import Line, play
+from lab.evaluation.replay import EvaluationResultLine, play
 
 RECORDINGS = Path(__file__).resolve().parents[3] / "../shared/recordings"
 pytestmark = pytest.mark.skipif(
@@ -23,7 +23,7 @@ MOST_FALSE = 6
 """Of 36 recordings, in which something unlabelled was wrong before."""
 
 
-def played(name: str, method: str) -> Iterator[tuple[dict[str, Any], Line]]:
+def played(name: str, method: str) -> Iterator[tuple[dict[str, Any], EvaluationResultLine]]:
     """Truth and answer of each fault of a set; its beginning is told where no page says it."""
     for path in sorted((RECORDINGS / name / "truth").glob("*.json")):
         truth = json.loads(path.read_text())

@@ -4,9 +4,16 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from engine.telemetry.history import History
-from engine.telemetry.recording import Told, known_at_s, read
-from engine.telemetry.records import Point
-from lab.evaluation.method_types import Alarm, Answer, Forecast, Method, Question, Ranked
+from engine.telemetry.recording import RecordedItem, known_at_s, read
+from engine.telemetry.records import MetricPoint
+from lab.evaluation.method_types import (
+    DiagnosisAnswer,
+    DiagnosisQuery,
+    EvaluationMethod,
+    RankedService,
+    ReplayAlarm,
+    ReplayForecast,
+)
 from lab.evaluation.replay import play
 from tests.recordings import span, write_recording
 
@@ -17,25 +24,27 @@ class Witness:
     """Opens an incident at one sample and remembers what it was shown, and when."""
 
     def __init__(self, alarm_s: float | None) -> None:
-        self.seen: list[tuple[float, Told]] = []
+        self.seen: list[tuple[float, RecordedItem]] = []
         self.scores: list[float] = []
         self._alarm_s = alarm_s
 
-    def advance(self, now_s: float, points: Sequence[Told]) -> Sequence[Alarm | Forecast]:
+    def advance(
+        self, now_s: float, points: Sequence[RecordedItem]
+    ) -> Sequence[ReplayAlarm | ReplayForecast]:
         self.seen += [(now_s, point) for point in points]
-        self.scores += [point.value for point in points if isinstance(point, Point)]
+        self.scores += [point.value for point in points if isinstance(point, MetricPoint)]
         due = [p for p in points if known_at_s(p) == self._alarm_s]
-        return [Alarm(now_s, "a", "cpu", 1.0) for _ in due]
+        return [ReplayAlarm(now_s, "a", "cpu", 1.0) for _ in due]
 
 
-def last_seen(history: History, question: Question) -> Answer:
+def last_seen(history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
     """Answers with when the newest sample that diagnosis could see was taken."""
     series = history.series["a", "cpu"]
-    return Answer((Ranked("a", series.times_s[-1]),), question.since_s)
+    return DiagnosisAnswer((RankedService("a", series.times_s[-1]),), question.since_s)
 
 
-def method(witness: Witness) -> Method:
-    return Method("witness", "", lambda recording: witness, last_seen)
+def method(witness: Witness) -> EvaluationMethod:
+    return EvaluationMethod("witness", "", lambda recording: witness, last_seen)
 
 
 def test_no_point_is_shown_before_its_time_and_each_is_shown_once(tmp_path: Path) -> None:

@@ -4,25 +4,32 @@ from pathlib import Path
 
 import pytest
 
-from engine.telemetry.context import Limit
-from engine.telemetry.recording import Recording
-from lab.evaluation.ground_truth import Case, Said, Truth, Warned
+from engine.telemetry.context import MetricLimit
+from engine.telemetry.recording import TelemetryRecording
+from lab.evaluation.ground_truth import (
+    GroundTruth,
+    LabeledRecording,
+    ReportedResult,
+    ReportedWarning,
+)
 from lab.evaluation.warning_measures import MEASURES
 
 STEP_S, ONSET_S, BREACH_S, END_S = 10.0, 1_000.0, 2_000.0, 3_000.0
-LIMITS = (Limit("db", "disk", 100.0), Limit("api", "files", 100.0))
+LIMITS = (MetricLimit("db", "disk", 100.0), MetricLimit("api", "files", 100.0))
 
 
-def figures(truth: Truth, *warnings: tuple[float, str, str]) -> dict[str, tuple[float, float]]:
+def figures(
+    truth: GroundTruth, *warnings: tuple[float, str, str]
+) -> dict[str, tuple[float, float]]:
     """What each measure makes of one recording."""
-    seen = Recording(Path(), "r", STEP_S, 0.0, END_S, ("db", "api"), (), None, (), LIMITS)
-    said = Said("r", warnings=tuple(Warned(*warning) for warning in warnings))
-    parts = {each.name: each.part(Case("set", seen, truth), said) for each in MEASURES}
+    seen = TelemetryRecording(Path(), "r", STEP_S, 0.0, END_S, ("db", "api"), (), None, (), LIMITS)
+    said = ReportedResult("r", warnings=tuple(ReportedWarning(*warning) for warning in warnings))
+    parts = {each.name: each.part(LabeledRecording("set", seen, truth), said) for each in MEASURES}
     return {name: (part.above, part.below) for name, part in parts.items() if part is not None}
 
 
-FILLS = Truth(fault=True, start=ONSET_S, service="db", metric="disk", breach_t=BREACH_S)
-CALM = Truth(fault=False, service="db", metric="disk")
+FILLS = GroundTruth(fault=True, start=ONSET_S, service="db", metric="disk", breach_t=BREACH_S)
+CALM = GroundTruth(fault=False, service="db", metric="disk")
 
 
 @pytest.mark.parametrize(

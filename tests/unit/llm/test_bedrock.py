@@ -5,11 +5,11 @@ from collections.abc import Generator
 import pytest
 
 from engine.llm.converse_model import ConverseModel
-from engine.llm.model import NotWritten, Prompt
-from engine.llm.model_selection import models_in
+from engine.llm.model import LlmCallError, Prompt
+from engine.llm.model_selection import create_model_clients
 from engine.llm.prices import price_of
-from engine.llm.routes import Tier
-from engine.llm.settings import Models
+from engine.llm.routes import ModelTier
+from engine.llm.settings import LlmConfig
 from tests.bedrock_server import BedrockServer, bedrock_server
 
 PROMPT = Prompt("Answer.", "Who is it?", {}, 100)
@@ -39,19 +39,19 @@ def model(server: BedrockServer, name: str = HAIKU, **more: bool) -> ConverseMod
     ],
 )
 def test_who_is_asked_by_default_can_be_called_from_there(region: str, geography: str) -> None:
-    asked = Models(bedrock=True).on_bedrock(region)
+    asked = LlmConfig(bedrock=True).on_bedrock(region)
 
     assert {it.partition(".")[0] for it in asked} == {geography}
     assert all(price_of(it, {}, is_here=False) for it in asked)
-    assert Models(bedrock=True, model="a", strong="b").on_bedrock(region) == ("a", "b")
+    assert LlmConfig(bedrock=True, model="a", strong="b").on_bedrock(region) == ("a", "b")
 
 
 async def test_the_region_is_that_of_the_environment(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("AWS_DEFAULT_REGION", "eu-central-1")
 
-    there = models_in(Models(bedrock=True), None)  # type: ignore[arg-type]  # nobody is asked
+    there = create_model_clients(LlmConfig(bedrock=True), None)  # type: ignore[arg-type]  # nobody is asked
 
-    assert await there[Tier.CHEAP][0].name() == "eu.anthropic.claude-haiku-5-5"
+    assert await there[ModelTier.CHEAP][0].name() == "eu.anthropic.claude-haiku-5-5"
 
 
 async def test_who_shall_answer_at_once_is_told_not_to_think(server: BedrockServer) -> None:
@@ -103,5 +103,5 @@ async def test_one_code_has_many_remedies(
 ) -> None:
     server.faults, server.reason = [(status, code)], reason
 
-    with pytest.raises(NotWritten, match=remedy):
+    with pytest.raises(LlmCallError, match=remedy):
         await model(server).write(PROMPT)

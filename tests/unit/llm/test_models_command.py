@@ -7,11 +7,11 @@ import pytest
 
 import main
 from engine.core.clock import SystemClock
-from engine.core.paths import RunPaths
-from engine.llm.budget import Accounts, Call, Settled, accounts_of
-from engine.llm.model import Usage
-from engine.llm.routing_estimate import Result, routed
-from engine.llm.settings import Most
+from engine.core.paths import DataPaths
+from engine.llm.budget import LlmCall, LlmCallOutcome, LlmCostStore, cost_store_path
+from engine.llm.model import TokenUsage
+from engine.llm.routing_estimate import ModelBenchmarkResult, estimate_routing
+from engine.llm.settings import LlmBudget
 
 CENT = 10_000_000
 
@@ -20,21 +20,21 @@ def test_money_is_told_by_task(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-    paths = RunPaths(tmp_path / "run").make()
+    paths = DataPaths(tmp_path / "run").make()
     assert main.main(["models", "--run-dir", str(paths.root)]) == 0
     assert "no model was ever asked" in capsys.readouterr().out
     now_ms = SystemClock().unix_ms()
-    with closing(Accounts(accounts_of(paths))) as accounts:
+    with closing(LlmCostStore(cost_store_path(paths))) as accounts:
         for asked, tier, verdict, cost in (
             ("1", "cheap", "accepted", CENT),
             ("2", "cheap", "refused", CENT),
             ("2", "strong", "accepted", 10 * CENT),
         ):
-            call = Call(asked, "", "answer", tier, f"{tier}-1", 20 * CENT)
-            number = accounts.reserve(call, Most(), now_ms)
+            call = LlmCall(asked, "", "answer", tier, f"{tier}-1", 20 * CENT)
+            number = accounts.reserve(call, LlmBudget(), now_ms)
             assert isinstance(number, int)
             why = "" if verdict == "accepted" else "it has 9 sentences"
-            accounts.settle(number, Settled(verdict, why, Usage(1, 1), cost, 10 * CENT))
+            accounts.settle(number, LlmCallOutcome(verdict, why, TokenUsage(1, 1), cost, 10 * CENT))
 
     assert main.main(["models", "--run-dir", str(paths.root)]) == 0
 
@@ -50,15 +50,17 @@ def test_what_helped_is_what_readers_say(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-    paths = RunPaths(tmp_path / "run").make()
+    paths = DataPaths(tmp_path / "run").make()
     place = ["models", "--run-dir", str(paths.root)]
-    with closing(Accounts(accounts_of(paths))) as accounts:
+    with closing(LlmCostStore(cost_store_path(paths))) as accounts:
         assert accounts.judge(helped=True) == ""
         for number in range(10):
-            call = Call(str(number), "", "answer", "cheap", "cheap-1", CENT)
-            reserved = accounts.reserve(call, Most(), SystemClock().unix_ms())
+            call = LlmCall(str(number), "", "answer", "cheap", "cheap-1", CENT)
+            reserved = accounts.reserve(call, LlmBudget(), SystemClock().unix_ms())
             assert isinstance(reserved, int)
-            accounts.settle(reserved, Settled("accepted", "", Usage(1, 1), CENT, 5 * CENT))
+            accounts.settle(
+                reserved, LlmCallOutcome("accepted", "", TokenUsage(1, 1), CENT, 5 * CENT)
+            )
             said = "--helped" if number < 4 else "--did-not-help"
             assert main.main([*place, said]) == 0
     assert "noted for the last answer (answer)" in capsys.readouterr().out
@@ -72,18 +74,18 @@ def test_what_helped_is_what_readers_say(
 
 
 def test_a_limit_counts_what_is_reserved(tmp_path: Path) -> None:
-    call = Call("1", "shop/payments#1", "answer", "cheap", "cheap-1", 20 * CENT)
-    with closing(Accounts(tmp_path / "models.sqlite")) as accounts:
-        assert isinstance(accounts.reserve(call, Most(incident=0.5), 0), int)
-        assert isinstance(accounts.reserve(call, Most(incident=0.5), 0), int)
+    call = LlmCall("1", "shop/payments#1", "answer", "cheap", "cheap-1", 20 * CENT)
+    with closing(LlmCostStore(tmp_path / "models.sqlite")) as accounts:
+        assert isinstance(accounts.reserve(call, LlmBudget(incident=0.5), 0), int)
+        assert isinstance(accounts.reserve(call, LlmBudget(incident=0.5), 0), int)
         assert "raise incident in [models.most]" in str(
-            accounts.reserve(call, Most(incident=0.5), 0)
+            accounts.reserve(call, LlmBudget(incident=0.5), 0)
         )
-        assert "raise day in" in str(accounts.reserve(call, Most(incident=9, day=0.5), 0))
+        assert "raise day in" in str(accounts.reserve(call, LlmBudget(incident=9, day=0.5), 0))
         # Another day, and what costs nothing is always possible.
-        assert isinstance(accounts.reserve(call, Most(incident=9, day=0.5), 86_400_000), int)
-        free = Call("1", "", "answer", "cheap", "little-1", 0)
-        assert isinstance(accounts.reserve(free, Most(0, 0, 0), 0), int)
+        assert isinstance(accounts.reserve(call, LlmBudget(incident=9, day=0.5), 86_400_000), int)
+        free = LlmCall("1", "", "answer", "cheap", "little-1", 0)
+        assert isinstance(accounts.reserve(free, LlmBudget(0, 0, 0), 0), int)
 
 
 def test_what_the_router_would_save_is_reckoned_from_published_results(
@@ -99,9 +101,9 @@ def test_what_the_router_would_save_is_reckoned_from_published_results(
 
 
 def test_a_perfect_check_costs_only_what_it_must() -> None:
-    cheap, strong = Result(50, 100, 1.0), Result(100, 100, 10.0)
+    cheap, strong = ModelBenchmarkResult(50, 100, 1.0), ModelBenchmarkResult(100, 100, 10.0)
 
-    found = routed(cheap, strong, caught=1.0)
+    found = estimate_routing(cheap, strong, caught=1.0)
 
     # All wrong answers and one right one in ten are asked again.
     assert found.saved == pytest.approx(1 - (0.01 + 0.55 * 0.1) / 0.1)

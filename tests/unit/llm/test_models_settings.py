@@ -4,21 +4,21 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.doctor_llm import examine_models
-from engine.cli.finding import Status
+from engine.cli.doctor_llm import examine_llm
+from engine.cli.finding import DoctorStatus
 from engine.core.codec import Malformed
-from engine.llm.credentials import key_kept_from_others, read_key
-from engine.llm.prices import price_of, table
-from engine.llm.settings import CHEAP_ON_BEDROCK, STRONG_ON_BEDROCK, Models, read_models
+from engine.llm.credentials import read_key, withhold_api_key
+from engine.llm.prices import bundled_price_table, price_of
+from engine.llm.settings import CHEAP_ON_BEDROCK, STRONG_ON_BEDROCK, LlmConfig, read_llm_config
 
 AT = "@"
 """Apart, since no file here may hold an address with a password."""
 
 
-def read(folder: Path, text: str) -> Models | None:
+def read(folder: Path, text: str) -> LlmConfig | None:
     file = folder / "settings.toml"
     file.write_text(text)
-    return read_models(file)
+    return read_llm_config(file)
 
 
 @pytest.mark.parametrize("line", ['url = "http://127.0.0.1:11434/v1"', "bedrock = true"])
@@ -54,7 +54,7 @@ def test_a_mistake_is_one_clear_line(tmp_path: Path, lines: str, said: str) -> N
 def test_a_key_that_others_can_read_is_refused(tmp_path: Path) -> None:
     file = tmp_path / "key"
     file.write_text("hunter2\n")
-    models = Models(url="http://127.0.0.1:1/v1", key_file=str(file))
+    models = LlmConfig(url="http://127.0.0.1:1/v1", key_file=str(file))
     file.chmod(0o644)
     with pytest.raises(Malformed, match="chmod 600"):
         read_key(models)
@@ -69,9 +69,9 @@ def test_the_variable_leaves_the_environment_while_there_are_children(
     import os
 
     monkeypatch.setenv("LITTLE_KEY", "hunter2")
-    models = Models(url="http://127.0.0.1:1/v1", key_variable="LITTLE_KEY")
+    models = LlmConfig(url="http://127.0.0.1:1/v1", key_variable="LITTLE_KEY")
 
-    with key_kept_from_others(models) as kept:
+    with withhold_api_key(models) as kept:
         assert "LITTLE_KEY" not in os.environ
         assert kept == {"LITTLE_KEY": "hunter2"}
     assert os.environ["LITTLE_KEY"] == "hunter2"
@@ -81,26 +81,26 @@ def test_the_table_knows_what_is_asked_by_default() -> None:
     for model in (CHEAP_ON_BEDROCK, STRONG_ON_BEDROCK):
         assert price_of(model, {}, is_here=False) is not None
     assert price_of("gpt-9", {}, is_here=False) is None
-    assert table().as_of >= "2026-12-20"
+    assert bundled_price_table().as_of >= "2026-12-20"
 
 
 def test_doctor_says_who_would_write_and_what_is_missing(tmp_path: Path) -> None:
-    (cheap, slow, strong) = examine_models(Models(bedrock=True))
+    (cheap, slow, strong) = examine_llm(LlmConfig(bedrock=True))
     assert "0.11 and 0.55 dollars a million tokens" in cheap.detail
-    assert {it.status for it in (cheap, slow, strong)} == {Status.OK}
+    assert {it.status for it in (cheap, slow, strong)} == {DoctorStatus.OK}
 
-    *_, unknown = examine_models(Models(bedrock=True, strong="us.dear-9"))
+    *_, unknown = examine_llm(LlmConfig(bedrock=True, strong="us.dear-9"))
     assert "nobody knows what us.dear-9 costs" in unknown.detail
 
-    (no_key,) = examine_models(Models(url="http://127.0.0.1:1/v1", key_file=str(tmp_path / "none")))
-    assert no_key.status is Status.MISSING
-    (nobody,) = examine_models(Models(url="http://127.0.0.1:1/v1"))
+    (no_key,) = examine_llm(LlmConfig(url="http://127.0.0.1:1/v1", key_file=str(tmp_path / "none")))
+    assert no_key.status is DoctorStatus.MISSING
+    (nobody,) = examine_llm(LlmConfig(url="http://127.0.0.1:1/v1"))
     assert "its server cannot be reached" in nobody.detail
 
 
 def test_what_a_guardrail_bills_counts_towards_the_budget() -> None:
     (plain, *_), (guarded, *_) = (
-        examine_models(Models(bedrock=True, guardrail=it)) for it in ("", "abc:1")
+        examine_llm(LlmConfig(bedrock=True, guardrail=it)) for it in ("", "abc:1")
     )
 
     assert ": 0.11 and 0.55 dollars" in plain.detail
@@ -109,10 +109,13 @@ def test_what_a_guardrail_bills_counts_towards_the_budget() -> None:
 
 
 def test_who_finds_runbooks_is_named_with_his_price() -> None:
-    asked = Models(bedrock=True, knowledge_base="KB12345678", embedding="nobodys.model")
+    asked = LlmConfig(bedrock=True, knowledge_base="KB12345678", embedding="nobodys.model")
 
-    *_, base, titan = examine_models(asked)
+    *_, base, titan = examine_llm(asked)
 
-    assert (base.status, base.detail) == (Status.OK, "KB12345678: 0.1 dollars a million tokens")
-    assert titan.status is Status.MISSING
+    assert (base.status, base.detail) == (
+        DoctorStatus.OK,
+        "KB12345678: 0.1 dollars a million tokens",
+    )
+    assert titan.status is DoctorStatus.MISSING
     assert "nobodys.model" in titan.mend

@@ -7,25 +7,25 @@ from msgspec.structs import replace
 
 from engine.core.types import FaultKind
 from engine.llm.command_detection import MASK, commands_in, without_commands
-from engine.llm.prompt import brief
-from engine.llm.request import Cause, Order, Piece, Quote, Task
-from engine.llm.validation import read
+from engine.llm.prompt import build_prompt
+from engine.llm.request import ExternalQuote, LlmRequest, LlmTask, PromptEvidence, ServiceFault
+from engine.llm.validation import parse_and_validate
 from tests.model_server import answer
 
 PIECES = (
-    Piece("7:9", "the agents agree on the cause: payments crashed, 98 % sure"),
-    Piece("7", "checkout failed for users for 4.0 s; see main.py incident show 7"),
-    Piece("7:20", "the agents decided to restart payments; done, and it helped"),
-    Piece("gateway@03:00:00", "seen just now: gateway fails 10 % of its requests"),
+    PromptEvidence("7:9", "the agents agree on the cause: payments crashed, 98 % sure"),
+    PromptEvidence("7", "checkout failed for users for 4.0 s; see main.py incident show 7"),
+    PromptEvidence("7:20", "the agents decided to restart payments; done, and it helped"),
+    PromptEvidence("gateway@03:00:00", "seen just now: gateway fails 10 % of its requests"),
 )
 SERVICES = ("gateway", "orders", "payments", "order-mailer")
-ORDER = Order(Task.ANSWER, PIECES, SERVICES, Cause("payments", FaultKind.CRASH))
+ORDER = LlmRequest(LlmTask.ANSWER, PIECES, SERVICES, ServiceFault("payments", FaultKind.CRASH))
 CHANGE = "--- a/pay.toml\n+++ b/pay.toml\n-memory: 512Mi\n+memory: 64Mi\n image: pay\n"
 
 
-def objection(order: Order, said: object) -> str:
+def objection(order: LlmRequest, said: object) -> str:
     text = said if isinstance(said, str) else json.dumps(said)
-    return read(text, order, brief(order, "fence"))[1]
+    return parse_and_validate(text, order, build_prompt(order, "fence"))[1]
 
 
 @pytest.mark.parametrize(
@@ -77,7 +77,7 @@ def test_another_form_is_refused(text: str) -> None:
 
 
 def test_a_guilty_line_must_be_quoted_and_changed() -> None:
-    order = Order(Task.CHANGE, PIECES, SERVICES, ORDER.cause, given=CHANGE)
+    order = LlmRequest(LlmTask.CHANGE, PIECES, SERVICES, ORDER.cause, given=CHANGE)
     why = ("It has 64 and had 512 before, so payments crashed.", ["E1"])
     said = ("It has too little memory.", ["E1"])
 
@@ -166,9 +166,11 @@ def test_prose_is_no_command(text: str) -> None:
 
 def test_commands_of_others_reach_no_model() -> None:
     text = "Look at the queue first.\n\n```sh\nnomad job stop payments\n```\n\nThen ask its team."
-    order = replace(ORDER, quotes=(Quote("runbook:a.md", "the runbook a.md", text, advises=True),))
+    order = replace(
+        ORDER, quotes=(ExternalQuote("runbook:a.md", "the runbook a.md", text, advises=True),)
+    )
 
-    told = brief(order, "fence").prompt.user
+    told = build_prompt(order, "fence").prompt.user
 
     assert "Look at the queue first." in told
     assert "Then ask its team." in told

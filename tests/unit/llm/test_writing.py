@@ -9,25 +9,32 @@ import pytest
 
 from engine.core.clock import SystemClock
 from engine.core.types import FaultKind
-from engine.llm.budget import Accounts
-from engine.llm.model_selection import models_in, offers_of
+from engine.llm.budget import LlmCostStore
+from engine.llm.model_selection import create_model_clients, priced_models
 from engine.llm.prices import NANO, Price
-from engine.llm.request import Cause, Order, Piece, Task, Unwritten, Written
-from engine.llm.router import Writer
-from engine.llm.routes import Tier
-from engine.llm.settings import Models, Most
+from engine.llm.request import (
+    LlmAnswer,
+    LlmFailure,
+    LlmRequest,
+    LlmTask,
+    PromptEvidence,
+    ServiceFault,
+)
+from engine.llm.router import LlmRouter
+from engine.llm.routes import ModelTier
+from engine.llm.settings import LlmBudget, LlmConfig
 from tests.model_server import REFUSED_SCHEMAS, TOO_LONG, ModelServer, answer, open_model_server
 
 pytestmark = pytest.mark.usefixtures("hurried")
-ORDER = Order(
-    task=Task.EXPLAIN,
+ORDER = LlmRequest(
+    task=LlmTask.EXPLAIN,
     pieces=(
-        Piece("7:9", "the agents agree on the cause: payments crashed, 98 % sure"),
-        Piece("7", "checkout failed for users for 4.0 s"),
-        Piece("7:20", "the agents decided to restart payments; done, and it helped"),
+        PromptEvidence("7:9", "the agents agree on the cause: payments crashed, 98 % sure"),
+        PromptEvidence("7", "checkout failed for users for 4.0 s"),
+        PromptEvidence("7:20", "the agents decided to restart payments; done, and it helped"),
     ),
     services=("gateway", "orders", "payments"),
-    cause=Cause("payments", FaultKind.CRASH),
+    cause=ServiceFault("payments", FaultKind.CRASH),
     incident="cluster shop/payments#7",
 )
 PAID = {"cheap-1": Price(1.0, 5.0), "strong-1": Price(10.0, 50.0)}
@@ -53,17 +60,17 @@ class Room:
     """A writer with its accounts, for as long as a test lasts."""
 
     def __init__(self, folder: Path) -> None:
-        self.accounts = Accounts(folder / "models.sqlite")
+        self.accounts = LlmCostStore(folder / "models.sqlite")
         self.told: list[str] = []
 
     async def write(
-        self, models: Models, order: Order = ORDER, *, compares: bool = False
+        self, models: LlmConfig, order: LlmRequest = ORDER, *, compares: bool = False
     ) -> object:
         async with aiohttp.ClientSession() as session:
-            offers, why = await offers_of(models, models_in(models, session))
+            offers, why = await priced_models(models, create_model_clients(models, session))
             self.told += [why] if why else []
             rng = Always(1) if compares else Never(1)
-            writer = Writer(offers, models.most, self.accounts, SystemClock(), rng)
+            writer = LlmRouter(offers, models.most, self.accounts, SystemClock(), rng)
             written = await writer.write(order, self.told.append)
             if compares:
                 await writer.compare_next()
@@ -79,11 +86,11 @@ def room(tmp_path: Path) -> Room:
     return Room(tmp_path)
 
 
-def one(server: ModelServer, **more: object) -> Models:
-    return Models(url=server.url, **more)  # type: ignore[arg-type]
+def one(server: ModelServer, **more: object) -> LlmConfig:
+    return LlmConfig(url=server.url, **more)  # type: ignore[arg-type]
 
 
-def two(server: ModelServer, **more: object) -> Models:
+def two(server: ModelServer, **more: object) -> LlmConfig:
     server.models = ["cheap-1", "strong-1"]
     return one(server, model="cheap-1", strong="strong-1", price=PAID, **more)
 
@@ -91,7 +98,7 @@ def two(server: ModelServer, **more: object) -> Models:
 async def test_one_line_of_settings_is_enough(server: ModelServer, room: Room) -> None:
     written = await room.write(one(server))
 
-    assert isinstance(written, Written)
+    assert isinstance(written, LlmAnswer)
     assert written.sentences[0].evidence == ("7:9",)
     assert (written.model, written.cost_usd, written.marks) == ("little-1", 0.0, ())
 
@@ -108,7 +115,7 @@ async def test_what_passes_is_tried_again(
 ) -> None:
     server.faults.append(fault)
 
-    assert isinstance(await room.write(one(server)), Written)
+    assert isinstance(await room.write(one(server)), LlmAnswer)
     assert len(server.asked) == asked
 
 
@@ -127,7 +134,7 @@ async def test_half_an_answer_is_none(
 
     written = await room.write(one(server, within_s=5))
 
-    assert isinstance(written, Unwritten)
+    assert isinstance(written, LlmFailure)
     assert why in written.why
 
 
@@ -136,7 +143,7 @@ async def test_who_has_no_money_left_is_not_called_busy(server: ModelServer, roo
 
     written = await room.write(one(server))
 
-    assert isinstance(written, Unwritten)
+    assert isinstance(written, LlmFailure)
     assert "wants money first" in written.why
     assert len(server.asked) == 1
 
@@ -149,12 +156,12 @@ async def test_a_briefing_that_is_too_long_is_shortened_from_its_end(
     server: ModelServer, room: Room, speaks_as: str, *, in_stream: bool
 ) -> None:
     server.speaks_as, server.fails_in_stream = speaks_as, in_stream
-    more = tuple(Piece(f"7:{number}", "a word " * 60) for number in range(100, 160))
-    order = Order(Task.EXPLAIN, (*ORDER.pieces, *more), ORDER.services, ORDER.cause)
+    more = tuple(PromptEvidence(f"7:{number}", "a word " * 60) for number in range(100, 160))
+    order = LlmRequest(LlmTask.EXPLAIN, (*ORDER.pieces, *more), ORDER.services, ORDER.cause)
 
     written = await room.write(one(server), order)
 
-    assert isinstance(written, Written)
+    assert isinstance(written, LlmAnswer)
     assert written.sentences[0].evidence == ("7:9",)
     assert len(server.asked) == 2
 
@@ -168,7 +175,7 @@ async def test_the_strong_model_is_asked_once_when_a_check_fails(
 
     written = await room.write(two(server))
 
-    assert isinstance(written, Written)
+    assert isinstance(written, LlmAnswer)
     assert written.model == "strong-1"
     assert [it["model"] for it in server.asked] == ["cheap-1", "strong-1"]
     assert "99 min stands in nothing that it names" in " ".join(room.told)
@@ -178,7 +185,7 @@ async def test_the_strong_model_is_asked_once_when_a_check_fails(
 async def test_our_own_words_stay_when_both_fail(server: ModelServer, room: Room) -> None:
     server.writer = lambda _: {"sentences": []}
 
-    assert isinstance(await room.write(two(server)), Unwritten)
+    assert isinstance(await room.write(two(server)), LlmFailure)
     assert len(server.asked) == 2
 
 
@@ -186,11 +193,11 @@ async def test_our_own_words_stay_when_both_fail(server: ModelServer, room: Room
 
 
 async def test_a_model_of_unknown_price_is_not_asked(server: ModelServer, room: Room) -> None:
-    models = Models(bedrock=True, model="eu.new-model-9", strong="eu.new-model-9")
+    models = LlmConfig(bedrock=True, model="eu.new-model-9", strong="eu.new-model-9")
 
     written = await room.write(models)
 
-    assert isinstance(written, Unwritten)
+    assert isinstance(written, LlmFailure)
     assert "nobody knows what eu.new-model-9 costs" in room.told[0]
 
 
@@ -199,9 +206,9 @@ async def test_the_worst_case_of_the_model_that_bills_is_reserved_first(
 ) -> None:
     server.writer = lambda _: {"sentences": []}
 
-    written = await room.write(two(server, most=Most(incident=0.01)))
+    written = await room.write(two(server, most=LlmBudget(incident=0.01)))
 
-    assert isinstance(written, Unwritten)
+    assert isinstance(written, LlmFailure)
     assert "dollars for the incident are spent or reserved, and strong-1 may cost" in written.why
     assert [it["model"] for it in server.asked] == ["cheap-1"]
 
@@ -209,11 +216,11 @@ async def test_the_worst_case_of_the_model_that_bills_is_reserved_first(
 async def test_where_the_strong_model_is_too_dear_the_cheap_one_writes(
     server: ModelServer, room: Room
 ) -> None:
-    order = Order(Task.EXPLAIN, ORDER.pieces, ORDER.services, ORDER.cause, "7", strong=True)
+    order = LlmRequest(LlmTask.EXPLAIN, ORDER.pieces, ORDER.services, ORDER.cause, "7", strong=True)
 
-    written = await room.write(two(server, most=Most(incident=0.01)), order)
+    written = await room.write(two(server, most=LlmBudget(incident=0.01)), order)
 
-    assert isinstance(written, Written)
+    assert isinstance(written, LlmAnswer)
     assert written.model == "cheap-1"
 
 
@@ -221,7 +228,7 @@ async def test_what_broke_off_counts_as_if_it_had_cost_all(server: ModelServer, 
     server.faults.extend(["breaks-off"] * 3)
     models = one(server, price={"little-1": Price(1.0, 5.0)})
 
-    assert isinstance(await room.write(models), Unwritten)
+    assert isinstance(await room.write(models), LlmFailure)
     assert room.spent > 3 * 900 * 5 * 1_000
 
 
@@ -230,7 +237,7 @@ async def test_good_answers_are_compared_with_the_strong_models(
 ) -> None:
     written = await room.write(two(server), compares=True)
 
-    assert isinstance(written, Written)
+    assert isinstance(written, LlmAnswer)
     assert [it["model"] for it in server.asked] == ["cheap-1", "strong-1"]
     assert room.accounts.comparison(0).strong_accepted == 1
     (line,) = room.accounts.lines(0)
@@ -239,6 +246,6 @@ async def test_good_answers_are_compared_with_the_strong_models(
 
 
 def test_tiers_of_bedrock_alone() -> None:
-    there = models_in(Models(bedrock=True), None)  # type: ignore[arg-type]  # nobody is asked
+    there = create_model_clients(LlmConfig(bedrock=True), None)  # type: ignore[arg-type]  # nobody is asked
 
-    assert set(there) == set(Tier)
+    assert set(there) == set(ModelTier)

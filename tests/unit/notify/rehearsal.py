@@ -6,13 +6,20 @@ from pathlib import Path
 
 import aiohttp
 
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer
-from engine.notify.channel import Letter, Way
-from engine.notify.engine_status import Ended, Fact, Situation, Stage, Trouble, Word
-from engine.notify.journal import Journal
-from engine.notify.process import Teller
-from engine.notify.settings import Orders, read_tell
+from engine.notify.channel import Channel, Notification
+from engine.notify.engine_status import (
+    EngineStatusReport,
+    IncidentResolution,
+    NotificationField,
+    NotificationStage,
+    NotifierReply,
+    OpenProblem,
+)
+from engine.notify.journal import DeliveryJournal
+from engine.notify.process import Notifier
+from engine.notify.settings import NotifierProcessConfig, read_notify_config
 from tests.receivers.office import Office, open_office
 
 BEGAN_MS = 1_790_000_000_000
@@ -39,28 +46,30 @@ class VirtualClock:
         return self.now_ms - self.behind_ms
 
 
-def trouble(number: int = 1, subject: str = "payments", stage: Stage = Stage.PEOPLE) -> Trouble:
+def trouble(
+    number: int = 1, subject: str = "payments", stage: NotificationStage = NotificationStage.PEOPLE
+) -> OpenProblem:
     """An incident as the engine tells of it."""
-    facts = (Fact("You can", "look"),)
-    return Trouble(f"shop/{subject}#{number}", subject, f"{subject} crash", stage, facts)
+    facts = (NotificationField("You can", "look"),)
+    return OpenProblem(f"shop/{subject}#{number}", subject, f"{subject} crash", stage, facts)
 
 
-def situation(clock: VirtualClock, *troubles: Trouble, **changes: object) -> Situation:
+def situation(clock: VirtualClock, *troubles: OpenProblem, **changes: object) -> EngineStatusReport:
     given: dict[str, object] = {
-        "ended": (Ended("shop/payments#1", "the swarm did this"),),
+        "ended": (IncidentResolution("shop/payments#1", "the swarm did this"),),
         **changes,
     }
-    return Situation(clock.now_ms, "shop", CLUSTER, 0, troubles=troubles, **given)  # type: ignore[arg-type]
+    return EngineStatusReport(clock.now_ms, "shop", CLUSTER, 0, troubles=troubles, **given)  # type: ignore[arg-type]
 
 
 class Mortal:
     """A way whose process dies at a moment of the next letter."""
 
-    def __init__(self, way: Way, dies: Callable[[str], None]) -> None:
+    def __init__(self, way: Channel, dies: Callable[[str], None]) -> None:
         self._way = way
         self._dies = dies
 
-    async def send(self, letter: Letter) -> dict[str, str]:
+    async def send(self, letter: Notification) -> dict[str, str]:
         self._dies("before it is sent")
         receipt = await self._way.send(letter)
         self._dies("before its receipt")
@@ -78,16 +87,16 @@ class Rehearsal:
         office.webhook.now_s = lambda: self.clock.now_ms / 1_000
         self.dies_at = ""
         self._session = session
-        self.paths = RunPaths(office.secrets.parent)
+        self.paths = DataPaths(office.secrets.parent)
         self.paths.make_private(self.paths.teller)
         self._orders = self._read(lines)
-        self.said: list[Word] = []
+        self.said: list[NotifierReply] = []
         self.start()
 
-    def _read(self, lines: Sequence[str]) -> Orders:
+    def _read(self, lines: Sequence[str]) -> NotifierProcessConfig:
         file = self.office.secrets.with_name("tell.toml")
         file.write_text(self.office.settings(*lines))
-        return Orders(read_tell(file))
+        return NotifierProcessConfig(read_notify_config(file))
 
     def restart(self, *lines: str) -> None:
         """A new process, with other ``lines`` of ``[tell]``."""
@@ -97,9 +106,9 @@ class Rehearsal:
 
     def start(self) -> None:
         """A new process."""
-        journal = Journal(self.paths.teller_journal)
+        journal = DeliveryJournal(self.paths.teller_journal)
         self.journal = journal
-        self.teller = Teller(self.paths, self._orders, SIGNER, journal, self._session, self.clock)
+        self.teller = Notifier(self.paths, self._orders, SIGNER, journal, self._session, self.clock)
         for sender in self.teller.senders.values():
             vars(sender)["_way"] = Mortal(vars(sender)["_way"], self._dies)
 
@@ -108,7 +117,7 @@ class Rehearsal:
             self.dies_at = ""
             raise Killed
 
-    async def play(self, seconds: int, *troubles: Trouble, **changes: object) -> None:
+    async def play(self, seconds: int, *troubles: OpenProblem, **changes: object) -> None:
         """Let the engine say the same for so long; who dies is started anew at once."""
         for _ in range(seconds):
             try:

@@ -9,14 +9,14 @@ from aiohttp import web
 from msgspec.structs import replace
 
 from engine.core.codec import Malformed
-from engine.notify.channel import Letter, NotTaken
-from engine.notify.channels.apprise import Apprise
-from engine.notify.delivery import Act
-from engine.notify.engine_status import LOG_LINE, Fact, Stage
-from engine.notify.message import Message
+from engine.notify.channel import DeliveryError, Notification
+from engine.notify.channels.apprise import AppriseChannel
+from engine.notify.delivery import DeliveryAction
+from engine.notify.engine_status import LOG_LINE, NotificationField, NotificationStage
+from engine.notify.message import NotificationMessage
 from engine.notify.secrets import Secrets
 
-MESSAGE = Message("a1", "shop", Stage.PEOPLE, "payments crash")
+MESSAGE = NotificationMessage("a1", "shop", NotificationStage.PEOPLE, "payments crash")
 
 pytest.importorskip("apprise", reason="optional: pip install apprise")
 # Its own use of what Python will remove.
@@ -55,9 +55,9 @@ def secrets(folder: Path, urls: str) -> Secrets:
 
 
 async def test_a_letter_gets_there(tmp_path: Path, receiver: Receiver) -> None:
-    way = Apprise(secrets(tmp_path, f"json://127.0.0.1:{receiver.port}\n"))
+    way = AppriseChannel(secrets(tmp_path, f"json://127.0.0.1:{receiver.port}\n"))
 
-    await way.send(Letter(Act.OPEN, MESSAGE, "a1-1"))
+    await way.send(Notification(DeliveryAction.OPEN, MESSAGE, "a1-1"))
 
     (got,) = receiver.got
     assert got["title"] == "[shop] payments crash. It needs you."
@@ -66,29 +66,29 @@ async def test_a_letter_gets_there(tmp_path: Path, receiver: Receiver) -> None:
 
 async def test_a_service_that_refuses_is_an_outcome(tmp_path: Path, receiver: Receiver) -> None:
     receiver.status = 500
-    way = Apprise(secrets(tmp_path, f"json://127.0.0.1:{receiver.port}"))
+    way = AppriseChannel(secrets(tmp_path, f"json://127.0.0.1:{receiver.port}"))
 
-    with pytest.raises(NotTaken) as error:
-        await way.send(Letter(Act.OPEN, MESSAGE, "a1-1"))
+    with pytest.raises(DeliveryError) as error:
+        await way.send(Notification(DeliveryAction.OPEN, MESSAGE, "a1-1"))
 
     assert error.value.may_have_arrived
 
 
 async def test_an_address_that_is_none_is_said_without_it(tmp_path: Path) -> None:
-    way = Apprise(secrets(tmp_path, "telegraph-that-nobody-knows"))
+    way = AppriseChannel(secrets(tmp_path, "telegraph-that-nobody-knows"))
 
     with pytest.raises(Malformed) as error:
-        await way.send(Letter(Act.OPEN, MESSAGE, "a1-1"))
+        await way.send(Notification(DeliveryAction.OPEN, MESSAGE, "a1-1"))
 
     assert "telegraph" not in str(error.value)
 
 
 async def test_a_log_line_has_no_mention_or_link(tmp_path: Path, receiver: Receiver) -> None:
-    way = Apprise(secrets(tmp_path, f"json://127.0.0.1:{receiver.port}\n"))
+    way = AppriseChannel(secrets(tmp_path, f"json://127.0.0.1:{receiver.port}\n"))
     live = ("<!channel>", "@everyone", "https://evil.example", "[x](y)")
-    message = replace(MESSAGE, facts=(Fact(LOG_LINE, " ".join(live)),))
+    message = replace(MESSAGE, facts=(NotificationField(LOG_LINE, " ".join(live)),))
 
-    await way.send(Letter(Act.OPEN, message, "a1-1"))
+    await way.send(Notification(DeliveryAction.OPEN, message, "a1-1"))
 
     text = receiver.got[0]["message"]
     assert "everyone" in text

@@ -5,11 +5,19 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.cli.notify import standing
+from engine.cli.notify import open_notification_lines
 from engine.core.codec import decode
-from engine.core.types import Acknowledged, AuthorId, Fact, Remarked, Signed, Submission, Told
-from engine.notify.engine_status import Stage
-from engine.notify.responses import Answer, Waiting, operation_of
+from engine.core.types import (
+    AuthorId,
+    ExternalNoteAdded,
+    FactsRecorded,
+    IncidentAcknowledged,
+    RecordedFact,
+    Signed,
+    Submission,
+)
+from engine.notify.engine_status import NotificationStage
+from engine.notify.responses import NotificationResponse, PendingNotifierOperation, operation_of
 from engine.notify.self_monitoring import NO_ENGINE
 from tests.court import CHECKOUT, OPERATOR, Court
 from tests.unit.notify.rehearsal import SIGNER, Killed, Rehearsal, rehearsal, situation, trouble
@@ -26,18 +34,18 @@ def mailed(it: Rehearsal) -> list[str]:
 def answer(it: Rehearsal, text: str = "") -> None:
     """Somebody answers the message that stands."""
     (message,) = it.journal.standing()
-    it.teller.take(Answer(f"e{it.clock.now_ms}", message, "ana", "slack", text))
+    it.teller.take(NotificationResponse(f"e{it.clock.now_ms}", message, "ana", "slack", text))
 
 
 async def test_the_command_says_who_was_told_and_who_answered(tmp_path: Path) -> None:
     async with rehearsal(tmp_path, LIST) as it:
         await it.play(10, trouble())
-        (line,) = standing(it.paths)
+        (line,) = open_notification_lines(it.paths)
         assert line.endswith(": mail 1")
         answer(it)
         await it.play(2, trouble())
 
-        (line,) = standing(it.paths)
+        (line,) = open_notification_lines(it.paths)
 
     assert line.endswith("; ana answered")
 
@@ -63,10 +71,10 @@ async def test_a_clock_that_is_put_back_delays_nobody_s_call(tmp_path: Path) -> 
 
     (tmp_path / "other").mkdir()
     async with rehearsal(tmp_path / "other", LIST) as it:
-        await it.play(10, trouble(stage=Stage.MENDING))
+        await it.play(10, trouble(stage=NotificationStage.MENDING))
         it.clock.behind_ms = 3_600_000
         # What the swarm does not mend in time is for people.
-        await it.play(310, trouble(stage=Stage.MENDING))
+        await it.play(310, trouble(stage=NotificationStage.MENDING))
         assert mailed(it) == ["ana@example.com"]
         await it.play(5)
         it.clock.behind_ms *= 2
@@ -156,9 +164,9 @@ async def test_an_answer_becomes_an_operation_in_the_person_s_name(tmp_path: Pat
         await it.play(1, trouble(), speaker=speaker)
 
         acknowledged, remarked = operations(it)
-        assert isinstance(acknowledged, Acknowledged)
+        assert isinstance(acknowledged, IncidentAcknowledged)
         assert (acknowledged.incident, acknowledged.person) == ("shop/payments#1", "ana")
-        assert isinstance(remarked, Remarked)
+        assert isinstance(remarked, ExternalNoteAdded)
         assert (remarked.text, remarked.way) == ("a new disk is coming", "slack")
 
 
@@ -169,9 +177,11 @@ async def test_who_was_called_stands_in_the_log_where_that_takes_it(tmp_path: Pa
         assert operations(it) == []
         await it.play(400, trouble(), format=3, **given)
 
-        calls = [one for one in operations(it) if isinstance(one, Told)]
+        calls = [one for one in operations(it) if isinstance(one, FactsRecorded)]
         assert {one.incident for one in calls} == {"shop/payments#1"}
-        assert {one.facts for one in calls} == {(Fact("way", it),) for it in ("mail 1", "mail 2")}
+        assert {one.facts for one in calls} == {
+            (RecordedFact("way", it),) for it in ("mail 1", "mail 2")
+        }
 
 
 async def test_who_was_called_stands_there_too_when_the_teller_dies_at_the_receipt(
@@ -187,7 +197,7 @@ async def test_who_was_called_stands_there_too_when_the_teller_dies_at_the_recei
         it.journal.receive = receive_and_die
         await it.play(3, trouble(), format=3, speaker=SIGNER.public_key.hex())
 
-        assert [one.facts for one in operations(it)] == [(Fact("way", "pagerduty"),)]
+        assert [one.facts for one in operations(it)] == [(RecordedFact("way", "pagerduty"),)]
 
 
 @pytest.mark.parametrize("has_heard_the_engine", [False, True])
@@ -201,7 +211,7 @@ async def test_an_answer_counts_that_comes_while_a_teller_starts(
         if has_heard_the_engine:
             it.teller.hear(situation(it.clock, trouble()))
 
-        it.teller.take(Answer("e1", name, "ana", "slack"))
+        it.teller.take(NotificationResponse("e1", name, "ana", "slack"))
         await it.play(2, trouble())
 
         assert "ana looks after it" in it.office.slack.roots[0]["text"]
@@ -210,7 +220,7 @@ async def test_an_answer_counts_that_comes_while_a_teller_starts(
 def test_the_log_takes_it_from_a_teller_that_may_speak() -> None:
     court, teller = Court(), AuthorId("teller")
     court.open()
-    call = operation_of(Waiting("1", CHECKOUT, "", "pagerduty", called_ms=1))
+    call = operation_of(PendingNotifierOperation("1", CHECKOUT, "", "pagerduty", called_ms=1))
     assert court.say(teller, call)[0].kind == "ignored"
     court.say(OPERATOR, court.appointed(teller, None))
     court.begin_epoch()

@@ -16,34 +16,37 @@ from msgspec.structs import replace
 
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
-from engine.notify.channel import Letter, NotTaken
-from engine.notify.channel_check import try_way
-from engine.notify.channel_setup import Crew, crew_of
-from engine.notify.channels.mail import introduced_as
-from engine.notify.channels.slack import shown
-from engine.notify.delivery import Act
-from engine.notify.engine_status import Fact, Stage
-from engine.notify.http import ask
-from engine.notify.message import Message
+from engine.notify.channel import DeliveryError, Notification
+from engine.notify.channel_check import check_channel
+from engine.notify.channel_setup import ConfiguredChannel, build_channels
+from engine.notify.channels.mail import ehlo_name
+from engine.notify.channels.slack import render_slack_message
+from engine.notify.delivery import DeliveryAction
+from engine.notify.engine_status import NotificationField, NotificationStage
+from engine.notify.http import send_http_request
+from engine.notify.message import NotificationMessage
 from engine.notify.secrets import Secrets
-from engine.notify.settings import Tell, read_tell
+from engine.notify.settings import NotifyConfig, read_notify_config
 from tests.receivers.faults import LOST
 from tests.receivers.office import Office, open_office
 
-MESSAGE = Message(
+MESSAGE = NotificationMessage(
     name="a1b2",
     fleet="shop",
-    stage=Stage.PEOPLE,
+    stage=NotificationStage.PEOPLE,
     title="payments crash",
-    facts=(Fact("Broken", "orders→payments errors 89 %"), Fact("You can", "look: main.py console")),
+    facts=(
+        NotificationField("Broken", "orders→payments errors 89 %"),
+        NotificationField("You can", "look: main.py console"),
+    ),
     keys=("shop/payments#1",),
     since_ms=1_760_000_000_000,
 )
 HOSTILE = "<!channel> & *all*: http://evil.example\r\nBcc: all@example.com"
 
 
-def letter(act: Act = Act.OPEN, **changes: object) -> Letter:
-    return replace(Letter(act, MESSAGE, "a1b2-1"), **changes)
+def letter(act: DeliveryAction = DeliveryAction.OPEN, **changes: object) -> Notification:
+    return replace(Notification(act, MESSAGE, "a1b2-1"), **changes)
 
 
 @pytest_asyncio.fixture
@@ -58,17 +61,17 @@ async def session() -> AsyncGenerator[aiohttp.ClientSession]:
         yield found
 
 
-def settings(office: Office, *lines: str) -> Tell:
+def settings(office: Office, *lines: str) -> NotifyConfig:
     file = office.secrets.parent / "tell.toml"
     file.write_text(office.settings(*lines))
-    tell = read_tell(file)
+    tell = read_notify_config(file)
     assert tell is not None
     return tell
 
 
-def crew(office: Office, session: aiohttp.ClientSession, *lines: str) -> list[Crew]:
+def crew(office: Office, session: aiohttp.ClientSession, *lines: str) -> list[ConfiguredChannel]:
     tell = settings(office, *lines)
-    return list(crew_of(tell, Secrets(tell.secrets, {}), session, SystemClock()))
+    return list(build_channels(tell, Secrets(tell.secrets, {}), session, SystemClock()))
 
 
 async def test_a_test_goes_by_every_way_from_its_beginning_to_its_end(
@@ -88,7 +91,7 @@ async def test_a_test_goes_by_every_way_from_its_beginning_to_its_end(
         f"command = {command}",
     )
 
-    results = [it for one in ways for it in [r async for r in try_way(one, "shop", 1_000)]]
+    results = [it for one in ways for it in [r async for r in check_channel(one, "shop", 1_000)]]
 
     assert [it for it in results if not it.is_good] == []
     assert {it.way for it in results} == {"slack", "webhook", "pagerduty", "command", "mail"}
@@ -114,7 +117,7 @@ async def test_a_missing_scope_is_named(office: Office, session: aiohttp.ClientS
     (slack,) = crew(office, session, 'slack = "#incidents"')
     office.slack.scopes.remove("channels:history")
 
-    results = [it async for it in try_way(slack, "shop", 1)]
+    results = [it async for it in check_channel(slack, "shop", 1)]
 
     assert [it.is_good for it in results] == [False]
     assert "add the scope channels:history" in results[0].said
@@ -125,7 +128,7 @@ async def test_a_channel_that_is_not_there_is_said(
 ) -> None:
     (slack,) = crew(office, session, 'slack = "#nowhere"')
 
-    with pytest.raises(NotTaken, match=r"channel_not_found.*/invite"):
+    with pytest.raises(DeliveryError, match=r"channel_not_found.*/invite"):
         await slack.way.send(letter())
 
 
@@ -154,7 +157,7 @@ async def test_no_error_holds_an_address(
         "http://example.com/hidden",
     ):
         (office.secrets / "webhook-url").write_text(wrong)
-        with pytest.raises((NotTaken, Malformed)) as error:
+        with pytest.raises((DeliveryError, Malformed)) as error:
             await webhook.way.send(letter())
         said.append(str(error.value))
 
@@ -169,7 +172,7 @@ async def test_a_certificate_that_nobody_vouches_for_gets_no_mail(
     (mail,) = crew(office, session, 'mail = ["ana@example.com"]')
     vars(mail.way)["_smtp"] = replace(vars(mail.way)["_smtp"], authority="")
 
-    with pytest.raises(NotTaken, match="certificate"):
+    with pytest.raises(DeliveryError, match="certificate"):
         await mail.way.send(letter())
 
     assert office.mail.mails == []
@@ -208,7 +211,7 @@ async def test_a_mail_server_hears_a_full_name_or_an_address(
     await mail.way.send(letter())
 
     assert set(office.mail.greeted_by) == {called}
-    assert introduced_as("web-1", "fe80::1%eth0") == "[IPv6:fe80::1]"
+    assert ehlo_name("web-1", "fe80::1%eth0") == "[IPv6:fe80::1]"
 
 
 async def test_why_a_mail_server_refuses_is_said_in_its_words(
@@ -216,7 +219,7 @@ async def test_why_a_mail_server_refuses_is_said_in_its_words(
 ) -> None:
     (mail,) = crew(office, session, 'mail = "gone@example.com"')
 
-    with pytest.raises(NotTaken, match=r"\(550: no such user\); look at the addresses"):
+    with pytest.raises(DeliveryError, match=r"\(550: no such user\); look at the addresses"):
         await mail.way.send(letter())
 
 
@@ -236,7 +239,7 @@ async def test_a_secret_for_signing_that_is_none_is_said(
 def test_what_to_do_is_read_also_below_a_long_first_line() -> None:
     message = replace(MESSAGE, title="Checkout fails: " + "payments " * 20, do="Restart it")
 
-    first, section, *_ = shown(message, None, buttons=False)["blocks"]  # type: ignore[misc]
+    first, section, *_ = render_slack_message(message, None, buttons=False)["blocks"]  # type: ignore[misc]
 
     assert "Restart it" not in str(first)
     assert section["text"]["text"].startswith("*Restart it*")  # type: ignore[index]
@@ -249,7 +252,10 @@ async def test_a_hostile_name_calls_nobody_and_adds_no_header(
         office, session, 'slack = "#incidents"', 'mail = "ana@example.com"', 'page = "pagerduty"'
     )
     message = replace(
-        MESSAGE, title=HOSTILE, acknowledged=HOSTILE, facts=(Fact("Note", HOSTILE * 20),) * 40
+        MESSAGE,
+        title=HOSTILE,
+        acknowledged=HOSTILE,
+        facts=(NotificationField("Note", HOSTILE * 20),) * 40,
     )
 
     for one in ways:
@@ -270,7 +276,7 @@ async def test_a_message_whose_receipt_was_lost_is_found_again(
 ) -> None:
     (slack,) = crew(office, session, 'slack = "#incidents"')
     office.slack.faults.waiting.append(LOST)
-    with pytest.raises(NotTaken) as error:
+    with pytest.raises(DeliveryError) as error:
         await slack.way.send(letter())
     assert error.value.may_have_arrived
 
@@ -302,7 +308,7 @@ async def test_a_reply_is_found_at_the_end_of_a_long_thread(
     for number in range(250):
         said = {"ts": f"1800000000.{number}", "thread_ts": root["ts"], "text": "me too"}
         office.slack.messages[said["ts"]] = said
-    reply = letter(Act.REPLY, id="a1b2-replies-1", receipt=root)
+    reply = letter(DeliveryAction.REPLY, id="a1b2-replies-1", receipt=root)
     receipt = await slack.way.send(reply)
 
     assert await slack.way.send(replace(reply, repeats=True)) == receipt
@@ -314,7 +320,7 @@ async def test_who_may_not_look_for_a_reply_posts_it_again(
     (slack,) = crew(office, session, 'slack = "#incidents"')
     root = await slack.way.send(letter())
     office.slack.refusals["conversations.replies"] = "not_allowed_token_type"
-    reply = letter(Act.REPLY, id="a1b2-replies-1", receipt=root, repeats=True)
+    reply = letter(DeliveryAction.REPLY, id="a1b2-replies-1", receipt=root, repeats=True)
 
     await slack.way.send(reply)
 
@@ -333,10 +339,10 @@ async def test_an_answer_without_end_is_not_read_for_ever(session: aiohttp.Clien
     async with RawTestServer(talk) as endless:
         url = str(endless.make_url("/"))
 
-        with pytest.raises(NotTaken, match="longer than 8 MiB"):
-            await ask(session, "POST", url)
+        with pytest.raises(DeliveryError, match="longer than 8 MiB"):
+            await send_http_request(session, "POST", url)
         # Who only wants to know whether it was taken does not wait for the rest.
-        assert (await ask(session, "POST", url, status_only=True)).status == 200
+        assert (await send_http_request(session, "POST", url, status_only=True)).status == 200
 
 
 async def test_a_message_that_somebody_deleted_is_posted_anew(
@@ -346,7 +352,7 @@ async def test_a_message_that_somebody_deleted_is_posted_anew(
     receipt = await slack.way.send(letter())
     office.slack.messages.clear()
 
-    await slack.way.send(letter(Act.CHANGE, receipt=receipt))
+    await slack.way.send(letter(DeliveryAction.CHANGE, receipt=receipt))
 
     assert len(office.slack.roots) == 1
 
@@ -357,7 +363,7 @@ async def test_a_pause_that_is_asked_for_is_kept(
     (slack,) = crew(office, session, 'slack = "#incidents"')
     office.slack.faults.waiting.append(429)
 
-    with pytest.raises(NotTaken) as error:
+    with pytest.raises(DeliveryError) as error:
         await slack.way.send(letter())
 
     assert error.value.again_s == 1.0

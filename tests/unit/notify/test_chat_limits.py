@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli.doctor_notify import examine_tell
-from engine.notify.channel import NotTaken
-from engine.notify.channel_check import check_reach
-from engine.notify.channels import telegram_responses as telegram_answers
-from engine.notify.settings import Tell
+from engine.cli.doctor_notify import examine_notify
+from engine.notify.channel import DeliveryError
+from engine.notify.channel_check import check_channel_extras
+from engine.notify.channels import telegram_responses
+from engine.notify.settings import NotifyConfig
 from tests.receivers.office import Office
 from tests.unit.notify.rehearsal import rehearsal, trouble
 from tests.unit.notify.test_channels import crew, letter, office, session
@@ -22,7 +22,7 @@ __all__ = ["office", "session"]
 async def test_a_member_s_click_counts_when_the_lookup_fails(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, why: str
 ) -> None:
-    monkeypatch.setattr(telegram_answers, "RETRY_PAUSE_S", 0.0)
+    monkeypatch.setattr(telegram_responses, "RETRY_PAUSE_S", 0.0)
     async with rehearsal(tmp_path, TELEGRAM) as it, listening(it, "Telegram") as heard:
         chat = it.office.telegram
         await it.play(5, trouble())
@@ -58,7 +58,7 @@ async def test_the_test_finds_a_bot_that_cannot_check_members(
     office.telegram.is_public, office.telegram.is_admin = True, is_admin
     (one,) = crew(office, session, TELEGRAM)
 
-    result = await check_reach(one)
+    result = await check_channel_extras(one)
 
     assert (result is None or result.is_good) is is_admin
 
@@ -107,7 +107,7 @@ async def test_the_test_finds_a_mention_that_discord_ignores(office: Office, ses
     office.discord.mention, office.discord.may_mention = "<@&77>", False
     (one,) = crew(office, session, DISCORD, "discord_mention = 77")
 
-    result = await check_reach(one)
+    result = await check_channel_extras(one)
 
     assert result is not None
     assert not result.is_good
@@ -115,7 +115,7 @@ async def test_the_test_finds_a_mention_that_discord_ignores(office: Office, ses
 
 def test_a_role_s_name_is_refused() -> None:
     with pytest.raises(ValueError, match="discord_mention: 'oncall' is no role id"):
-        Tell(discord=1, discord_mention="oncall")
+        NotifyConfig(discord=1, discord_mention="oncall")
 
 
 async def test_a_failure_in_the_body_of_a_teams_answer_is_not_a_delivery(
@@ -124,7 +124,7 @@ async def test_a_failure_in_the_body_of_a_teams_answer_is_not_a_delivery(
     office.teams.connector_error = 429
     (one,) = crew(office, session, "teams = true")
 
-    with pytest.raises(NotTaken, match="429"):
+    with pytest.raises(DeliveryError, match="429"):
         await one.way.send(letter())
 
 
@@ -139,7 +139,10 @@ async def test_the_next_channel_is_paged_when_a_teams_card_never_appears(tmp_pat
 
 @pytest.mark.parametrize(
     ("tell", "advice"),
-    [(Tell(discord=1), "discord_mention"), (Tell(teams=True, page="teams"), '["teams", "mail"]')],
+    [
+        (NotifyConfig(discord=1), "discord_mention"),
+        (NotifyConfig(teams=True, page="teams"), '["teams", "mail"]'),
+    ],
 )
-def test_doctor_warns_of_a_page_that_may_reach_nobody(tell: Tell, advice: str) -> None:
-    assert advice in str(list(examine_tell(tell)))
+def test_doctor_warns_of_a_page_that_may_reach_nobody(tell: NotifyConfig, advice: str) -> None:
+    assert advice in str(list(examine_notify(tell)))

@@ -9,13 +9,13 @@ import pytest
 from msgspec.structs import replace
 
 from engine.core.codec import Malformed
-from engine.notify.channel import NotTaken
-from engine.notify.channel_check import try_way
+from engine.notify.channel import DeliveryError
+from engine.notify.channel_check import check_channel
 from engine.notify.channels.discord_clicks import DiscordClicks
-from engine.notify.channels.telegram_responses import TelegramAnswers
-from engine.notify.delivery import Act
-from engine.notify.engine_status import Fact
-from engine.notify.responses import Answer
+from engine.notify.channels.telegram_responses import TelegramResponseListener
+from engine.notify.delivery import DeliveryAction
+from engine.notify.engine_status import NotificationField
+from engine.notify.responses import NotificationResponse
 from tests.receivers import discord, telegram
 from tests.receivers.faults import LOST
 from tests.receivers.office import Office
@@ -83,10 +83,10 @@ async def test_a_hostile_name_calls_nobody_and_is_no_link(
 ) -> None:
     (one,) = crew(office, session, CHATS[way])
     name = f"{HOSTILE} @ana /stop [x](http://evil.example) <@7> @everyone 🚨 main.py"
-    message = replace(MESSAGE, title=name, facts=(Fact(name, name * 5),) * 70)
+    message = replace(MESSAGE, title=name, facts=(NotificationField(name, name * 5),) * 70)
 
     receipt = await one.way.send(letter(message=message))
-    await one.way.send(letter(Act.REPLY, message=message, receipt=receipt))
+    await one.way.send(letter(DeliveryAction.REPLY, message=message, receipt=receipt))
 
     (posted,) = getattr(office, way).roots  # Whose receiver fails for anything that comes to life.
     assert "<!channel> & *all*: http://evil.example Bcc: all@example.com" in text_of(posted)
@@ -112,7 +112,7 @@ async def test_a_message_that_somebody_deleted_is_posted_anew(
     receipt = await one.way.send(letter())
     getattr(office, way).messages.clear()
 
-    await one.way.send(letter(Act.CHANGE, receipt=receipt))
+    await one.way.send(letter(DeliveryAction.CHANGE, receipt=receipt))
 
     assert len(getattr(office, way).roots) == 1
 
@@ -124,7 +124,7 @@ async def test_a_pause_that_is_asked_for_is_kept(
     (one,) = crew(office, session, CHATS[way])
     getattr(office, way).faults.waiting.append(429)
 
-    with pytest.raises(NotTaken) as error:
+    with pytest.raises(DeliveryError) as error:
         await one.way.send(letter())
 
     assert (error.value.again_s, error.value.may_have_arrived) == (again_s, False)
@@ -140,7 +140,7 @@ async def test_a_pause_that_is_asked_for_is_kept(
 async def test_a_chat_that_is_not_there_is_said(office: Office, session, line, said) -> None:
     (one,) = crew(office, session, line)
 
-    with pytest.raises(NotTaken, match=said):
+    with pytest.raises(DeliveryError, match=said):
         await one.way.send(letter())
 
 
@@ -150,7 +150,7 @@ async def test_no_error_holds_a_token(office: Office, session, way: str) -> None
     name = "teams-webhook-url" if way == "teams" else f"{way}-bot-token"
     for wrong in ("http://127.0.0.1:1/hidden", "12:hidden", "hid/den"):
         (office.secrets / name).write_text(wrong)
-        with pytest.raises((NotTaken, Malformed)) as error:
+        with pytest.raises((DeliveryError, Malformed)) as error:
             await one.way.send(letter())
         assert name in str(error.value) or "cannot be reached" in str(error.value)
         assert wrong not in str(error.value)
@@ -162,7 +162,7 @@ async def test_a_group_that_grew_is_found_under_its_new_number(office: Office, s
     office.telegram.chat = telegram.GROWN
     office.telegram.messages.clear()  # Its messages have other numbers there.
 
-    receipt = await one.way.send(letter(Act.CHANGE, receipt=receipt))
+    receipt = await one.way.send(letter(DeliveryAction.CHANGE, receipt=receipt))
 
     assert receipt["channel"] == str(telegram.GROWN)
     assert len(office.telegram.roots) == 1
@@ -174,9 +174,9 @@ async def test_in_another_telegram_chat_nothing_stands_below_a_stranger_s_messag
     (one,) = crew(office, session, TELEGRAM)
     receipt = await one.way.send(letter())
 
-    await one.way.send(letter(Act.REPLY, receipt={**receipt, "channel": "-5"}))
+    await one.way.send(letter(DeliveryAction.REPLY, receipt={**receipt, "channel": "-5"}))
     assert office.telegram.replies == []
-    await one.way.send(letter(Act.REPLY, receipt=receipt))
+    await one.way.send(letter(DeliveryAction.REPLY, receipt=receipt))
     assert len(office.telegram.replies) == 1
 
 
@@ -186,7 +186,7 @@ async def test_discord_has_one_message_when_an_answer_was_lost(
 ) -> None:
     (one,) = crew(office, session, DISCORD)
     office.discord.faults.waiting.append(LOST)
-    with pytest.raises(NotTaken):
+    with pytest.raises(DeliveryError):
         await one.way.send(letter())
     if known_by == "its nonce":
         office.discord.may_look = False
@@ -202,7 +202,7 @@ async def test_discord_has_one_message_when_an_answer_was_lost(
 async def test_a_test_goes_by_all_of_them(office: Office, session) -> None:
     ways = crew(office, session, TELEGRAM, DISCORD, "teams = true")
 
-    results = [it for one in ways for it in [r async for r in try_way(one, "shop", 1_000)]]
+    results = [it for one in ways for it in [r async for r in check_channel(one, "shop", 1_000)]]
 
     assert [(it.way, it.is_good) for it in results] == [
         (way, True) for way in ("telegram", "discord", "teams") for _ in range(3)
@@ -222,7 +222,9 @@ async def test_teams_gets_every_page_and_its_end_and_nothing_else(tmp_path: Path
 async def test_a_card_is_never_too_large(office: Office, session) -> None:
     (one,) = crew(office, session, "teams = true")
 
-    await one.way.send(letter(message=replace(MESSAGE, facts=(Fact("Note", HOSTILE * 9),) * 90)))
+    await one.way.send(
+        letter(message=replace(MESSAGE, facts=(NotificationField("Note", HOSTILE * 9),) * 90))
+    )
 
     assert office.teams.texts[0].endswith("…")
 
@@ -231,9 +233,9 @@ async def test_a_card_is_never_too_large(office: Office, session) -> None:
 
 
 @asynccontextmanager
-async def listening(it: Rehearsal, ear: str) -> AsyncGenerator[list[Answer]]:
+async def listening(it: Rehearsal, ear: str) -> AsyncGenerator[list[NotificationResponse]]:
     """What people answer while the block runs."""
-    heard, found = list[Answer](), vars(it.teller)["_ears"][ear]
+    heard, found = list[NotificationResponse](), vars(it.teller)["_ears"][ear]
     vars(found)["_take"] = lambda answer: (heard.append(answer), it.teller.take(answer))
     task = asyncio.create_task(found.run())
     try:
@@ -335,7 +337,7 @@ async def test_why_nobody_is_heard_stands_on_every_screen(tmp_path: Path) -> Non
         it.office.discord.connections_left = 0
         (it.office.secrets / "telegram-bot-token").write_text("12:other")
         ears = vars(it.teller)["_ears"].values()
-        assert {type(ear) for ear in ears} == {TelegramAnswers, DiscordClicks}
+        assert {type(ear) for ear in ears} == {TelegramResponseListener, DiscordClicks}
         await until(lambda: all(ear.why for ear in ears), 5)
 
         said = " ".join(it.teller.notices)

@@ -6,7 +6,12 @@ import pytest
 from msgspec.structs import replace
 
 from engine.core import installation
-from engine.notify.engine_status import LOG_LINE, Away, Fact, Stage
+from engine.notify.engine_status import (
+    LOG_LINE,
+    NotificationField,
+    NotificationStage,
+    UnreachableNode,
+)
 from tests.unit.notify.rehearsal import rehearsal, trouble
 from tests.unit.notify.test_new_causes import CHANNELS
 
@@ -15,11 +20,14 @@ async def test_an_installed_copy_names_its_own_command_and_leaves_log_lines_alon
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(installation, "NAME", installation.PACKAGE)
-    facts = (Fact(LOG_LINE, "main.py verify failed"), Fact("You can", "look: main.py console"))
+    facts = (
+        NotificationField(LOG_LINE, "main.py verify failed"),
+        NotificationField("You can", "look: main.py console"),
+    )
     async with rehearsal(tmp_path, *CHANNELS) as it:
-        await it.play(5, replace(trouble(1, "web", Stage.PEOPLE), facts=facts))
+        await it.play(5, replace(trouble(1, "web", NotificationStage.PEOPLE), facts=facts))
         incident = it.office.mail.mails[-1].get_content()
-        await it.play(5, away=(Away("m3", 1, ("search",)),))
+        await it.play(5, away=(UnreachableNode("m3", 1, ("search",)),))
         everything = "\n".join(mail.get_content() for mail in it.office.mail.mails)
 
     assert "look: incident-commander console" in incident

@@ -5,15 +5,21 @@ from pathlib import Path
 import pytest
 
 from engine.consensus.state_machine import IncidentStatus
-from engine.core.types import Ended, Ending
+from engine.core.types import IncidentClosedManually, ManualResolution
 from engine.incidents.views.situation import troubles
-from engine.notify.engine_status import Alarm, Situation, Trouble
-from engine.notify.grouping import Board
+from engine.notify.engine_status import EngineStatusReport, EscalationAlarm, OpenProblem
+from engine.notify.grouping import NotificationGrouper
 from engine.notify.novelty import AlarmCauses
-from engine.notify.summary.impact import Feelings
-from engine.notify.summary.model import Felt
+from engine.notify.summary.impact import ImpactTracker
+from engine.notify.summary.model import UserImpact
 from engine.telemetry.probe_failures import CERTIFICATE_EXPIRED, TIMEOUT
-from engine.telemetry.samples import USERS, HealthAnswer, HealthSeen, LinkSeen, LogSeen
+from engine.telemetry.samples import (
+    USERS,
+    HealthCheckResult,
+    HealthObservation,
+    LinkObservation,
+    LogObservation,
+)
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.court import MANIFEST, OPERATOR
 from tests.unit.agents.test_exception_surges import CATALOG, THROWN, LoggedFleet
@@ -27,13 +33,13 @@ DISK_FULL = ("write failed: no space left on device", "disk-full")
 ERROR = "HTTP status 500"
 
 
-class Users(Feelings):
+class Users(ImpactTracker):
     """The share of failing requests, as the test sets it."""
 
     peak = well_since_ms = 0
 
-    def of(self, incident: str, subject: str) -> Felt:
-        return Felt(subject, self.peak, well_since_ms=self.well_since_ms)
+    def of(self, incident: str, subject: str) -> UserImpact:
+        return UserImpact(subject, self.peak, well_since_ms=self.well_since_ms)
 
 
 class Site(LoggedFleet):
@@ -41,7 +47,7 @@ class Site(LoggedFleet):
 
     def __init__(self) -> None:
         super().__init__()
-        self.window, self.board = SlidingWindow(MANIFEST, awaits_all=False), Board()
+        self.window, self.board = SlidingWindow(MANIFEST, awaits_all=False), NotificationGrouper()
         self.users, self.asked, self.failed, self.revision = Users(), 0, 0, 0
         self.opened_ms: dict = {}
         self.live(200)
@@ -49,7 +55,9 @@ class Site(LoggedFleet):
     def log(self, line: tuple[str, str], seconds: int) -> None:
         for _ in range(seconds):
             for window in (self.window, *self.windows.values()):
-                window.add(LogSeen(self.stream.now_ms, CATALOG, "error", line[0], 2, line[1]))
+                window.add(
+                    LogObservation(self.stream.now_ms, CATALOG, "error", line[0], 2, line[1])
+                )
             self.live(1)
             for incident in self.incidents:
                 self.opened_ms.setdefault(incident.key, self.stream.now_ms)
@@ -62,24 +70,28 @@ class Site(LoggedFleet):
 
     def resolve(self) -> None:
         (incident,) = self.court.council.open_incidents
-        ended = Ended(self.court.command(), incident.key, incident.version, Ending.MENDED)
+        ended = IncidentClosedManually(
+            self.court.command(), incident.key, incident.version, ManualResolution.MENDED
+        )
         self.court.say(OPERATOR, ended)
         assert not self.court.council.open_incidents
 
     def probe(self, reason: str, after_s: int = 12) -> None:
         self.live(after_s)
         self.asked, self.failed = self.asked + 1, self.failed + bool(reason)
-        seen = LinkSeen(self.stream.now_ms, USERS, ENTRY, self.asked, self.failed, reason=reason)
+        seen = LinkObservation(
+            self.stream.now_ms, USERS, ENTRY, self.asked, self.failed, reason=reason
+        )
         self.window.add(seen)
 
-    def state(self) -> tuple[tuple[Trouble, ...], tuple[Alarm, ...]]:
+    def state(self) -> tuple[tuple[OpenProblem, ...], tuple[EscalationAlarm, ...]]:
         council, now_ms = self.court.council, self.stream.now_ms
         return troubles(council, self.window, self.opened_ms, now_ms=now_ms, feelings=self.users)
 
     def news(self) -> str:
         """Return the title of the notification that is due for a new cause, or ""."""
         now_ms = self.stream.now_ms
-        situation = Situation(now_ms, "shop", "c", 0, troubles=self.state()[0])
+        situation = EngineStatusReport(now_ms, "shop", "c", 0, troubles=self.state()[0])
         (message,) = self.board.step(situation, (), now_ms)
         before, self.revision = self.revision, message.revision
         return message.title if message.revision > before else ""
@@ -176,9 +188,9 @@ def test_an_outage_that_returns_is_sent_until_it_flaps() -> None:
 
 def test_a_health_check_that_starts_to_fail_is_sent() -> None:
     site = escalated()
-    for answer in (HealthAnswer.WELL, HealthAnswer.UNWELL, HealthAnswer.UNWELL):
+    for answer in (HealthCheckResult.WELL, HealthCheckResult.UNWELL, HealthCheckResult.UNWELL):
         site.live(1)
-        site.window.add(HealthSeen(site.stream.now_ms, CATALOG, answer, reason=ERROR))
+        site.window.add(HealthObservation(site.stream.now_ms, CATALOG, answer, reason=ERROR))
 
     assert site.news().startswith("New failure: catalog health check: HTTP status 500")
 

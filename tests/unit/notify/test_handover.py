@@ -16,43 +16,50 @@ import pytest
 from engine.cli import CommandError
 from engine.cli import notify as tell_command
 from engine.cli.doctor_notify import examine_handover
-from engine.cli.notify import standing
+from engine.cli.notify import open_notification_lines
 from engine.consensus.cluster.policy import (
-    Handover,
+    EscalationConfig,
     Rules,
     read_rules,
     write_rules,
 )
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
-from engine.core.types import Diagnosed, FaultKind, Hypothesis, ServiceName, Step, Told
+from engine.core.paths import DataPaths
+from engine.core.types import (
+    FactsRecorded,
+    FaultKind,
+    Hypothesis,
+    IncidentDiagnosed,
+    IncidentStep,
+    ServiceName,
+)
 from engine.notify import journal
-from engine.notify.engine_status import Stage, Trouble
-from engine.notify.journal import Journal
-from engine.notify.process import Teller
-from engine.notify.settings import Orders, Tell
+from engine.notify.engine_status import NotificationStage, OpenProblem
+from engine.notify.journal import DeliveryJournal
+from engine.notify.process import Notifier
+from engine.notify.settings import NotifierProcessConfig, NotifyConfig
 from engine.server.paging import (
-    Alarm,
-    DeadMan,
+    DeadManAlarm,
+    EscalationAlarm,
     HandOver,
-    handed_over,
+    escalation_alarms,
 )
 from tests.court import CHECKOUT, DIAGNOSIS, PAYMENTS, Court, make_genesis
 from tests.unit.notify.rehearsal import BEGAN_MS, SIGNER, VirtualClock, situation
 from tests.until import until
 
-ALARM = Alarm("shop/checkout#1", "handed-over", "nothing left", "shop/checkout#1", 4)
-OTHER = Alarm("shop/checkout#2", "handed-over", "nothing left", "shop/checkout#2", 1)
+ALARM = EscalationAlarm("shop/checkout#1", "handed-over", "nothing left", "shop/checkout#1", 4)
+OTHER = EscalationAlarm("shop/checkout#2", "handed-over", "nothing left", "shop/checkout#2", 1)
 GENESIS = make_genesis()
 
 
-def writer(path: Path, code: int = 0) -> Handover:
+def writer(path: Path, code: int = 0) -> EscalationConfig:
     """A command that appends what it gets to ``path``."""
     program = (
         "import sys; open(sys.argv[1], 'a').write(sys.stdin.read()); sys.exit(int(sys.argv[2]))"
     )
-    return Handover((sys.executable, "-c", program, str(path), str(code)))
+    return EscalationConfig((sys.executable, "-c", program, str(path), str(code)))
 
 
 def received(path: Path) -> list[dict[str, object]]:
@@ -66,16 +73,16 @@ def given_up() -> Court:
     court = Court()
     court.open()
     hypothesis = Hypothesis(PAYMENTS, FaultKind.CRASH, 870)
-    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, court.attempt.number, (hypothesis,)))
+    court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, court.attempt.number, (hypothesis,)))
     for _ in range(12):
         if court.status() is IncidentStatus.HANDED_OVER:
             break
-        court.elapse(Step.PLAN)
+        court.elapse(IncidentStep.PLAN)
     return court
 
 
 def test_an_incident_with_people_is_an_alarm_with_what_was_suspected() -> None:
-    (alarm,) = handed_over(given_up().council)
+    (alarm,) = escalation_alarms(given_up().council)
 
     assert (alarm.id, alarm.kind, alarm.incident) == (CHECKOUT, "handed-over", CHECKOUT)
     assert (alarm.service, alarm.fault) == (ServiceName("payments"), FaultKind.CRASH)
@@ -86,11 +93,11 @@ def test_an_incident_that_the_swarm_works_on_is_none() -> None:
     court = Court()
     court.open()
 
-    assert handed_over(court.council) == []
+    assert escalation_alarms(court.council) == []
 
 
 def test_the_dead_man_speaks_once_and_again_only_after_all_was_well() -> None:
-    dead = DeadMan(15_000)
+    dead = DeadManAlarm(15_000)
     assert dead.step(0, well=False, why="starting") is None
     assert dead.step(60_000, well=False, why="starting") is None
     assert dead.step(61_000, well=True, why="") is None
@@ -114,19 +121,19 @@ class Telling:
     """One teller after the other, in virtual time, whose policy has ``[handover]``."""
 
     def __init__(self, folder: Path, session: aiohttp.ClientSession) -> None:
-        self.paths, self.clock, self._session = RunPaths(folder), VirtualClock(), session
+        self.paths, self.clock, self._session = DataPaths(folder), VirtualClock(), session
         self.paths.make_private(self.paths.teller, self.paths.engine)
-        self.journal = Journal(self.paths.teller_journal)
+        self.journal = DeliveryJournal(self.paths.teller_journal)
 
-    def start(self, ways: Handover, tell: Tell | None = None) -> None:
+    def start(self, ways: EscalationConfig, tell: NotifyConfig | None = None) -> None:
         self.journal.close()
-        self.journal = Journal(self.paths.teller_journal)
-        orders = Orders(tell, ways)
-        self.teller = Teller(self.paths, orders, SIGNER, self.journal, self._session, self.clock)
+        self.journal = DeliveryJournal(self.paths.teller_journal)
+        orders = NotifierProcessConfig(tell, ways)
+        self.teller = Notifier(self.paths, orders, SIGNER, self.journal, self._session, self.clock)
 
-    async def play(self, seconds: int, *alarms: Alarm, **changes: object) -> None:
+    async def play(self, seconds: int, *alarms: EscalationAlarm, **changes: object) -> None:
         """Let the engine say the same for so long; each way has two turns a second."""
-        troubles = [Trouble(it.id, it.id, it.why, Stage.PEOPLE) for it in alarms]
+        troubles = [OpenProblem(it.id, it.id, it.why, NotificationStage.PEOPLE) for it in alarms]
         for _ in range(seconds):
             self.teller.hear(situation(self.clock, *troubles, alarms=alarms, **changes))
             self.teller.think()
@@ -162,7 +169,7 @@ async def test_a_command_gets_typed_fields_and_no_shell(tmp_path: Path, telling:
 
     assert told.read_text() == f"{FORM}\n"
     assert telling.teller.notices == ("shop/checkout#1: people were told",)
-    assert next(standing(telling.paths)).endswith(": handover command")
+    assert next(open_notification_lines(telling.paths)).endswith(": handover command")
 
 
 async def test_each_alarm_is_told_once_and_never_its_end(tmp_path: Path, telling: Telling) -> None:
@@ -209,10 +216,10 @@ async def test_it_is_told_beside_the_ways_of_the_settings_and_is_no_call_in_the_
     tmp_path: Path, telling: Telling
 ) -> None:
     told, paged = tmp_path / "told", tmp_path / "paged"
-    tell = Tell(command=writer(paged).command, public_url="https://example.org/ic")
+    tell = NotifyConfig(command=writer(paged).command, public_url="https://example.org/ic")
     telling.start(writer(told), tell)
 
-    await telling.play(2, ALARM, speaker=SIGNER.public_key.hex(), format=Told.SINCE)
+    await telling.play(2, ALARM, speaker=SIGNER.public_key.hex(), format=FactsRecorded.SINCE)
 
     assert told.read_text() == f"{FORM}\n"
     assert [it["type"] for it in received(paged)] == ["incident.opened"]
@@ -249,7 +256,7 @@ async def test_what_was_not_taken_is_tried_again_after_a_restart(
     tmp_path: Path, telling: Telling
 ) -> None:
     told = tmp_path / "told"
-    telling.start(Handover(("/no/such/program",)))
+    telling.start(EscalationConfig(("/no/such/program",)))
     await telling.play(1, ALARM)
     assert "No such file" in telling.teller.notices[0]
 
@@ -262,7 +269,9 @@ async def test_what_was_not_taken_is_tried_again_after_a_restart(
 async def test_a_command_that_hangs_is_ended_with_all_that_it_started(
     tmp_path: Path, telling: Telling
 ) -> None:
-    ways = Handover(("sh", "-c", f"echo $$ > {tmp_path}/pid; sleep 61 & wait"), within_ms=500)
+    ways = EscalationConfig(
+        ("sh", "-c", f"echo $$ > {tmp_path}/pid; sleep 61 & wait"), within_ms=500
+    )
     telling.start(ways)
     began_s = time.monotonic()
 
@@ -328,7 +337,7 @@ def hook() -> Iterator[type[Hook]]:
 async def test_a_webhook_gets_the_same_object_at_the_address_as_it_is_written(
     telling: Telling, hook: type[Hook]
 ) -> None:
-    telling.start(Handover(webhook=vars(hook)["url"] + "?sp=%2Frun&sig=a%3Ab"))
+    telling.start(EscalationConfig(webhook=vars(hook)["url"] + "?sp=%2Frun&sig=a%3Ab"))
 
     await telling.play(2, ALARM)
 
@@ -340,7 +349,7 @@ async def test_a_webhook_that_fails_or_points_elsewhere_is_tried_again(
     telling: Telling, hook: type[Hook]
 ) -> None:
     hook.answers = (500, 302, 200)
-    telling.start(Handover(webhook=vars(hook)["url"]))
+    telling.start(EscalationConfig(webhook=vars(hook)["url"]))
 
     await telling.play(2, ALARM)
     assert "302" in telling.teller.notices[0]
@@ -354,7 +363,7 @@ async def test_a_webhook_has_the_time_that_the_policy_gives_it(
     telling: Telling, hook: type[Hook]
 ) -> None:
     hook.takes_s = 1.0
-    telling.start(Handover(webhook=vars(hook)["url"], within_ms=200))
+    telling.start(EscalationConfig(webhook=vars(hook)["url"], within_ms=200))
 
     await telling.play(1, ALARM)
 
@@ -366,7 +375,7 @@ async def test_a_failed_alarm_is_told_once_somebody_takes_it(
 ) -> None:
     hook.answers = (503, 204)
     told = tmp_path / "told"
-    telling.start(Handover(writer(told).command, vars(hook)["url"]))
+    telling.start(EscalationConfig(writer(told).command, vars(hook)["url"]))
     await telling.play(1, ALARM)
     assert "503" in telling.teller.notices[0]
     assert len(hook.got) == 1, "it waits before it tries again"
@@ -381,7 +390,7 @@ async def test_a_failed_alarm_is_told_once_somebody_takes_it(
 async def test_alarms_that_are_refused_hold_up_no_other(telling: Telling, hook: type[Hook]) -> None:
     hook.answers = (400,)
     alarms = [msgspec.structs.replace(ALARM, id=f"{number}") for number in range(20)]
-    telling.start(Handover(webhook=vars(hook)["url"]))
+    telling.start(EscalationConfig(webhook=vars(hook)["url"]))
 
     await telling.play(10, *alarms)
 
@@ -393,7 +402,7 @@ async def test_the_journal_forgets_alarms_that_are_over_and_none_that_stands(
 ) -> None:
     monkeypatch.setattr(journal, "MAX_SLOTS", 3)
     hook.answers = (204,) * 10 + (503,)
-    telling.start(Handover(webhook=vars(hook)["url"]))
+    telling.start(EscalationConfig(webhook=vars(hook)["url"]))
 
     for number in range(20):
         await telling.play(1, ALARM, msgspec.structs.replace(OTHER, id=f"{number}"))
@@ -419,7 +428,7 @@ def test_a_test_sends_one_marked_alarm(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], given: str
 ) -> None:
     told = tmp_path / "told"
-    write_rules(Rules(handover=writer(told)), RunPaths(tmp_path).policy)
+    write_rules(Rules(handover=writer(told)), DataPaths(tmp_path).policy)
     if given == "settings.toml":
         (tmp_path / given).write_text('policy = "policy.toml"\n')
     parser = argparse.ArgumentParser()
@@ -436,10 +445,10 @@ def test_a_test_sends_one_marked_alarm(
 
 
 def test_the_doctor_knows_it_where_it_is_named() -> None:
-    (found,) = examine_handover(Handover(("page",)))
+    (found,) = examine_handover(EscalationConfig(("page",)))
 
     assert found.detail.endswith("main.py tell --test handover")
-    assert not list(examine_handover(Handover()))
+    assert not list(examine_handover(EscalationConfig()))
 
 
 # --- for programs of others -----------------------------------------------------------------------
@@ -461,8 +470,8 @@ async def test_the_released_class_tells_each_alarm_once(tmp_path: Path) -> None:
 
 
 async def test_the_released_class_says_who_was_not_told(tmp_path: Path) -> None:
-    failing = HandOver(Handover(("/no/such/program",)), tmp_path / "one", GENESIS)
-    nobody = HandOver(Handover(), tmp_path / "other", GENESIS)
+    failing = HandOver(EscalationConfig(("/no/such/program",)), tmp_path / "one", GENESIS)
+    nobody = HandOver(EscalationConfig(), tmp_path / "other", GENESIS)
 
     for hand in (failing, nobody):
         await hand.tell([ALARM], 7)
@@ -476,7 +485,9 @@ async def test_the_released_class_says_who_was_not_told(tmp_path: Path) -> None:
 
 
 def test_ways_survive_the_policy_file(tmp_path: Path) -> None:
-    ways = Handover(("page", "--who", 'on "call"', "ü\\"), "https://example.org/hook", 5_000)
+    ways = EscalationConfig(
+        ("page", "--who", 'on "call"', "ü\\"), "https://example.org/hook", 5_000
+    )
     write_rules(Rules(handover=ways), tmp_path / "policy.toml")
 
     assert read_rules(tmp_path / "policy.toml").handover == ways

@@ -4,12 +4,15 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.notify.engine_status import LOG_LINE, TRACE, Fact
+from engine.notify.engine_status import LOG_LINE, TRACE, NotificationField
 from tests.unit.notify.rehearsal import rehearsal, trouble
 from tests.unit.notify.test_never_silent import EVERYWHERE
 
 LINE = "<!channel> @everyone <@U1> [x](https://evil.example) discord.gg/x ``` *b* <b>__init__</b>"
-FACTS = (Fact(LOG_LINE, LINE), Fact(TRACE, f"first frame\n{LINE}\x1b[2J\nlast frame"))
+FACTS = (
+    NotificationField(LOG_LINE, LINE),
+    NotificationField(TRACE, f"first frame\n{LINE}\x1b[2J\nlast frame"),
+)
 
 
 async def test_a_line_and_its_trace_arrive_as_text(tmp_path: Path) -> None:

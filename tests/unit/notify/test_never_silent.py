@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.core.paths import RunPaths
-from engine.core.process.instance_lock import take
+from engine.core.paths import DataPaths
+from engine.core.process.instance_lock import try_lock
 from engine.notify import process
-from engine.notify.channels.response_listener import Ear
-from engine.notify.engine_status import Stage
-from engine.notify.escalation import MOST_ROUNDS
-from engine.notify.responses import Answer
+from engine.notify.channels.response_listener import ChatResponseListener
+from engine.notify.engine_status import NotificationStage
+from engine.notify.escalation import MAX_FAST_ROUNDS
+from engine.notify.responses import NotificationResponse
 from tests.unit.notify.rehearsal import Rehearsal, rehearsal, situation, trouble
 from tests.until import until
 
@@ -45,7 +45,7 @@ def answer(it: Rehearsal) -> None:
     """Somebody looks after all that stands."""
     for message in it.journal.standing():
         name = f"e{it.clock.now_ms} {message}"
-        it.teller.take(Answer(name, message.partition("/")[0], "ana", "slack"))
+        it.teller.take(NotificationResponse(name, message.partition("/")[0], "ana", "slack"))
 
 
 def more(it: Rehearsal, before: dict[str, int]) -> set[str]:
@@ -54,7 +54,7 @@ def more(it: Rehearsal, before: dict[str, int]) -> set[str]:
 
 async def test_an_acknowledgement_that_lapses_rings_again_everywhere(tmp_path: Path) -> None:
     async with rehearsal(tmp_path, *EVERYWHERE) as it:
-        for _ in range(MOST_ROUNDS + 2):
+        for _ in range(MAX_FAST_ROUNDS + 2):
             await it.play(10, trouble())
             answer(it)
             await it.play(5, trouble())
@@ -126,25 +126,25 @@ async def test_a_plan_that_waits_for_a_word_is_told(tmp_path: Path, acknowledged
             late = replace(late, acknowledged="ana", acknowledged_until_ms=until_ms)
         await it.play(10, late)
         before = rung(it)
-        await it.play(10, replace(late, stage=Stage.ASKS, do="Approve or refuse this"))
+        await it.play(10, replace(late, stage=NotificationStage.ASKS, do="Approve or refuse this"))
 
         # An alert that nobody has acknowledged rings there anyway.
         silent = {"pagerduty"} if acknowledged == "by nobody" else set()
         assert more(it, before) == set(before) - silent
         before = rung(it)
         # With another pid it is another plan, and the same question.
-        await it.play(5, replace(late, stage=Stage.MENDING))
-        await it.play(10, replace(late, stage=Stage.ASKS))
+        await it.play(5, replace(late, stage=NotificationStage.MENDING))
+        await it.play(10, replace(late, stage=NotificationStage.ASKS))
         assert more(it, before) == set()
 
 
 async def test_who_was_told_to_mend_it_himself_is_asked_after_a_short_freeze(
     tmp_path: Path,
 ) -> None:
-    asks = replace(trouble(), stage=Stage.ASKS, do="Approve or refuse this")
+    asks = replace(trouble(), stage=NotificationStage.ASKS, do="Approve or refuse this")
     async with rehearsal(tmp_path, *EVERYWHERE[:-1]) as it:
         await it.play(10, asks)
-        await it.play(20, replace(asks, stage=Stage.PEOPLE, do="Mend it yourself"))
+        await it.play(20, replace(asks, stage=NotificationStage.PEOPLE, do="Mend it yourself"))
         before = rung(it)
         await it.play(10, asks)
 
@@ -152,11 +152,11 @@ async def test_who_was_told_to_mend_it_himself_is_asked_after_a_short_freeze(
 
 
 async def test_who_has_said_yes_in_vain_is_called_for_the_next_plan(tmp_path: Path) -> None:
-    asks = replace(trouble(), stage=Stage.ASKS, do="Approve or refuse this")
+    asks = replace(trouble(), stage=NotificationStage.ASKS, do="Approve or refuse this")
     async with rehearsal(tmp_path, *EVERYWHERE[:-1]) as it:
         await it.play(10, asks)
         before = rung(it)
-        await it.play(10, replace(asks, stage=Stage.MENDING, approved=1))
+        await it.play(10, replace(asks, stage=NotificationStage.MENDING, approved=1))
         assert more(it, before) == set()
         await it.play(10, replace(asks, approved=1))
 
@@ -195,28 +195,28 @@ async def test_who_never_answers_is_called_once_an_hour_in_the_end(tmp_path: Pat
     page = 'page = [{ by = "mail", to = "ana@example.com", wait_s = 30 }]'
     async with rehearsal(tmp_path, page) as it:
         await it.play(600, trouble())
-        assert len(it.office.mail.mails) == 1 + MOST_ROUNDS
+        assert len(it.office.mail.mails) == 1 + MAX_FAST_ROUNDS
         await it.play(3_600, trouble())
 
-        assert len(it.office.mail.mails) == 2 + MOST_ROUNDS
+        assert len(it.office.mail.mails) == 2 + MAX_FAST_ROUNDS
 
 
 async def test_a_teller_that_lost_its_engine_stays_until_the_next_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(process, "LOOK_EVERY_S", 0.01)
-    paths = RunPaths(tmp_path)
+    monkeypatch.setattr(process, "ENGINE_POLL_INTERVAL_S", 0.01)
+    paths = DataPaths(tmp_path)
     paths.make_private(paths.teller)
     paths.make_private(paths.engine)
     waiting = asyncio.create_task(process.until_replaced(paths))
     await asyncio.sleep(0.1)
     assert not waiting.done()
 
-    assert take(paths.engine)
+    assert try_lock(paths.engine)
 
     await asyncio.wait_for(waiting, 5)
     # Nor does it stay with a run that is gone.
-    await asyncio.wait_for(process.until_replaced(RunPaths(tmp_path / "gone")), 5)
+    await asyncio.wait_for(process.until_replaced(DataPaths(tmp_path / "gone")), 5)
 
 
 async def test_what_breaks_beside_the_messages_silences_none(
@@ -240,7 +240,7 @@ async def test_what_breaks_beside_the_messages_silences_none(
 
 
 async def test_a_chat_that_says_what_nobody_understands_is_asked_again() -> None:
-    class Odd(Ear):
+    class Odd(ChatResponseListener):
         name = "Discord"
 
         async def listen(self) -> None:

@@ -5,27 +5,35 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.notify.engine_status import Alarm, Away, Fact, Stage, Trouble
-from engine.notify.grouping import Board
+from engine.notify.engine_status import (
+    EscalationAlarm,
+    NotificationField,
+    NotificationStage,
+    OpenProblem,
+    UnreachableNode,
+)
+from engine.notify.grouping import NotificationGrouper
 from engine.notify.novelty import AlarmCauses
-from engine.notify.responses import Answer
+from engine.notify.responses import NotificationResponse
 from tests.unit.notify.rehearsal import Rehearsal, VirtualClock, rehearsal, situation, trouble
 from tests.unit.notify.test_never_silent import EVERYWHERE, more, rung
 
 CHANNELS = tuple(it for it in EVERYWHERE if not it.startswith("acknowledged_s"))
 
 
-def incident(number: int, fault: str, stage: Stage = Stage.PEOPLE) -> Trouble:
+def incident(
+    number: int, fault: str, stage: NotificationStage = NotificationStage.PEOPLE
+) -> OpenProblem:
     return replace(trouble(number, "web", stage), title=f"web has {fault}", fault=f"web {fault}")
 
 
-def undiagnosed(number: int, stage: Stage = Stage.MENDING) -> Trouble:
+def undiagnosed(number: int, stage: NotificationStage = NotificationStage.MENDING) -> OpenProblem:
     return replace(trouble(number, "web", stage), fault="web", is_undiagnosed=True)
 
 
 def acknowledge(it: Rehearsal) -> None:
     (message,) = {name.partition("/")[0] for name in it.journal.standing()}
-    it.teller.take(Answer("click", message, "ana", "slack"))
+    it.teller.take(NotificationResponse("click", message, "ana", "slack"))
 
 
 @pytest.mark.parametrize("gap_s", [0, 19, 60])
@@ -54,7 +62,7 @@ async def test_a_second_incident_with_another_cause_pages_on_every_channel(
 
 async def test_a_new_cause_of_an_open_incident_is_sent_once(tmp_path: Path) -> None:
     async with rehearsal(tmp_path, *CHANNELS) as it:
-        await it.play(5, undiagnosed(1, Stage.PEOPLE))
+        await it.play(5, undiagnosed(1, NotificationStage.PEOPLE))
         for fault in ("no Redis", "a full disk"):
             before = rung(it)
             await it.play(5, incident(1, fault))
@@ -97,10 +105,10 @@ async def test_a_new_incident_that_needs_nobody_reaches_the_chat_and_pages_nobod
 ) -> None:
     async with rehearsal(tmp_path, *CHANNELS) as it:
         await it.play(3, undiagnosed(1))
-        await it.play(5, incident(1, "crashed", Stage.MENDING))
+        await it.play(5, incident(1, "crashed", NotificationStage.MENDING))
         assert it.office.slack.replies == []
         await it.play(5)
-        await it.play(5, incident(2, "a leak", Stage.MENDING))
+        await it.play(5, incident(2, "a leak", NotificationStage.MENDING))
 
         assert ["a leak" in reply["text"] for reply in it.office.slack.replies] == [True]
         assert (it.office.pagerduty.alerts, it.office.mail.mails) == ([], [])
@@ -127,7 +135,7 @@ async def test_an_incident_that_replaces_another_in_a_summary_is_sent(tmp_path: 
 
 @pytest.mark.parametrize("apart_s", [0, 5])
 async def test_two_silent_nodes_are_both_named(tmp_path: Path, apart_s: int) -> None:
-    m3, m5 = Away("m3", 1, ("search",)), Away("m5", 2, ("cart",))
+    m3, m5 = UnreachableNode("m3", 1, ("search",)), UnreachableNode("m5", 2, ("cart",))
     async with rehearsal(tmp_path, *CHANNELS) as it:
         await it.play(apart_s, away=(m3,))
         await it.play(3, away=(m3, m5))
@@ -138,9 +146,11 @@ async def test_two_silent_nodes_are_both_named(tmp_path: Path, apart_s: int) -> 
 
 
 def test_a_flapping_fault_does_not_show_its_old_error_while_it_is_resolved() -> None:
-    board, clock = Board(), VirtualClock()
+    board, clock = NotificationGrouper(), VirtualClock()
     for number in range(1, 5):
-        failing = replace(trouble(number), facts=(Fact("Its log says", "wrong password"),))
+        failing = replace(
+            trouble(number), facts=(NotificationField("Its log says", "wrong password"),)
+        )
         board.step(situation(clock, failing), (), clock.now_ms)
         (message,) = board.step(situation(clock), (), clock.now_ms)
 
@@ -150,7 +160,7 @@ def test_a_flapping_fault_does_not_show_its_old_error_while_it_is_resolved() -> 
 
 def test_a_handover_alarm_gets_a_new_id_for_a_new_cause_only() -> None:
     causes, key = AlarmCauses(), incident(1, "").key
-    alarm = Alarm(key, "handed-over", "why", incident=key)
+    alarm = EscalationAlarm(key, "handed-over", "why", incident=key)
 
     ids = [
         causes.renamed([alarm], [incident(1, fault)])[0].id

@@ -6,10 +6,10 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from engine.cli.doctor_notify import examine_tell
+from engine.cli.doctor_notify import examine_notify
 from engine.core.codec import Malformed
-from engine.notify.oncall_schedule import gaps, is_on
-from engine.notify.settings import Step, Tell, read_tell
+from engine.notify.oncall_schedule import is_on_duty, schedule_gaps
+from engine.notify.settings import NotifyConfig, PagingStep, read_notify_config
 from tests.unit.notify.rehearsal import rehearsal, trouble
 
 LONDON = ZoneInfo("Europe/London")
@@ -41,11 +41,14 @@ def at(text: str) -> datetime:
     ],
 )
 def test_times_of_the_week(when: str, now: str, on: bool) -> None:
-    assert is_on(when, at(now)) == on
+    assert is_on_duty(when, at(now)) == on
 
 
 def test_it_goes_by_the_clock_on_the_wall_also_when_that_is_changed() -> None:
-    tell = Tell(page=(Step("pagerduty", when="08:00-20:00"), Step("pagerduty")), zone=str(LONDON))
+    tell = NotifyConfig(
+        page=(PagingStep("pagerduty", when="08:00-20:00"), PagingStep("pagerduty")),
+        zone=str(LONDON),
+    )
 
     for day in ("2026-10-24", "2026-10-26"):  # The last day of summer time, and the first after it.
         before, after = at(f"{day}T07:59"), at(f"{day}T08:00")
@@ -64,13 +67,13 @@ def test_it_goes_by_the_clock_on_the_wall_also_when_that_is_changed() -> None:
     ],
 )  # fmt: skip
 def test_gaps_are_named(rota: list[str], said: list[str]) -> None:
-    assert gaps(rota) == said
+    assert schedule_gaps(rota) == said
 
 
 def test_the_doctor_names_gaps_and_whose_clock_it_is() -> None:
-    tell = Tell(page=(Step("pagerduty", when="tue-sun"),))
+    tell = NotifyConfig(page=(PagingStep("pagerduty", when="tue-sun"),))
 
-    said = [it.detail for it in examine_tell(tell)]
+    said = [it.detail for it in examine_notify(tell)]
 
     assert any("on duty: mon 00:00 to tue 00:00; everybody is called then" in it for it in said)
     assert any("this machine's clock" in it for it in said)
@@ -81,7 +84,7 @@ def test_what_is_no_time_is_refused(tmp_path: Path, when: str) -> None:
     (tmp_path / "tell.toml").write_text(f'[tell]\npage = [{{ by = "pagerduty", when = "{when}" }}]')
 
     with pytest.raises(Malformed, match=f"{when}.* is no time of the week; write mon-fri"):
-        read_tell(tmp_path / "tell.toml")
+        read_notify_config(tmp_path / "tell.toml")
 
 
 async def test_who_is_on_duty_is_called_and_then_the_next_one(tmp_path: Path) -> None:

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from engine.notify.engine_status import Trouble, Users
+from engine.notify.engine_status import CurrentUserImpact, OpenProblem
 from tests.unit.notify.rehearsal import rehearsal, trouble
 from tests.unit.notify.test_new_causes import CHANNELS
 
@@ -25,16 +25,16 @@ BUT = "This incident is over, but"
     ],
 )
 async def test_the_end_of_an_incident_names_what_still_fails(
-    tmp_path: Path, others: tuple[Trouble, ...], failing: int, expected: str
+    tmp_path: Path, others: tuple[OpenProblem, ...], failing: int, expected: str
 ) -> None:
     async with rehearsal(tmp_path, *CHANNELS) as it:
         await it.play(5, trouble(1))
         await it.play(20)
-        await it.play(20, *others, users=Users("users", failing))
+        await it.play(20, *others, users=CurrentUserImpact("users", failing))
 
         headline = f"[shop] payments crash. {expected}"
         assert it.office.mail.mails[-1].get_content().splitlines()[0] == headline
         assert it.office.slack.replies[-1]["text"].endswith(headline)
         sent = len(it.office.mail.mails), len(it.office.slack.replies)
-        await it.play(20, *others, users=Users("users", 0))
+        await it.play(20, *others, users=CurrentUserImpact("users", 0))
         assert (len(it.office.mail.mails), len(it.office.slack.replies)) == sent

@@ -9,30 +9,30 @@ import aiohttp
 import pytest
 
 from engine.core.codec import Malformed
-from engine.notify.channels.pagerduty_responses import PagerDutyAnswers
-from engine.notify.channels.slack import Slack
+from engine.notify.channels.pagerduty_responses import PagerDutyResponsePoller
+from engine.notify.channels.slack import SlackChannel
 from engine.notify.channels.slack_clicks import SlackClicks
-from engine.notify.responses import Answer
+from engine.notify.responses import NotificationResponse
 from engine.notify.secrets import Secrets
-from engine.notify.settings import Tell, read_tell
+from engine.notify.settings import NotifyConfig, read_notify_config
 from tests.receivers.office import Office, open_office
 from tests.unit.notify.rehearsal import rehearsal, trouble
 from tests.until import until
 
 
-def tell_of(office: Office) -> Tell:
+def tell_of(office: Office) -> NotifyConfig:
     file = office.secrets.parent / "tell.toml"
     file.write_text(office.settings('slack = "#incidents"', 'page = "pagerduty"'))
-    tell = read_tell(file)
+    tell = read_notify_config(file)
     assert tell is not None
     return tell
 
 
 @asynccontextmanager
-async def clicks(office: Office, heard: list[Answer]) -> AsyncGenerator[SlackClicks]:
+async def clicks(office: Office, heard: list[NotificationResponse]) -> AsyncGenerator[SlackClicks]:
     async with aiohttp.ClientSession() as session:
         tell = tell_of(office)
-        slack = Slack(tell, Secrets(tell.secrets, {}), session)
+        slack = SlackChannel(tell, Secrets(tell.secrets, {}), session)
         listening = SlackClicks(slack, session, heard.append)
         task = asyncio.create_task(listening.run())
         try:
@@ -45,7 +45,7 @@ async def clicks(office: Office, heard: list[Answer]) -> AsyncGenerator[SlackCli
 
 @pytest.mark.usefixtures("hurried")
 async def test_clicks_and_notes_are_heard_also_after_the_socket_was_renewed(tmp_path: Path) -> None:
-    heard: list[Answer] = []
+    heard: list[NotificationResponse] = []
     async with open_office(tmp_path) as office, clicks(office, heard):
         await until(lambda: office.slack.sockets)
         await office.slack.click("e1", "acknowledge", "m1")
@@ -60,15 +60,15 @@ async def test_clicks_and_notes_are_heard_also_after_the_socket_was_renewed(tmp_
 
     assert office.slack.acknowledged == ["e1", "e2", "e3", "e4"]
     assert heard == [
-        Answer("e1", "m1", "ana", "slack"),
-        Answer("e3", "m1", "ben", "slack", "a new disk is coming"),
-        Answer("e4", "m2", "ana", "slack"),
+        NotificationResponse("e1", "m1", "ana", "slack"),
+        NotificationResponse("e3", "m1", "ben", "slack", "a new disk is coming"),
+        NotificationResponse("e4", "m2", "ana", "slack"),
     ]
 
 
 @pytest.mark.usefixtures("hurried")
 async def test_a_click_that_makes_no_sense_ends_nothing(tmp_path: Path) -> None:
-    heard: list[Answer] = []
+    heard: list[NotificationResponse] = []
     async with open_office(tmp_path) as office, clicks(office, heard):
         await until(lambda: office.slack.sockets)
         for payload in ({}, {"user": 7}, {"user": {"id": "U"}, "type": "x", "actions": []}, None):
@@ -122,7 +122,7 @@ async def test_who_acknowledges_in_pagerduty_ends_the_calling(tmp_path: Path) ->
         it.office.pagerduty.answer(name, "Ana Ito")
         it.office.pagerduty.note(name, "Ana Ito", "on my way")
         listening = vars(it.teller)["_ears"]["PagerDuty"]
-        assert isinstance(listening, PagerDutyAnswers)
+        assert isinstance(listening, PagerDutyResponsePoller)
         await listening.ask_about(name)
         await listening.ask_about(name)
         await it.play(5, trouble())
@@ -140,13 +140,13 @@ async def test_our_own_event_in_pagerduty_is_nobodys_answer(tmp_path: Path) -> N
     async with rehearsal(tmp_path, 'page = "pagerduty"', 'slack = "#incidents"') as it:
         await it.play(5, trouble())
         (name,) = it.journal.standing_at("pagerduty")
-        it.teller.take(Answer("e1", name, "ana", "slack"))
+        it.teller.take(NotificationResponse("e1", name, "ana", "slack"))
         await it.play(5, trouble())
         (alert,) = it.office.pagerduty.alerts
         assert alert["status"] == "acknowledged"
         it.office.pagerduty.note(name, "", "from an integration")
         listening = vars(it.teller)["_ears"]["PagerDuty"]
-        assert isinstance(listening, PagerDutyAnswers)
+        assert isinstance(listening, PagerDutyResponsePoller)
         await listening.ask_about(name)
         await it.play(5, trouble())
 
@@ -162,7 +162,7 @@ async def test_an_api_that_refuses_the_token_is_said(tmp_path: Path) -> None:
     async with open_office(tmp_path) as office, aiohttp.ClientSession() as session:
         tell = tell_of(office)
         secrets = Secrets(tell.secrets, {})
-        listening = PagerDutyAnswers(tell, secrets, session, lambda: {"m1"}, lambda _: None)
+        listening = PagerDutyResponsePoller(tell, secrets, session, lambda: {"m1"}, lambda _: None)
         (office.secrets / "pagerduty-api-token").unlink()
 
         with pytest.raises(Malformed, match="pagerduty-api-token is missing"):

@@ -9,20 +9,20 @@ import aiohttp
 import pytest
 
 from engine.core.codec import Malformed
-from engine.notify.ask_subprocess import Part, Reply, Said
-from engine.notify.channels.slack import Slack
+from engine.notify.ask_subprocess import AskOutput, AskSection, AskStatement
+from engine.notify.channels.slack import SlackChannel
 from engine.notify.channels.slack_clicks import SlackClicks
-from engine.notify.channels.slack_questions import MOST_ASKED, Questions
+from engine.notify.channels.slack_questions import MAX_QUESTIONS_PER_PERSON, SlackQuestionHandler
 from engine.notify.secrets import Secrets
-from engine.notify.settings import read_tell
+from engine.notify.settings import read_notify_config
 from tests.receivers.office import Office, open_office
 from tests.receivers.slack import words_of
 from tests.unit.notify.rehearsal import VirtualClock, rehearsal, trouble
 from tests.until import until
 
-OURS = Reply(
-    (Said("Payments crashed <!channel> & is back.", ("7",)),),
-    (Part("Why", (Said("It got signal 9, password=hunter22", ("7:9",)),)),),
+OURS = AskOutput(
+    (AskStatement("Payments crashed <!channel> & is back.", ("7",)),),
+    (AskSection("Why", (AskStatement("It got signal 9, password=hunter22", ("7:9",)),)),),
 )
 
 
@@ -33,17 +33,17 @@ class Desk:
         self.asked: list[str] = []
         self.has_model = False
 
-    async def __call__(self, text: str, *, by_model: bool = False) -> Reply:
+    async def __call__(self, text: str, *, by_model: bool = False) -> AskOutput:
         self.asked.append(text)
         if "#9" in text:
             raise Malformed("there is no incident #9 here")
         if by_model:
-            return Reply((Said("A better word.", ("7",)),), written_by="little-1, free")
+            return AskOutput((AskStatement("A better word.", ("7",)),), written_by="little-1, free")
         return OURS
 
 
 class Room:
-    def __init__(self, office: Office, desk: Desk, questions: Questions) -> None:
+    def __init__(self, office: Office, desk: Desk, questions: SlackQuestionHandler) -> None:
         self.slack, self.desk, self.questions = office.slack, desk, questions
 
     async def ask(self, *words: str, **more: str) -> str:
@@ -64,11 +64,11 @@ async def room(tmp_path: Path) -> AsyncGenerator[Room]:
 async def a_room(folder: Path) -> AsyncGenerator[Room]:
     async with open_office(folder) as office, aiohttp.ClientSession() as session:
         (folder / "tell.toml").write_text(office.settings('slack = "#incidents"'))
-        tell = read_tell(folder / "tell.toml")
+        tell = read_notify_config(folder / "tell.toml")
         assert tell is not None
-        slack, desk = Slack(tell, Secrets(tell.secrets, {}), session), Desk()
+        slack, desk = SlackChannel(tell, Secrets(tell.secrets, {}), session), Desk()
         numbers = {"1700000000.000042": "7"}
-        questions = Questions(
+        questions = SlackQuestionHandler(
             slack, desk, lambda at: numbers.get(at, ""), lambda: desk.has_model, VirtualClock()
         )
         clicks = SlackClicks(slack, session, lambda _: None, questions.take)
@@ -127,14 +127,17 @@ async def test_nobody_else_is_answered(room: Room, more: dict[str, object]) -> N
 
 
 async def test_nobody_asks_without_end_or_is_answered_twice(room: Room) -> None:
-    for number in range(MOST_ASKED + 3):
+    for number in range(MAX_QUESTIONS_PER_PERSON + 3):
         stamp = await room.slack.ask(f"why {number}?", event={"ts": "1"}, event_id=f"Ev{number}")
         await room.slack.ask("again", event_id=f"Ev{number}")
         await until(lambda: len(room.slack.acknowledged) == 2 * (number + 1))  # noqa: B023 -- within its turn
         assert stamp
     await room.ask("and I?", person="U8")
 
-    assert room.desk.asked == [*(f"why {number}?" for number in range(MOST_ASKED)), "and I?"]
+    assert room.desk.asked == [
+        *(f"why {number}?" for number in range(MAX_QUESTIONS_PER_PERSON)),
+        "and I?",
+    ]
 
 
 async def test_a_missing_scope_is_said(room: Room) -> None:

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from engine.notify.engine_status import Ended, Stage, Trouble
+from engine.notify.engine_status import IncidentResolution, NotificationStage, OpenProblem
 from tests.unit.notify.rehearsal import rehearsal, trouble
 
 MOST_OPEN = 16
@@ -16,7 +16,7 @@ WAYS = ('slack = "#incidents"', "webhook = true", 'mail = "ana@example.com"', 'p
 async def test_five_hundred_alerts_and_forty_flapping_services_are_under_ten_messages(
     tmp_path: Path,
 ) -> None:
-    rng, number, open_ones = random.Random(7), 0, dict[str, Trouble]()
+    rng, number, open_ones = random.Random(7), 0, dict[str, OpenProblem]()
     services = [f"service-{it}" for it in range(40)]
     async with rehearsal(tmp_path, *WAYS) as it:
         while number < 500 or it.clock.now_ms % 120_000:
@@ -27,7 +27,9 @@ async def test_five_hundred_alerts_and_forty_flapping_services_are_under_ten_mes
                 elif len(open_ones) < MOST_OPEN:
                     number += 1
                     open_ones[name] = trouble(
-                        number, name, rng.choice([Stage.MENDING, Stage.PEOPLE])
+                        number,
+                        name,
+                        rng.choice([NotificationStage.MENDING, NotificationStage.PEOPLE]),
                     )
             await it.play(1, *open_ones.values())
         # The storm has to end somewhere to be looked at.
@@ -44,7 +46,7 @@ async def test_five_hundred_alerts_and_forty_flapping_services_are_under_ten_mes
 
 async def test_who_reads_a_summary_knows_what_to_do_and_how_it_ended(tmp_path: Path) -> None:
     broken = [replace(trouble(it, f"service-{it}"), do=f"Restart {it}") for it in range(1, 9)]
-    ends = tuple(Ended(it.key, f"ben restarted {it.subject}") for it in broken)
+    ends = tuple(IncidentResolution(it.key, f"ben restarted {it.subject}") for it in broken)
     async with rehearsal(tmp_path, 'mail = "ana@example.com"') as it:
         await it.play(5, *broken)
         await it.play(60, ended=ends)
@@ -76,7 +78,7 @@ async def test_a_fault_that_keeps_coming_back_needs_people_however_many_it_hurts
     async with rehearsal(tmp_path, *WAYS) as it:
         for number in range(1, 7):
             one = replace(
-                trouble(number, stage=Stage.MENDING),
+                trouble(number, stage=NotificationStage.MENDING),
                 title=f"Checkout fails for {number} in 10: payments crashed",
                 fault="payments crash",
             )
@@ -99,7 +101,7 @@ async def test_a_fourth_fault_of_one_service_wakes_somebody_as_the_first_did(
 
 async def test_what_the_swarm_mends_alone_wakes_nobody(tmp_path: Path) -> None:
     async with rehearsal(tmp_path, *WAYS) as it:
-        await it.play(20, trouble(stage=Stage.MENDING))
+        await it.play(20, trouble(stage=NotificationStage.MENDING))
         await it.play(60)
 
         assert len(it.office.slack.roots) == 1
@@ -111,9 +113,9 @@ async def test_what_the_swarm_mends_alone_wakes_nobody(tmp_path: Path) -> None:
 
 async def test_what_the_swarm_does_not_mend_in_time_wakes_somebody(tmp_path: Path) -> None:
     async with rehearsal(tmp_path, *WAYS) as it:
-        await it.play(290, trouble(stage=Stage.MENDING))
+        await it.play(290, trouble(stage=NotificationStage.MENDING))
         assert it.office.pagerduty.alerts == []
-        await it.play(30, trouble(stage=Stage.MENDING))
+        await it.play(30, trouble(stage=NotificationStage.MENDING))
 
         assert len(it.office.pagerduty.alerts) == 1
 

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from engine.core.codec import Malformed
-from engine.notify.secrets import Secrets, kept_from_others
-from engine.notify.settings import Step, read_tell
+from engine.notify.secrets import Secrets, withhold_notifier_secrets
+from engine.notify.settings import PagingStep, read_notify_config
 
 MORNING_MS = int(datetime(2026, 9, 22, 5, 50, tzinfo=UTC).timestamp()) * 1_000
 """06:50 in London, 05:50 in universal time."""
@@ -15,13 +15,13 @@ MORNING_MS = int(datetime(2026, 9, 22, 5, 50, tzinfo=UTC).timestamp()) * 1_000
 
 def read(tmp_path: Path, text: str):
     (tmp_path / "tell.toml").write_text(f"[tell]\n{text}\n")
-    return read_tell(tmp_path / "tell.toml")
+    return read_notify_config(tmp_path / "tell.toml")
 
 
 def test_two_lines_are_enough(tmp_path: Path) -> None:
     tell = read(tmp_path, 'slack = "#incidents"\npage = "pagerduty"')
 
-    assert tell.steps == (Step("pagerduty"),)
+    assert tell.steps == (PagingStep("pagerduty"),)
 
 
 def test_who_does_not_say_whom_to_wake_gets_the_surest_way_first(tmp_path: Path) -> None:
@@ -75,7 +75,7 @@ def test_secrets_of_the_environment_reach_no_other_process(
     secrets = Secrets(str(tmp_path))
     assert secrets.find("slack-bot-token") == "xoxb-1"
 
-    with kept_from_others() as whole:
+    with withhold_notifier_secrets() as whole:
         assert whole is not None
         assert whole["SLACK_BOT_TOKEN"] == "xoxb-1"
         assert secrets.find("slack-bot-token") == ""

@@ -14,22 +14,32 @@ import pytest
 from msgspec.structs import replace
 
 from engine.cli.notify import personal_link
-from engine.consensus.cluster.fleet_manifest import OUTSIDE
+from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
-from engine.notify.engine_status import Fact, Situation, Stage, Users
-from engine.notify.message import Message, clock
-from engine.notify.process import write_orders
-from engine.notify.responses import Answer
-from engine.notify.settings import Orders, Tell
-from engine.notify.summary.formatting import called
-from engine.notify.summary.model import Called, Said
+from engine.core.paths import DataPaths
+from engine.notify.engine_status import (
+    CurrentUserImpact,
+    EngineStatusReport,
+    NotificationField,
+    NotificationStage,
+)
+from engine.notify.message import NotificationMessage, format_time_of_day
+from engine.notify.process import write_notifier_config
+from engine.notify.responses import NotificationResponse
+from engine.notify.settings import NotifierProcessConfig, NotifyConfig
+from engine.notify.summary.formatting import describe_page
+from engine.notify.summary.model import PagingEvent, ResponderNote
 from engine.notify.web import server
-from engine.notify.web.curve import MOST_POINTS, UNKNOWN, Curve
-from engine.notify.web.links import ALL, Links
-from engine.notify.web.page_data import Sheet, Sheets
-from engine.notify.web.rendering import ANYBODY, Reader, list_of, page_of
-from engine.notify.web.site import Asked, Site
+from engine.notify.web.curve import MAX_POINTS, UNKNOWN, FailureRateCurve
+from engine.notify.web.links import ALL, PageLinkSigner
+from engine.notify.web.page_data import IncidentPageData, IncidentPageStore
+from engine.notify.web.rendering import (
+    ANONYMOUS_VIEWER,
+    PageViewer,
+    render_incident_list,
+    render_incident_page,
+)
+from engine.notify.web.site import IncidentPageRequest, Site
 from tests.unit.notify.rehearsal import BEGAN_MS, Rehearsal, rehearsal, trouble
 from tests.until import until
 
@@ -65,13 +75,22 @@ class Tags(HTMLParser):
         self.text += data
 
 
-def sheet(text: str = "payments crashed", **changes: object) -> Sheet:
-    message = Message(
-        "ab" * 10, text, Stage.PEOPLE, text, (Fact(text, text),), ("x#1",), BEGAN_MS, do=text
+def sheet(text: str = "payments crashed", **changes: object) -> IncidentPageData:
+    message = NotificationMessage(
+        "ab" * 10,
+        text,
+        NotificationStage.PEOPLE,
+        text,
+        (NotificationField(text, text),),
+        ("x#1",),
+        BEGAN_MS,
+        do=text,
     )
-    curve = Curve().after(BEGAN_MS - 60_000, 0).after(BEGAN_MS + 60_000, 400)
-    called = (Called(BEGAN_MS, text, text, answered=True),)
-    found = Sheet(message, text, curve, called, (Said(text, BEGAN_MS),), BEGAN_MS)
+    curve = FailureRateCurve().after(BEGAN_MS - 60_000, 0).after(BEGAN_MS + 60_000, 400)
+    called = (PagingEvent(BEGAN_MS, text, text, answered=True),)
+    found = IncidentPageData(
+        message, text, curve, called, (ResponderNote(text, BEGAN_MS),), BEGAN_MS
+    )
     return replace(found, message=replace(message, **changes))
 
 
@@ -80,12 +99,14 @@ def sheet(text: str = "payments crashed", **changes: object) -> Sheet:
 
 @pytest.mark.parametrize("text", HOSTILE)
 @pytest.mark.parametrize(
-    "reader", [ANYBODY, Reader("ana", fresh="f" * 32), Reader("ana", writes=True)]
+    "reader", [ANONYMOUS_VIEWER, PageViewer("ana", fresh="f" * 32), PageViewer("ana", writes=True)]
 )
-def test_whatever_a_text_holds_it_is_shown_and_does_nothing(text: str, reader: Reader) -> None:
+def test_whatever_a_text_holds_it_is_shown_and_does_nothing(text: str, reader: PageViewer) -> None:
     reader = reader._replace(person=text) if reader.person else reader
 
-    plain, hostile = (Tags(page_of(sheet(it), reader, BEGAN_MS, UTC)) for it in ("payments", text))
+    plain, hostile = (
+        Tags(render_incident_page(sheet(it), reader, BEGAN_MS, UTC)) for it in ("payments", text)
+    )
 
     assert hostile.tags == plain.tags
     assert [name for name, _ in hostile.attributes] == [name for name, _ in plain.attributes]
@@ -96,55 +117,62 @@ def test_whatever_a_text_holds_it_is_shown_and_does_nothing(text: str, reader: R
 
 
 def test_it_loads_itself_anew_while_it_is_open_and_nobody_writes() -> None:
-    def reloads(found: Sheet, reader: Reader = ANYBODY) -> bool:
-        return 'http-equiv="refresh"' in page_of(found, reader, BEGAN_MS, UTC)
+    def reloads(found: IncidentPageData, reader: PageViewer = ANONYMOUS_VIEWER) -> bool:
+        return 'http-equiv="refresh"' in render_incident_page(found, reader, BEGAN_MS, UTC)
 
     assert reloads(sheet())
-    assert not reloads(sheet(), Reader("ana", writes=True))
-    assert not reloads(sheet(stage=Stage.OVER, ended_ms=BEGAN_MS + 1))
+    assert not reloads(sheet(), PageViewer("ana", writes=True))
+    assert not reloads(sheet(stage=NotificationStage.OVER, ended_ms=BEGAN_MS + 1))
 
 
 def test_the_page_of_a_plan_says_what_its_button_does_and_where_one_approves() -> None:
     until_ms = BEGAN_MS + 900_000
-    asks = sheet(stage=Stage.ASKS, waits_until_ms=until_ms)
+    asks = sheet(stage=NotificationStage.ASKS, waits_until_ms=until_ms)
 
-    text = Tags(page_of(asks, Reader("ana", fresh="f" * 32), BEGAN_MS, UTC)).text
+    text = Tags(render_incident_page(asks, PageViewer("ana", fresh="f" * 32), BEGAN_MS, UTC)).text
 
     assert "This button only ends the calling; it approves nothing." in text
-    assert f"Approve or refuse the plan in: main.py console, until {clock(until_ms, UTC)}." in text
+    assert (
+        f"Approve or refuse the plan in: main.py console, until {format_time_of_day(until_ms, UTC)}."
+        in text
+    )
 
 
 def test_the_page_says_since_when_users_are_served_again() -> None:
-    text = Tags(page_of(sheet(well_since_ms=BEGAN_MS + 4_000), ANYBODY, BEGAN_MS, UTC)).text
+    text = Tags(
+        render_incident_page(sheet(well_since_ms=BEGAN_MS + 4_000), ANONYMOUS_VIEWER, BEGAN_MS, UTC)
+    ).text
 
-    assert f"served again since {clock(BEGAN_MS, UTC)}" in text
+    assert f"served again since {format_time_of_day(BEGAN_MS, UTC)}" in text
 
 
 def test_an_engine_that_says_nothing_is_missed() -> None:
-    assert "said nothing" not in page_of(sheet(), ANYBODY, BEGAN_MS + 5_000, UTC)
-    assert "said nothing" in page_of(sheet(), ANYBODY, BEGAN_MS + 60_000, UTC)
+    assert "said nothing" not in render_incident_page(
+        sheet(), ANONYMOUS_VIEWER, BEGAN_MS + 5_000, UTC
+    )
+    assert "said nothing" in render_incident_page(sheet(), ANONYMOUS_VIEWER, BEGAN_MS + 60_000, UTC)
     # Whoever knows nothing does not say that all is well.
-    assert "Nothing is open" in list_of([], BEGAN_MS, "ana", BEGAN_MS + 5_000, UTC)
+    assert "Nothing is open" in render_incident_list([], BEGAN_MS, "ana", BEGAN_MS + 5_000, UTC)
     for known_ms in (0, BEGAN_MS - 60_000):
-        assert "Nothing is open" not in list_of([], known_ms, "ana", BEGAN_MS, UTC)
+        assert "Nothing is open" not in render_incident_list([], known_ms, "ana", BEGAN_MS, UTC)
 
 
 def test_a_curve_has_few_points_however_long_it_lasts_and_keeps_its_gaps() -> None:
-    curve = Curve()
+    curve = FailureRateCurve()
     for minute in range(3 * 24 * 60):
         curve = curve.after(BEGAN_MS + 60_000 * minute, 100 if minute < 2_000 else 300)
 
-    assert MOST_POINTS // 2 <= len(curve.failing) <= MOST_POINTS
+    assert MAX_POINTS // 2 <= len(curve.failing) <= MAX_POINTS
     assert {100, 300} <= set(curve.failing) <= set(range(100, 301))
     assert curve.after(curve.ends_ms + 10 * curve.step_ms, 5).failing.count(UNKNOWN) >= 5
     assert curve.after(BEGAN_MS, 999) == curve
     far = curve.after(BEGAN_MS + 10_000 * DAY_MS, 7)
-    assert len(far.failing) <= MOST_POINTS
+    assert len(far.failing) <= MAX_POINTS
     assert far.failing[-1] == 7
 
 
 def test_a_clock_that_is_put_back_does_not_stop_the_curve() -> None:
-    ahead = Curve().after(BEGAN_MS + DAY_MS, 100)
+    ahead = FailureRateCurve().after(BEGAN_MS + DAY_MS, 100)
 
     assert ahead.after(BEGAN_MS, 200).failing == (200,)
 
@@ -156,14 +184,14 @@ def test_a_clock_that_is_put_back_does_not_stop_the_curve() -> None:
         ("checkout", 3, "Checkout failed for fewer than 1 in 100 in the worst 10 s"),
         ("checkout", 400, "Checkout failed for 4 in 10 in the worst 10 s"),
         ("checkout", 1_000, "Checkout failed for nearly everybody in the worst 10 s"),
-        (OUTSIDE, 400, "Requests failed for 4 in 10 in the worst 10 s"),
+        (EXTERNAL_CALLER, 400, "Requests failed for 4 in 10 in the worst 10 s"),
     ],
 )
 def test_the_curve_is_told_in_words_that_fit(subject: str, permille: int, said: str) -> None:
-    curve = Curve().after(BEGAN_MS, 0).after(BEGAN_MS + 60_000, permille)
+    curve = FailureRateCurve().after(BEGAN_MS, 0).after(BEGAN_MS + 60_000, permille)
     found = replace(sheet(), subject=subject, curve=curve)
 
-    assert said in Tags(page_of(found, ANYBODY, BEGAN_MS, UTC)).text
+    assert said in Tags(render_incident_page(found, ANONYMOUS_VIEWER, BEGAN_MS, UTC)).text
 
 
 def test_a_disk_that_cannot_be_read_does_not_make_open_incidents_vanish() -> None:
@@ -175,10 +203,10 @@ def test_a_disk_that_cannot_be_read_does_not_make_open_incidents_vanish() -> Non
         return b""
 
     first = sheet().message
-    sheets = Sheets(read)
-    sheets.step([first], Situation(BEGAN_MS, "shop", "ab" * 32, 0), BEGAN_MS)
+    sheets = IncidentPageStore(read)
+    sheets.step([first], EngineStatusReport(BEGAN_MS, "shop", "ab" * 32, 0), BEGAN_MS)
     disk["works"] = False
-    later = Situation(BEGAN_MS + 60_000, "shop", "ab" * 32, 0)
+    later = EngineStatusReport(BEGAN_MS + 60_000, "shop", "ab" * 32, 0)
     with pytest.raises(OSError, match="input"):
         sheets.step([replace(first, name="cd" * 10), first], later, BEGAN_MS + 60_000)
 
@@ -189,24 +217,24 @@ def test_a_disk_that_cannot_be_read_does_not_make_open_incidents_vanish() -> Non
 
 def test_who_answers_again_when_he_was_called_again_is_named_again() -> None:
     message = sheet().message
-    sheets = Sheets(lambda _: b"")
+    sheets = IncidentPageStore(lambda _: b"")
 
     def acknowledged(person: str, at_ms: int) -> None:
-        now = Situation(at_ms, "shop", "ab" * 32, 0)
+        now = EngineStatusReport(at_ms, "shop", "ab" * 32, 0)
         sheets.step([replace(message, acknowledged=person)], now, at_ms)
 
     acknowledged("", BEGAN_MS)
     sheets.call("mail", message.name, BEGAN_MS)
-    sheets.answer(Answer("1", message.name, "ana", "link"), BEGAN_MS + 1)
+    sheets.answer(NotificationResponse("1", message.name, "ana", "link"), BEGAN_MS + 1)
     acknowledged("ana", BEGAN_MS + 2)
     acknowledged("", BEGAN_MS + DAY_MS)
     sheets.call("command", message.name, BEGAN_MS + DAY_MS, "ana")
-    sheets.answer(Answer("2", message.name, "ana", "link"), BEGAN_MS + DAY_MS + 1)
+    sheets.answer(NotificationResponse("2", message.name, "ana", "link"), BEGAN_MS + DAY_MS + 1)
 
     found = sheets.find(message.name)
     assert found is not None
     assert [it.person for it in found.called] == ["", "ana", "ana", "ana"]
-    assert [called(it) for it in found.called[1:3]] == [
+    assert [describe_page(it) for it in found.called[1:3]] == [
         "ana answered by link",
         "called ana by command",
     ]
@@ -217,7 +245,7 @@ def test_who_answers_again_when_he_was_called_again_is_named_again() -> None:
 
 def test_a_link_opens_its_message_and_no_other() -> None:
     key = b"k" * 32
-    links = Links(PUBLIC + "/", lambda: key)
+    links = PageLinkSigner(PUBLIC + "/", lambda: key)
     message = sheet().message
 
     shown = links.of(message)
@@ -245,7 +273,7 @@ def test_a_link_opens_its_message_and_no_other() -> None:
 
 
 def test_a_late_reminder_of_what_lasts_for_weeks_has_a_link_that_still_answers() -> None:
-    links = Links(PUBLIC, lambda: b"k" * 32)
+    links = PageLinkSigner(PUBLIC, lambda: b"k" * 32)
     message = sheet().message
 
     for days in (0, 3, 10, 100):
@@ -268,14 +296,14 @@ def test_a_late_reminder_of_what_lasts_for_weeks_has_a_link_that_still_answers()
     ],
 )
 def test_an_address_is_ours_however_a_browser_writes_it(public: str, origin: str) -> None:
-    links, heard = Links(public, lambda: b"k" * 32), list[Answer]()
-    sheets = Sheets(lambda _: msgspec.json.encode(sheet()))
+    links, heard = PageLinkSigner(public, lambda: b"k" * 32), list[NotificationResponse]()
+    sheets = IncidentPageStore(lambda _: msgspec.json.encode(sheet()))
     site = Site(public, links, sheets, heard.append, lambda: "f" * 32)
     link = links.of(sheet().message, "ana", BEGAN_MS).rpartition("/")[2]
     form = b"do=acknowledge&id=" + b"f" * 32
 
     for theirs, status in ((origin, 303), ("https://evil.example", 403)):
-        asked = Asked("POST", link, origin=theirs, form=form)
+        asked = IncidentPageRequest("POST", link, origin=theirs, form=form)
         assert site.respond(asked, BEGAN_MS, 1.0).status == status
 
     assert [it.person for it in heard] == ["ana"]
@@ -309,7 +337,7 @@ async def test_the_link_in_a_message_opens_its_page_until_long_after_its_end(
     tmp_path: Path,
 ) -> None:
     async with opened(tmp_path, "webhook = true") as (it, here), aiohttp.ClientSession() as browser:
-        await it.play(3, trouble(), trouble(2, "orders"), users=Users("checkout", 400))
+        await it.play(3, trouble(), trouble(2, "orders"), users=CurrentUserImpact("checkout", 400))
         first = next(iter(it.office.webhook.events.values()))["data"]
         assert first["url"].startswith(f"{PUBLIC}/")
 
@@ -386,7 +414,7 @@ async def test_a_note_before_the_engine_s_first_word_stands_on_the_page(tmp_path
         (name,) = it.journal.standing()
         it.journal.close()
         it.start()
-        it.teller.take(Answer("n1", name, "ana", "link", "the disk is on its way"))
+        it.teller.take(NotificationResponse("n1", name, "ana", "link", "the disk is on its way"))
         await it.play(1, trouble())
 
         assert it.teller.pages is not None
@@ -412,8 +440,8 @@ async def test_strangers_learn_nothing_and_do_not_keep_others_out(tmp_path: Path
 async def test_who_says_nothing_holds_a_place_for_a_moment_only(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(server, "MOST_CONNECTIONS", 3)
-    monkeypatch.setattr(server, "LIVES_S", 2.0)
+    monkeypatch.setattr(server, "MAX_CONNECTIONS", 3)
+    monkeypatch.setattr(server, "CONNECTION_TIMEOUT_S", 2.0)
     async with opened(tmp_path) as (_, here), aiohttp.ClientSession() as browser:
         port = int(here.rpartition(":")[2])
         silent = [await asyncio.open_connection("127.0.0.1", port) for _ in range(3)]
@@ -459,25 +487,25 @@ async def test_an_address_that_is_none_is_told_and_ends_no_teller(tmp_path: Path
 
 
 def test_a_link_by_command_needs_a_name_and_an_address(tmp_path: Path) -> None:
-    paths = RunPaths(tmp_path)
+    paths = DataPaths(tmp_path)
     with pytest.raises(Malformed, match="public_url"):
         personal_link(paths, "ana", BEGAN_MS)
-    write_orders(paths, Orders(Tell(public_url=PUBLIC)))
+    write_notifier_config(paths, NotifierProcessConfig(NotifyConfig(public_url=PUBLIC)))
     with pytest.raises(Malformed, match="whose it is"):
         personal_link(paths, "\u200f ", BEGAN_MS)
 
     link = personal_link(paths, "ana", BEGAN_MS + DAY_MS).rpartition("/")[2]
 
-    opened = Links(PUBLIC, paths.links_key.read_bytes).read(link, BEGAN_MS)
+    opened = PageLinkSigner(PUBLIC, paths.links_key.read_bytes).read(link, BEGAN_MS)
     assert opened == (ALL, "ana", BEGAN_MS + DAY_MS, False)
 
 
 async def test_a_link_by_command_lists_what_is_open(tmp_path: Path) -> None:
     async with opened(tmp_path, "webhook = true") as (it, here), aiohttp.ClientSession() as browser:
         await it.play(3, trouble(), trouble(2, "orders"))
-        key = RunPaths(it.paths.root).links_key
+        key = DataPaths(it.paths.root).links_key
         assert key.stat().st_mode & 0o777 == 0o600
-        link = Links(PUBLIC, key.read_bytes).personal(ALL, "ana", BEGAN_MS + DAY_MS)
+        link = PageLinkSigner(PUBLIC, key.read_bytes).personal(ALL, "ana", BEGAN_MS + DAY_MS)
         async with browser.get(here + link.removeprefix(PUBLIC)) as answer:
             rows = re.findall(r'href="([^":]+)"', await answer.text())
         assert len(rows) == 2

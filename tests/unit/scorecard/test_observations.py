@@ -6,9 +6,9 @@ import pytest
 
 import main
 from engine.incidents.replay import read_recording
-from engine.notify.channel import Act, Letter
+from engine.notify.channel import DeliveryAction, Notification
 from engine.notify.json_payload import body_of
-from engine.notify.message import Message, Stage
+from engine.notify.message import NotificationMessage, NotificationStage
 from engine.stream.state import TimelineEntry
 from lab.scorecard.observations import Observations
 
@@ -35,12 +35,14 @@ def test_an_action_counts_unless_it_is_known_not_to_have_happened(outcome, count
     assert len(seen.actions) == count
 
 
-@pytest.mark.parametrize("stage", Stage)
+@pytest.mark.parametrize("stage", NotificationStage)
 def test_a_webhook_counts_unless_its_incident_is_over(stage):
     seen = Observations()
-    letter = Letter(Act.OPEN, Message("m", "shop", stage, "", keys=("a#1",)), "id")
+    letter = Notification(
+        DeliveryAction.OPEN, NotificationMessage("m", "shop", stage, "", keys=("a#1",)), "id"
+    )
     seen.add_webhook(body_of(letter, 1_000), at=1.0)
-    expected = [] if stage is Stage.OVER else [("a#1",)]
+    expected = [] if stage is NotificationStage.OVER else [("a#1",)]
     assert [it.incidents for it in seen.notifications] == expected
 
 

@@ -7,35 +7,43 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.consensus.cluster.agent_generations import in_office, publish_claim, read_claim
-from engine.consensus.cluster.epoch_changes import Charter
+from engine.consensus.cluster.agent_generations import active_generation, publish_claim, read_claim
+from engine.consensus.cluster.epoch_changes import EpochConfig
 from engine.consensus.cluster.genesis import Genesis
 from engine.consensus.cluster.operator_requests import (
-    LawStanding,
-    LawWanted,
-    OrderGiven,
-    PolicyStanding,
-    PolicyWanted,
-    Standing,
-    StandingWanted,
-    SuccessorWanted,
-    Wish,
-    read_wish,
-    signed_wish,
+    ClusterConfigStatus,
+    ClusterStatusRequest,
+    OperatorRequest,
+    PolicyStatus,
+    PolicyStatusRequest,
+    ReplacementStatus,
+    ReplacementStatusRequest,
+    StartSuccessorRequest,
+    SubmitChangeRequest,
+    read_operator_request,
+    sign_operator_request,
 )
-from engine.consensus.cluster.policy import Handover, Limits, Rules
+from engine.consensus.cluster.policy import EscalationConfig, Limits, Rules
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.vote_log import VotesDamaged
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed, encode
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.process.supervisor import Child, ProcessState, Supervisor
 from engine.core.signing import Domain
-from engine.core.types import AgentId, AuthorId, CommandId, Convicted, Duty, Frozen, Submission
+from engine.core.types import (
+    AgentId,
+    AuthorId,
+    AutomationFrozen,
+    CommandId,
+    EquivocationProven,
+    OperatorRole,
+    Submission,
+)
 from engine.server import start
-from engine.server.agent_replacement import Replacements, agent_children
+from engine.server.agent_replacement import AgentReplacementManager, agent_children
 from engine.server.agent_successor import new_key
-from engine.server.nodes.enrolment import host_at
+from engine.server.nodes.enrolment import set_hosted_agents
 from tests.court import AGENTS, COMMUNICATION, DETECTION, OPERATOR, VERIFIER, Court, signer_of
 from tests.unit.consensus.ledger.chronicle import Chronicle
 from tests.until import until
@@ -68,11 +76,11 @@ class Door:
 
     def __init__(self, folder: Path, court: Court) -> None:
         self.court = court
-        self.paths = RunPaths(folder).make()
+        self.paths = DataPaths(folder).make()
         self.supervisor = Startless()
         self.relayed: list[Submission] = []
         self.replay = Replay(court.council)
-        self.replacements = Replacements(
+        self.replacements = AgentReplacementManager(
             self.paths, self.replay, VERIFIER, self.supervisor, SystemClock(), self._relay
         )
 
@@ -80,8 +88,8 @@ class Door:
         self.relayed.append(submission)
         return ""
 
-    def wish(self, wish: Wish, by: AuthorId = OPERATOR) -> str:
-        return self.replacements.answer(signed_wish(wish, signer_of(by)))
+    def wish(self, wish: OperatorRequest, by: AuthorId = OPERATOR) -> str:
+        return self.replacements.answer(sign_operator_request(wish, signer_of(by)))
 
     def who(self, at_ms: int | None = None) -> tuple[bytes, AuthorId, int]:
         return (
@@ -97,7 +105,7 @@ def door(tmp_path: Path) -> Door:
 
 
 def test_a_successor_is_started_once_however_often_it_is_wished_for(door: Door) -> None:
-    wish = SuccessorWanted(*door.who(), COMMUNICATION)  # type: ignore[arg-type]
+    wish = StartSuccessorRequest(*door.who(), COMMUNICATION)  # type: ignore[arg-type]
 
     answers = {door.wish(wish) for _ in range(3)}
 
@@ -119,7 +127,7 @@ def test_a_successor_is_started_once_however_often_it_is_wished_for(door: Door) 
 def test_a_wish_that_is_not_granted_says_why(
     door: Door, change: dict[str, object], by: AuthorId, why: str
 ) -> None:
-    wish = SuccessorWanted(*door.who(), COMMUNICATION)  # type: ignore[arg-type]
+    wish = StartSuccessorRequest(*door.who(), COMMUNICATION)  # type: ignore[arg-type]
 
     answer = door.wish(msgspec.structs.replace(wish, **change), by)
 
@@ -130,19 +138,22 @@ def test_a_wish_that_is_not_granted_says_why(
 
 def test_who_may_not_govern_starts_no_process_and_is_told_who_may(door: Door) -> None:
     ana = AuthorId("ana")
-    door.court.say(OPERATOR, door.court.appointed(ana, Duty.RESPOND))
+    door.court.say(OPERATOR, door.court.appointed(ana, OperatorRole.RESPOND))
     door.court.begin_epoch()
     cluster, _, now_ms = door.who()
 
-    answer = door.wish(SuccessorWanted(cluster, ana, now_ms, COMMUNICATION), ana)  # type: ignore[arg-type]
+    answer = door.wish(StartSuccessorRequest(cluster, ana, now_ms, COMMUNICATION), ana)  # type: ignore[arg-type]
     standing = msgspec.json.decode(
-        door.wish(LawWanted(cluster, ana, now_ms, CommandId("")), ana),  # type: ignore[arg-type]
-        type=LawStanding,
+        door.wish(ClusterStatusRequest(cluster, ana, now_ms, CommandId("")), ana),  # type: ignore[arg-type]
+        type=ClusterConfigStatus,
     )
 
     assert answer == "refused: it takes another duty than this operator has"
     assert not door.supervisor.added
-    assert (standing.people[ana], standing.people[OPERATOR]) == (Duty.RESPOND, Duty.GOVERN)
+    assert (standing.people[ana], standing.people[OPERATOR]) == (
+        OperatorRole.RESPOND,
+        OperatorRole.GOVERN,
+    )
 
 
 @pytest.mark.parametrize("raw", [b"", b"x" * 10, b"\x92\xc4\x00\xc4\x00", bytes(200)])
@@ -152,26 +163,26 @@ def test_bytes_that_are_no_wish_are_refused(door: Door, raw: bytes) -> None:
 
 def test_nobody_is_replaced_where_more_than_f_are_proven_to_lie(door: Door) -> None:
     for culprit in AGENTS[1:3]:
-        door.court.say(DETECTION, Convicted(culprit, "double-commit", b"1", b"2"))
+        door.court.say(DETECTION, EquivocationProven(culprit, "double-commit", b"1", b"2"))
 
-    answer = door.wish(SuccessorWanted(*door.who(), COMMUNICATION))  # type: ignore[arg-type]
+    answer = door.wish(StartSuccessorRequest(*door.who(), COMMUNICATION))  # type: ignore[arg-type]
 
     assert "more than 1 agents are proven to lie" in answer
 
 
 def test_an_order_goes_on_its_way_only_as_the_operators_own(door: Door) -> None:
     _, own = door.court.sign(OPERATOR, door.court.replaced(COMMUNICATION))
-    _, other = door.court.sign(DETECTION, Frozen(door.court.command()))
+    _, other = door.court.sign(DETECTION, AutomationFrozen(door.court.command()))
 
-    assert door.wish(OrderGiven(*door.who(), own)) == "{}"  # type: ignore[arg-type]
-    assert "not the operator's own" in door.wish(OrderGiven(*door.who(), other))  # type: ignore[arg-type]
+    assert door.wish(SubmitChangeRequest(*door.who(), own)) == "{}"  # type: ignore[arg-type]
+    assert "not the operator's own" in door.wish(SubmitChangeRequest(*door.who(), other))  # type: ignore[arg-type]
     assert [it.author for it in door.relayed] == [OPERATOR]
 
 
 def test_the_standing_tells_what_is_ordered_and_what_was_not_counted(door: Door) -> None:
-    def standing() -> Standing:
-        answer = door.wish(StandingWanted(*door.who(), COMMUNICATION))  # type: ignore[arg-type]
-        return msgspec.json.decode(answer, type=Standing)
+    def standing() -> ReplacementStatus:
+        answer = door.wish(ReplacementStatusRequest(*door.who(), COMMUNICATION))  # type: ignore[arg-type]
+        return msgspec.json.decode(answer, type=ReplacementStatus)
 
     bad = msgspec.structs.replace(door.court.replaced(COMMUNICATION), claim=bytes(64))
     door.replacements.followed(door.court.say(OPERATOR, bad))
@@ -189,9 +200,9 @@ def test_the_standing_of_the_policy_tells_what_counts_what_is_ordered_and_what_w
 ) -> None:
     court, wanted = door.court, Rules(limits=Limits(attempts=2))
 
-    def standing() -> PolicyStanding:
-        answer = door.wish(PolicyWanted(*door.who()))  # type: ignore[arg-type]
-        return msgspec.json.decode(answer, type=PolicyStanding)
+    def standing() -> PolicyStatus:
+        answer = door.wish(PolicyStatusRequest(*door.who()))  # type: ignore[arg-type]
+        return msgspec.json.decode(answer, type=PolicyStatus)
 
     assert standing().rules == court.rules
     assert (standing().since_epoch, standing().since_entry, standing().pending) == (0, 1, None)
@@ -217,12 +228,12 @@ def test_the_standing_of_the_policy_tells_what_counts_what_is_ordered_and_what_w
 
 
 def test_what_people_are_told_by_does_not_leave_the_engine(tmp_path: Path) -> None:
-    secret = Handover(webhook="https://hooks.example/secret")
+    secret = EscalationConfig(webhook="https://hooks.example/secret")
     door = Door(tmp_path, Court(Rules(handover=secret)))
 
-    answer = door.wish(PolicyWanted(*door.who()))  # type: ignore[arg-type]
+    answer = door.wish(PolicyStatusRequest(*door.who()))  # type: ignore[arg-type]
 
-    found = msgspec.json.decode(answer, type=PolicyStanding)
+    found = msgspec.json.decode(answer, type=PolicyStatus)
     assert found.policy == Rules(handover=secret).digest
     assert found.rules == Rules()
     assert "secret" not in answer
@@ -261,14 +272,15 @@ async def test_entries_of_the_next_epoch_prove_too_that_the_old_one_has_ended(
 
 def test_a_wish_is_no_other_kind_of_signature() -> None:
     court = Court()
-    wish = signed_wish(
-        SuccessorWanted(court.genesis.cluster, OPERATOR, NOW_MS, COMMUNICATION), signer_of(OPERATOR)
+    wish = sign_operator_request(
+        StartSuccessorRequest(court.genesis.cluster, OPERATOR, NOW_MS, COMMUNICATION),
+        signer_of(OPERATOR),
     )
-    _, submission = court.sign(OPERATOR, Frozen(court.command()))
+    _, submission = court.sign(OPERATOR, AutomationFrozen(court.command()))
 
-    assert read_wish(wish, court.genesis, VERIFIER, NOW_MS).at_ms == NOW_MS
+    assert read_operator_request(wish, court.genesis, VERIFIER, NOW_MS).at_ms == NOW_MS
     with pytest.raises(Malformed):
-        read_wish(submission, court.genesis, VERIFIER, NOW_MS)
+        read_operator_request(submission, court.genesis, VERIFIER, NOW_MS)
     assert len({Domain.WISH, Domain.SUBMISSION, Domain.CLAIM, Domain.CONSENSUS}) == 4
 
 
@@ -280,7 +292,7 @@ def charter_with(court: Court, key: bytes) -> Genesis:
     change = msgspec.structs.replace(court.replaced(COMMUNICATION))
     court.say(OPERATOR, change)
     charter = court.council.changes.charter(bytes(32))
-    assert isinstance(charter, Charter)
+    assert isinstance(charter, EpochConfig)
     agents = tuple(
         msgspec.structs.replace(it, public_key=key) if it.id == COMMUNICATION else it
         for it in charter.agents
@@ -291,7 +303,7 @@ def charter_with(court: Court, key: bytes) -> Genesis:
 def test_whoever_is_in_office_is_started_and_a_successor_that_waits_beside_it(
     tmp_path: Path,
 ) -> None:
-    court, paths = Court(), RunPaths(tmp_path).make()
+    court, paths = Court(), DataPaths(tmp_path).make()
     for generation in (1, 2):
         signer = new_key(paths, COMMUNICATION, generation)
         publish_claim(paths, COMMUNICATION, generation, court.genesis, signer)
@@ -304,8 +316,8 @@ def test_whoever_is_in_office_is_started_and_a_successor_that_waits_beside_it(
         children = agent_children(paths, [COMMUNICATION], constitution, elsewhere)
         return [f"{it.name}:{it.argv[-1]}" for it in children]
 
-    assert in_office(paths, COMMUNICATION, court.genesis) == 0
-    assert in_office(paths, COMMUNICATION, after) == 1
+    assert active_generation(paths, COMMUNICATION, court.genesis) == 0
+    assert active_generation(paths, COMMUNICATION, after) == 1
     first = "communication-1:communication-1"
     assert names(court.genesis) == [first, "communication-1.next:2"]
     assert names(after) == ["communication-1:1", "communication-1.next:2"]
@@ -314,7 +326,7 @@ def test_whoever_is_in_office_is_started_and_a_successor_that_waits_beside_it(
     assert names(None) == [first, "communication-1.next:2"]
 
 
-def claim_from_afar(paths: RunPaths, generation: int, constitution: Genesis) -> bytes:
+def claim_from_afar(paths: DataPaths, generation: int, constitution: Genesis) -> bytes:
     """Have a successor on another machine claim the fifth agent's place; its key."""
     signer = signer_of(AuthorId(f"afar-{generation}"))
     publish_claim(paths, COMMUNICATION, generation, constitution, signer)
@@ -324,7 +336,7 @@ def claim_from_afar(paths: RunPaths, generation: int, constitution: Genesis) -> 
 def test_a_successor_here_is_another_one_than_that_on_another_machine(door: Door) -> None:
     claim_from_afar(door.paths, 1, door.court.genesis)
 
-    answer = door.wish(SuccessorWanted(*door.who(), COMMUNICATION))  # type: ignore[arg-type]
+    answer = door.wish(StartSuccessorRequest(*door.who(), COMMUNICATION))  # type: ignore[arg-type]
 
     assert answer == '{"generation":2}'
 
@@ -332,12 +344,12 @@ def test_a_successor_here_is_another_one_than_that_on_another_machine(door: Door
 def test_an_agent_has_its_process_here_until_a_key_at_a_place_counts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    court, paths = Court(), RunPaths(tmp_path).make()
+    court, paths = Court(), DataPaths(tmp_path).make()
     after = charter_with(court, claim_from_afar(paths, 1, court.genesis))
-    host_at(paths, "db1", {COMMUNICATION: 1})
+    set_hosted_agents(paths, "db1", {COMMUNICATION: 1})
 
     def has_process(constitution: Genesis) -> bool:
-        monkeypatch.setattr(start, "_last_constitution", lambda _: constitution)
+        monkeypatch.setattr(start, "_last_epoch_config", lambda _: constitution)
         return COMMUNICATION in {it.name for it in start.swarm_children(paths, 5)}
 
     assert has_process(court.genesis)
@@ -345,7 +357,7 @@ def test_an_agent_has_its_process_here_until_a_key_at_a_place_counts(
 
 
 def test_a_successor_without_the_votes_that_its_key_may_have_cast_is_void(tmp_path: Path) -> None:
-    paths = RunPaths(tmp_path).make()
+    paths = DataPaths(tmp_path).make()
     first = new_key(paths, COMMUNICATION, 1)
     again = new_key(paths, COMMUNICATION, 1)
     (paths.successor(COMMUNICATION, 1) / "votes").unlink()

@@ -6,16 +6,16 @@ from typing import cast
 
 import pytest
 
-from engine.consensus.announce import Announced
+from engine.consensus.announce import EntryAnnouncement
 from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.bus.nats import NatsBus
 from engine.consensus.ledger.reading import read_database
 from engine.core.clock import SystemClock
 from engine.core.codec import encode
-from engine.core.net.access import Listen
-from engine.core.paths import RunPaths
+from engine.core.net.access import ListenConfig
+from engine.core.paths import DataPaths
 from engine.core.process.supervisor import Supervisor
-from engine.notify.engine_status import Situation
+from engine.notify.engine_status import EngineStatusReport
 from engine.server.engine import Engine
 from tests.court import AGENTS, CHECKOUT, MANIFEST, Court
 from tests.disk_faults import faulty_disk
@@ -26,20 +26,20 @@ from tests.until import until
 async def test_the_notifier_learns_of_an_incident_that_the_engine_cannot_store(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("engine.consensus.ledger.follower.LOOK_EVERY_S", 0.005)
-    sent: list[Situation] = []
+    monkeypatch.setattr("engine.consensus.ledger.follower.POLL_INTERVAL_S", 0.005)
+    sent: list[EngineStatusReport] = []
 
-    async def send(_informer: object, situation: Situation) -> None:
+    async def send(_informer: object, situation: EngineStatusReport) -> None:
         sent.append(situation)
 
-    monkeypatch.setattr("engine.server.notifier_client.Informer.tell", send)
-    court, paths = Court(), RunPaths(tmp_path / "run").make()
+    monkeypatch.setattr("engine.server.notifier_client.NotifierClient.tell", send)
+    court, paths = Court(), DataPaths(tmp_path / "run").make()
     court.open()
     entries = Notary(court, paths.root).entries
     bus, clock = MemoryBus(), SystemClock()
     constitution = (court.genesis, court.rules, MANIFEST)
     supervisor = Supervisor(clock, lambda _states: None)
-    engine = Engine(paths, constitution, cast(NatsBus, bus), supervisor, clock, Listen())
+    engine = Engine(paths, constitution, cast(NatsBus, bus), supervisor, clock, ListenConfig())
     running = asyncio.create_task(engine.run())
     try:
         # The last file that the engine writes while it starts.
@@ -47,7 +47,7 @@ async def test_the_notifier_learns_of_an_incident_that_the_engine_cannot_store(
         with faulty_disk() as disk:
             disk.fail()
             for entry in entries:
-                await bus.publish(f"ledger.{AGENTS[0]}", encode(Announced(entry, b"")))
+                await bus.publish(f"ledger.{AGENTS[0]}", encode(EntryAnnouncement(entry, b"")))
             await until(lambda: running.done() or (sent[-1].troubles and sent[-1].ledger))
 
         assert not running.done(), running.result()

@@ -11,10 +11,10 @@ from engine.cli.first_operator import enrol_first
 from engine.consensus.cluster.catalogues import NEWEST, SECOND, Catalogue
 from engine.consensus.cluster.first_operator import FirstOperatorClaim
 from engine.core.codec import encode
-from engine.core.types import AuthorId, Dismissed, Duty
-from engine.stream.remote import Afar
-from engine.stream.remote_listener import outside_of
-from engine.stream.saved_engines import Known
+from engine.core.types import AuthorId, KeyRevoked, OperatorRole
+from engine.stream.remote import RemoteEngine
+from engine.stream.remote_listener import read_remote_listener_status
+from engine.stream.saved_engines import SavedEngine
 from tests.court import OPERATOR, OTHER_OPERATOR, signer_of
 from tests.unit.server.nodes.instance import Instance
 
@@ -27,7 +27,7 @@ def deployment(
 ) -> Instance:
     """Only the engine's own key is an operator, and the engine's arguments name Ana and Ben."""
     instance = Instance(folder, monkeypatch, catalogue)
-    instance.say(OPERATOR, Dismissed(instance.court.command(), OTHER_OPERATOR))
+    instance.say(OPERATOR, KeyRevoked(instance.court.command(), OTHER_OPERATOR))
     instance.court.begin_epoch()
     instance.named_operators.update({it: signer_of(it).public_key for it in (ANA, BEN)})
     monkeypatch.setattr(first_operator, "RETRY_S", 0.05)
@@ -35,11 +35,11 @@ def deployment(
 
 
 async def enrol(instance: Instance, name: AuthorId, key: str = "") -> None:
-    url = outside_of(instance.paths).url
+    url = read_remote_listener_status(instance.paths).url
     host, _, port = url.removeprefix("wss://").partition(":")
     certificate = await asyncio.to_thread(ssl.get_server_certificate, (host, int(port)))
-    known = Known(url, name, instance.council.cluster, certificate)
-    await enrol_first(Afar(known, signer_of(key or name)))
+    known = SavedEngine(url, name, instance.council.cluster, certificate)
+    await enrol_first(RemoteEngine(known, signer_of(key or name)))
 
 
 @pytest.mark.parametrize("catalogue", [SECOND, NEWEST], ids=["format 2", "newest"])
@@ -57,7 +57,7 @@ async def test_the_first_named_operator_becomes_an_admin_and_closes_the_way(
     claim = FirstOperatorClaim(BEN, instance.court.key_of(BEN)[1])
     assert instance.channel.enrol_first(encode(claim)).refused
     assert instance.council.genesis.operators.keys() == {OPERATOR, ANA}
-    assert instance.council.law.lets(ANA, Duty.GOVERN)
+    assert instance.council.law.lets(ANA, OperatorRole.GOVERN)
 
 
 async def test_only_the_holder_of_a_named_key_enrols(

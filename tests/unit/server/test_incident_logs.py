@@ -10,19 +10,27 @@ import pytest
 from msgspec.structs import replace
 
 from controlroom.console.draw.incident import plan_lines
-from controlroom.console.plain_text import lines
-from engine.core.types import Evidence, FaultKind, Hypothesis, ServiceName, Signal, SignalKind, Step
-from engine.incidents.postmortem.history import Past
+from controlroom.console.plain_text import describe_changes
+from engine.core.types import (
+    FaultKind,
+    Hypothesis,
+    HypothesisEvidence,
+    IncidentStep,
+    ServiceName,
+    SignalId,
+    SignalKind,
+)
+from engine.incidents.postmortem.history import IncidentHistory
 from engine.incidents.postmortem.log_examples import with_log_examples
-from engine.incidents.postmortem.template import Format as Document
-from engine.incidents.postmortem.template import write
+from engine.incidents.postmortem.template import DocumentFormat as Document
+from engine.incidents.postmortem.template import render_postmortem
 from engine.incidents.views import Projection
 from engine.incidents.views.situation import troubles
-from engine.notify.engine_status import LOG_LINE, OLD_LOG_LINE, TRACE, Situation
+from engine.notify.engine_status import LOG_LINE, OLD_LOG_LINE, TRACE, EngineStatusReport
 from engine.server.incident_logs import IncidentLogs
 from engine.stream.state import ScreenState
 from engine.telemetry import log_example_store
-from engine.telemetry.adapters.log_lines import Format, LogReader
+from engine.telemetry.adapters.log_lines import LogFormat, LogReader
 from engine.telemetry.ingest import Ingest, Sinks
 from engine.telemetry.log_example_store import FILE_NAME, LogExampleStore, read_examples
 from engine.telemetry.log_examples import LogExample
@@ -71,7 +79,7 @@ class Scene:
         self.logs = IncidentLogs(self.ledger, self.court.council, self.clock)
 
     def log(self, text: str) -> None:
-        reader, now_ms = LogReader(Format.PLAIN, PAYMENTS), self.clock.now_ms
+        reader, now_ms = LogReader(LogFormat.PLAIN, PAYMENTS), self.clock.now_ms
         records = [reader.read(it.encode(), now_ms / 1_000) for it in text.splitlines()]
         ingest = Ingest({}, MANIFEST, Sinks(self.window.add, on_line=self.logs.add))
         ingest.hear([it for it in records if it is not None], now_ms)
@@ -82,12 +90,14 @@ class Scene:
         self.court.open()
         self.court.say(DIAGNOSIS, diagnosed(FaultKind.ERRORS, 950, template))
         for _ in range(self.court.rules.limits.attempts):
-            self.court.elapse(Step.PLAN)
+            self.court.elapse(IncidentStep.PLAN)
         return template
 
     def facts(self) -> dict[str, str]:
         found, alarms = troubles(self.court.council, self.window, {}, now_ms=self.clock.now_ms)
-        situation = Situation(self.clock.now_ms, "shop", "ab", 0, troubles=found, alarms=alarms)
+        situation = EngineStatusReport(
+            self.clock.now_ms, "shop", "ab", 0, troubles=found, alarms=alarms
+        )
         (trouble,) = self.logs.in_situation(situation).troubles
         return {it.label: it.words for it in trouble.facts}
 
@@ -127,7 +137,7 @@ def test_a_notification_quotes_the_real_line_and_its_trace(
 
 @pytest.mark.parametrize("tag", [TAG, ""])
 def test_the_empty_fatal_line_of_rails_is_joined_with_its_exception(tag: str) -> None:
-    reader = LogReader(Format.PLAIN, "web")
+    reader = LogReader(LogFormat.PLAIN, "web")
     text = RAILS.replace(f"{TAG} ", f"{tag} " if tag else "")
     records = [reader.read(it.encode(), 1.0) for it in text.splitlines()]
 
@@ -172,7 +182,7 @@ def test_the_console_shows_the_line_and_notices_do_not(tmp_path: Path) -> None:
         it.facts()
         state = it.logs.in_state(Projection(it.court.council, it.window).state(it.clock.now_ms))
 
-    for text in (str(plan_lines(state, 120)), str(lines(ScreenState(), state))):
+    for text in (str(plan_lines(state, 120)), str(describe_changes(ScreenState(), state))):
         assert "<b>price</b>" in text
         assert "views.py" in text
     assert "price" not in str(state.notices)
@@ -182,7 +192,7 @@ def test_a_postmortem_has_examples_for_people_and_templates_for_models(tmp_path:
     with scene(tmp_path, PYTHON, "KeyError") as it:
         it.facts()
     ledger = write_down(it.court, tmp_path)
-    with closing(Past(ledger, tmp_path / "cache")) as past:
+    with closing(IncidentHistory(ledger, tmp_path / "cache")) as past:
         for_models, story = past.postmortem(CHECKOUT), past.story(CHECKOUT)
     postmortem = with_log_examples(for_models, ledger)
 
@@ -190,8 +200,8 @@ def test_a_postmortem_has_examples_for_people_and_templates_for_models(tmp_path:
     assert b"price" not in ledger.read_bytes()
     assert "KeyError: '<b>price</b>'" in story
     for form in Document:
-        assert "/srv/shop/views.py" in write(postmortem, form, UTC)
-    assert "<b>price" not in write(postmortem, Document.HTML, UTC)
+        assert "/srv/shop/views.py" in render_postmortem(postmortem, form, UTC)
+    assert "<b>price" not in render_postmortem(postmortem, Document.HTML, UTC)
 
 
 def test_the_store_is_bounded_and_replaces_a_damaged_file(
@@ -232,7 +242,9 @@ NODE = """\
 REFUSED = "2026-12-26T12:08:50.007Z ERROR redis failed: connect ECONNREFUSED 127.0.0.1:6379"
 
 
-def diagnose_without_template(it: Scene, service: ServiceName, *evidence: Evidence) -> None:
+def diagnose_without_template(
+    it: Scene, service: ServiceName, *evidence: HypothesisEvidence
+) -> None:
     it.court.open()
     operation = diagnosed(FaultKind.ERRORS, 950, "")
     hypothesis = Hypothesis(service, FaultKind.ERRORS, 950, evidence)
@@ -257,7 +269,7 @@ def test_the_error_of_the_suspect_is_quoted_although_the_diagnosis_cites_no_temp
         diagnose_without_template(it, PAYMENTS)
         facts = it.facts()
         state = it.logs.in_state(Projection(it.court.council, it.window).state(it.clock.now_ms))
-    with closing(Past(write_down(it.court, tmp_path), tmp_path / "cache")) as past:
+    with closing(IncidentHistory(write_down(it.court, tmp_path), tmp_path / "cache")) as past:
         story = past.story(CHECKOUT)
 
     assert line in facts[LOG_LINE]
@@ -274,7 +286,9 @@ def test_the_log_of_another_service_is_quoted_and_named_if_it_is_evidence(
     it = Scene(tmp_path)
     with closing(it.logs):
         it.log(REFUSED)
-        evidence = [Evidence(Signal(PAYMENTS, SignalKind.LOGS), 4_000)] if is_evidence else []
+        evidence = (
+            [HypothesisEvidence(SignalId(PAYMENTS, SignalKind.LOGS), 4_000)] if is_evidence else []
+        )
         diagnose_without_template(it, ServiceName("orders"), *evidence)
         quote = it.facts().get(LOG_LINE, "")
 

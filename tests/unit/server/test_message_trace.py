@@ -7,7 +7,7 @@ import pytest
 
 from engine.core.types import AgentId, AuthorId, TraceEvent
 from engine.incidents import message_trace
-from engine.incidents.message_trace import MAX_NUMBER, MAX_WORDS, Trace
+from engine.incidents.message_trace import MAX_NUMBER, MAX_TEXT_LENGTH, MessageTrace
 
 SENDER, RECEIVER = AgentId(AuthorId("detection-1")), AgentId(AuthorId("diagnosis-1"))
 
@@ -17,10 +17,10 @@ def event(number: int, refused: str = "") -> TraceEvent:
 
 
 def test_events_are_read_back_in_order_also_after_a_restart(tmp_path: Path) -> None:
-    first = Trace(tmp_path / "trace.sqlite")
+    first = MessageTrace(tmp_path / "trace.sqlite")
     first.add([event(1), event(2)])
     first.close()
-    second = Trace(tmp_path / "trace.sqlite")
+    second = MessageTrace(tmp_path / "trace.sqlite")
     second.add([event(3)])
 
     assert second.read(2, 10) == [event(2), event(3)]
@@ -30,8 +30,8 @@ def test_events_are_read_back_in_order_also_after_a_restart(tmp_path: Path) -> N
 
 
 def test_the_oldest_are_forgotten(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(message_trace, "MAX_KEPT", 10)
-    kept = Trace(tmp_path / "trace.sqlite")
+    monkeypatch.setattr(message_trace, "MAX_STORED_EVENTS", 10)
+    kept = MessageTrace(tmp_path / "trace.sqlite")
     for number in range(25):
         kept.add([event(number)])
 
@@ -40,7 +40,7 @@ def test_the_oldest_are_forgotten(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
 
 
 def test_what_screens_get_is_bounded(tmp_path: Path) -> None:
-    kept = Trace(tmp_path / "trace.sqlite")
+    kept = MessageTrace(tmp_path / "trace.sqlite")
     kept.add([event(number) for number in range(message_trace.MAX_RECENT + 5)])
 
     assert len(kept.recent) == message_trace.MAX_RECENT
@@ -49,12 +49,12 @@ def test_what_screens_get_is_bounded(tmp_path: Path) -> None:
 
 
 def test_whatever_an_agent_says_fits_a_row(tmp_path: Path) -> None:
-    kept = Trace(tmp_path / "trace.sqlite")
+    kept = MessageTrace(tmp_path / "trace.sqlite")
     long = AgentId(AuthorId("x" * 10_000))
     kept.add([TraceEvent(long, RECEIVER, "k" * 999, 1 << 63, 5, b"d" * 99, 1 << 64, 2, "r" * 999)])
 
     (row,) = kept.read(0, 10)
-    assert (len(row.sender), len(row.kind), len(row.refused)) == (MAX_WORDS,) * 3
+    assert (len(row.sender), len(row.kind), len(row.refused)) == (MAX_TEXT_LENGTH,) * 3
     assert (row.view, row.sent_ns) == (MAX_NUMBER, MAX_NUMBER)
     assert kept.dropped == 0
     kept.close()
@@ -66,7 +66,7 @@ def test_a_damaged_file_is_begun_anew(tmp_path: Path, content: bytes) -> None:
     path.write_bytes(content)
     (tmp_path / "trace.sqlite-wal").write_bytes(b"left over" * 50)
 
-    kept = Trace(path)
+    kept = MessageTrace(path)
     kept.add([event(1)])
 
     assert kept.read(0, 10) == [event(1)]
@@ -74,7 +74,7 @@ def test_a_damaged_file_is_begun_anew(tmp_path: Path, content: bytes) -> None:
 
 
 def test_what_cannot_be_written_is_counted_and_the_next_is_written(tmp_path: Path) -> None:
-    kept = Trace(tmp_path / "trace.sqlite")
+    kept = MessageTrace(tmp_path / "trace.sqlite")
     other = sqlite3.connect(tmp_path / "trace.sqlite", isolation_level=None)
     kept._db.execute("PRAGMA busy_timeout=10")
     other.execute("BEGIN IMMEDIATE")

@@ -11,24 +11,24 @@ from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.ledger.replay import Replay
 from engine.core.clock import SystemClock
 from engine.core.codec import decode, encode
-from engine.core.paths import RunPaths
-from engine.core.types import Accepted, AuthorId, Duty, Invited, Signed
-from engine.server.operator_commands import BackChannel
-from engine.stream.commands import Operator, Shown
-from engine.stream.drill_commands import DrillOrder
-from engine.stream.wire import WISH, Command, Reply
+from engine.core.paths import DataPaths
+from engine.core.types import AuthorId, InvitationAccepted, OperatorInvited, OperatorRole, Signed
+from engine.server.operator_commands import OperatorCommandRouter
+from engine.stream.commands import DisplayedPlan, Operator
+from engine.stream.drill_commands import DrillCommand
+from engine.stream.wire import ABOUT_REQUEST, CommandReply, SignedCommand
 from tests.court import CHECKOUT, OPERATOR, STRANGER, VERIFIER, Court, signer_of
 
-SHOWN = Shown(CHECKOUT, 3, "ab" * 32, 1_000_000)
+SHOWN = DisplayedPlan(CHECKOUT, 3, "ab" * 32, 1_000_000)
 
 
 def _operator(court: Court, name: AuthorId = OPERATOR, key: AuthorId = OPERATOR) -> Operator:
     return Operator(name, signer_of(key), court.genesis.cluster, court.genesis.epoch)
 
 
-def _channel(court: Court, bus: MemoryBus, folder: Path) -> BackChannel:
-    return BackChannel(
-        RunPaths(folder), Replay(court.council), VERIFIER, bus, SystemClock(), None, None
+def _channel(court: Court, bus: MemoryBus, folder: Path) -> OperatorCommandRouter:
+    return OperatorCommandRouter(
+        DataPaths(folder), Replay(court.council), VERIFIER, bus, SystemClock(), None, None
     )
 
 
@@ -52,26 +52,26 @@ async def test_what_an_operator_signed_goes_to_the_agents_as_it_is(tmp_path: Pat
     assert passed_on == (f"submit.{OPERATOR}", command.payload)
 
 
-def _forged(court: Court) -> Command:
+def _forged(court: Court) -> SignedCommand:
     return _operator(court, key=STRANGER).note(CHECKOUT, "in alice's name", 1)
 
 
-def _altered(court: Court) -> Command:
+def _altered(court: Court) -> SignedCommand:
     command = _operator(court).note(CHECKOUT, "as it was signed", 1)
     signed = decode(command.payload, Signed)
     payload = signed.payload.replace(b"as it was", b"as it is.")
     return replace(command, payload=encode(Signed(payload, signed.signature)))
 
 
-def _of_a_stranger(court: Court) -> Command:
+def _of_a_stranger(court: Court) -> SignedCommand:
     return _operator(court, STRANGER, STRANGER).note(CHECKOUT, "hello", 1)
 
 
-def _about_another_plan(court: Court) -> Command:
+def _about_another_plan(court: Court) -> SignedCommand:
     return replace(_operator(court).approve(SHOWN, 1), seen="cd" * 32)
 
 
-def _without_what_was_seen(court: Court) -> Command:
+def _without_what_was_seen(court: Court) -> SignedCommand:
     return replace(_operator(court).undo(SHOWN, 1), seen="")
 
 
@@ -83,11 +83,11 @@ def _without_what_was_seen(court: Court) -> Command:
         (_of_a_stranger, "not signed by an operator"),
         (_about_another_plan, "another plan than was shown"),
         (_without_what_was_seen, "another plan than was shown"),
-        (lambda _: Command("c-1", b"nonsense"), ""),
+        (lambda _: SignedCommand("c-1", b"nonsense"), ""),
     ],
 )
 async def test_nothing_else_is_passed_on(
-    wrong: Callable[[Court], Command], why: str, tmp_path: Path
+    wrong: Callable[[Court], SignedCommand], why: str, tmp_path: Path
 ) -> None:
     court, bus = Court(), MemoryBus()
     channel = _channel(court, bus, tmp_path)
@@ -117,8 +117,8 @@ async def test_a_freeze_goes_as_the_actuator_answers(
     async def knock(_: bytes) -> str:
         return line
 
-    channel = BackChannel(
-        RunPaths(tmp_path), Replay(court.council), VERIFIER, bus, SystemClock(), None, None, knock
+    channel = OperatorCommandRouter(
+        DataPaths(tmp_path), Replay(court.council), VERIFIER, bus, SystemClock(), None, None, knock
     )
     reply = await channel.take(_operator(court).freeze(1))
 
@@ -152,14 +152,16 @@ ANA = AuthorId("ana")
 
 def _invited() -> Court:
     court = Court()
-    court.say(OPERATOR, Invited(court.command(), ANA, *court.key_of(ANA), Duty.RESPOND, 9))
+    court.say(
+        OPERATOR, OperatorInvited(court.command(), ANA, *court.key_of(ANA), OperatorRole.RESPOND, 9)
+    )
     court.begin_epoch()
     return court
 
 
-def _accepted(court: Court, claimed_by: str = "ana herself") -> Command:
+def _accepted(court: Court, claimed_by: str = "ana herself") -> SignedCommand:
     guest = _operator(court, ANA, ANA)
-    return guest.order(lambda _: Accepted(ANA, *court.key_of(ANA, claimed_by)), 1)
+    return guest.order(lambda _: InvitationAccepted(ANA, *court.key_of(ANA, claimed_by)), 1)
 
 
 async def test_a_guest_may_put_his_own_key_in_place_and_say_nothing_else(tmp_path: Path) -> None:
@@ -179,7 +181,7 @@ async def test_a_guest_may_put_his_own_key_in_place_and_say_nothing_else(tmp_pat
 
 async def test_who_was_let_in_may_order_what_his_duty_says(tmp_path: Path) -> None:
     court, bus = _invited(), MemoryBus()
-    court.say(ANA, Accepted(ANA, *court.key_of(ANA, "ana herself")))
+    court.say(ANA, InvitationAccepted(ANA, *court.key_of(ANA, "ana herself")))
     court.begin_epoch()
     channel = _channel(court, bus, tmp_path)
     drills = channel._drills = Drilling()
@@ -202,7 +204,7 @@ class Drilling:
     def __init__(self) -> None:
         self.ordered: list[AuthorId] = []
 
-    async def order(self, order: DrillOrder) -> str:
+    async def order(self, order: DrillCommand) -> str:
         self.ordered.append(order.author)
         return ""
 
@@ -213,11 +215,11 @@ class Drilling:
 async def test_a_wish_is_answered_as_at_the_engines_own_door(tmp_path: Path) -> None:
     court, bus = Court(), MemoryBus()
     channel = _channel(court, bus, tmp_path)
-    command = Command("w-1", b"signed", about=WISH)
+    command = SignedCommand("w-1", b"signed", about=ABOUT_REQUEST)
 
     assert not (await channel.take(command)).accepted
     channel.grant = lambda raw: f"heard {raw.decode()}"
-    assert await channel.take(command) == Reply("w-1", True, "heard signed")
+    assert await channel.take(command) == CommandReply("w-1", True, "heard signed")
     channel.grant = lambda _: "refused: too old"
-    assert await channel.take(command) == Reply("w-1", False, "refused: too old")
+    assert await channel.take(command) == CommandReply("w-1", False, "refused: too old")
     await bus.close()

@@ -6,13 +6,18 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.consensus.cluster.operator_requests import LawWanted, ReadingWanted, Wish, signed_wish
+from engine.consensus.cluster.operator_requests import (
+    ClusterStatusRequest,
+    OperatorRequest,
+    ReadOnlyCommandRequest,
+    sign_operator_request,
+)
 from engine.consensus.ledger.replay import Replay
 from engine.core.clock import SystemClock
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.types import CommandId
-from engine.server import remote_reads as reading_afar
-from engine.server.remote_reads import Readings
+from engine.server import remote_reads
+from engine.server.remote_reads import RemoteReadRunner
 from tests.court import OPERATOR, STRANGER, VERIFIER, Court, signer_of
 
 PROGRAM = """
@@ -25,24 +30,24 @@ print(*sys.argv[1:], os.environ["IC_COLUMNS"], time.strftime("%z"))
 
 
 @pytest.fixture
-def readings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Readings:
+def readings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> RemoteReadRunner:
     program = tmp_path / "program.py"
     program.write_text(PROGRAM)
-    monkeypatch.setattr(reading_afar, "MAIN", program)
-    clock, paths = SystemClock(), RunPaths(Path("run"))
-    return Readings(paths, Replay(Court().council), VERIFIER, clock)
+    monkeypatch.setattr(remote_reads, "MAIN", program)
+    clock, paths = SystemClock(), DataPaths(Path("run"))
+    return RemoteReadRunner(paths, Replay(Court().council), VERIFIER, clock)
 
 
-def _wish(*words: str) -> ReadingWanted:
+def _wish(*words: str) -> ReadOnlyCommandRequest:
     now_ms = SystemClock().unix_ms()
-    return ReadingWanted(Court().genesis.cluster, OPERATOR, now_ms, words, 120, 88)
+    return ReadOnlyCommandRequest(Court().genesis.cluster, OPERATOR, now_ms, words, 120, 88)
 
 
-async def _told(readings: Readings, wish: Wish) -> tuple[str, bool]:
-    return await readings.answer(signed_wish(wish, signer_of(OPERATOR)))
+async def _told(readings: RemoteReadRunner, wish: OperatorRequest) -> tuple[str, bool]:
+    return await readings.answer(sign_operator_request(wish, signer_of(OPERATOR)))
 
 
-async def test_a_question_is_answered_by_the_command_itself(readings: Readings) -> None:
+async def test_a_question_is_answered_by_the_command_itself(readings: RemoteReadRunner) -> None:
     assert await _told(readings, _wish("ask", "why?")) == (
         "ask why? --run-dir run 88 +0200\n",
         False,
@@ -60,7 +65,7 @@ async def test_a_question_is_answered_by_the_command_itself(readings: Readings) 
     ],
 )
 async def test_what_cannot_be_told_says_why(
-    readings: Readings, words: tuple[str, ...], why: str
+    readings: RemoteReadRunner, words: tuple[str, ...], why: str
 ) -> None:
     said, refused = await _told(readings, _wish(*words))
 
@@ -70,9 +75,9 @@ async def test_what_cannot_be_told_says_why(
 
 
 async def test_what_takes_too_long_says_so(
-    readings: Readings, monkeypatch: pytest.MonkeyPatch
+    readings: RemoteReadRunner, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(reading_afar, "WITHIN_S", 1.0)
+    monkeypatch.setattr(remote_reads, "TIMEOUT_S", 1.0)
 
     said, refused = await _told(readings, _wish("ask", "slow"))
 
@@ -81,16 +86,16 @@ async def test_what_takes_too_long_says_so(
     assert sys.executable not in said
 
 
-async def test_a_time_zone_that_is_none_is_refused(readings: Readings) -> None:
+async def test_a_time_zone_that_is_none_is_refused(readings: RemoteReadRunner) -> None:
     wish = replace(_wish("ask"), minutes_east=1 << 62)
 
     assert await _told(readings, wish) == ("refused: there is no such time zone", True)
 
 
-async def test_nobody_else_and_nothing_else_is_answered(readings: Readings) -> None:
+async def test_nobody_else_and_nothing_else_is_answered(readings: RemoteReadRunner) -> None:
     wish = _wish("ask")
-    said = await readings.answer(signed_wish(wish, signer_of(STRANGER)))
-    other = LawWanted(wish.cluster, OPERATOR, wish.at_ms, CommandId(""))
+    said = await readings.answer(sign_operator_request(wish, signer_of(STRANGER)))
+    other = ClusterStatusRequest(wish.cluster, OPERATOR, wish.at_ms, CommandId(""))
 
     assert said.words == "refused: the signature does not verify"
     assert await _told(readings, other) == ("refused: nothing is asked", True)

@@ -6,19 +6,19 @@ from pathlib import Path
 import pytest
 
 from controlroom.console.draw.incident import plan_lines
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.incidents.views.incident import incident_row
-from engine.incidents.views.timelines import Story
-from engine.server.runbook_lookup import RunbookNaming
+from engine.incidents.views.timelines import IncidentTimelines
+from engine.server.runbook_lookup import RunbookLookup
 from engine.stream.state import ScreenState
 from tests.court import DIAGNOSIS, Court
 from tests.unit.incidents.postmortem.clerk import CRASH
 
 
 @pytest.fixture
-def paths(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> RunPaths:
+def paths(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> DataPaths:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    paths = RunPaths(tmp_path / "run")
+    paths = DataPaths(tmp_path / "run")
     paths.make()
     folder = tmp_path / "runbooks"
     folder.mkdir()
@@ -28,11 +28,11 @@ def paths(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> RunPaths:
 
 
 def shown(court: Court) -> ScreenState:
-    row = incident_row(court.incident, None, court.council, Story(court.council))
+    row = incident_row(court.incident, None, court.council, IncidentTimelines(court.council))
     return ScreenState(incident=row)
 
 
-async def named(naming: RunbookNaming, state: ScreenState) -> ScreenState:
+async def named(naming: RunbookLookup, state: ScreenState) -> ScreenState:
     """``state`` once its runbook was looked up."""
     looking = asyncio.create_task(naming.run())
     async with asyncio.timeout(30):
@@ -42,10 +42,10 @@ async def named(naming: RunbookNaming, state: ScreenState) -> ScreenState:
     return found
 
 
-async def test_the_incident_on_the_screens_names_its_runbook(paths: RunPaths) -> None:
+async def test_the_incident_on_the_screens_names_its_runbook(paths: DataPaths) -> None:
     court = Court()
     court.open()
-    naming = RunbookNaming(paths, court.council)
+    naming = RunbookLookup(paths, court.council)
     assert naming.shown(shown(court)).incident.runbook == "", "nobody is suspected yet"
     court.say(DIAGNOSIS, CRASH)
 
@@ -57,11 +57,11 @@ async def test_the_incident_on_the_screens_names_its_runbook(paths: RunPaths) ->
     assert f"runbook   Payments is down ({folder}/down.md)" in said
 
 
-async def test_a_folder_that_is_gone_is_told_and_harms_nothing(paths: RunPaths) -> None:
+async def test_a_folder_that_is_gone_is_told_and_harms_nothing(paths: DataPaths) -> None:
     paths.runbooks.write_text("/nowhere\n")
     court = Court()
     court.open()
-    naming = RunbookNaming(paths, court.council)
+    naming = RunbookLookup(paths, court.council)
 
     await named(naming, shown(court))
 
@@ -71,7 +71,7 @@ async def test_a_folder_that_is_gone_is_told_and_harms_nothing(paths: RunPaths) 
 async def test_without_a_folder_nobody_looks(tmp_path: Path) -> None:
     court = Court()
     court.open()
-    naming = RunbookNaming(RunPaths(tmp_path), court.council)
+    naming = RunbookLookup(DataPaths(tmp_path), court.council)
 
     await naming.run()
 

@@ -3,11 +3,11 @@
 import pytest
 
 from engine.core.codec import encode
-from engine.core.types import ServiceName, Tried
+from engine.core.types import AgentProbeReport, ServiceName
 from engine.incidents.views import Projection
 from engine.server.engine import Engine
 from engine.stream.state import Health
-from engine.telemetry.samples import LinkSeen
+from engine.telemetry.samples import LinkObservation
 from engine.telemetry.sliding_window import USERS, SlidingWindow
 from tests.court import AGENTS, MANIFEST, Court
 
@@ -21,12 +21,12 @@ def test_how_users_were_served_is_heard_of_each_agent_itself(
     speakers: tuple[str, ...], health: Health
 ) -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
-    window.add(LinkSeen(NOW_MS, USERS, "gateway", requests=1, errors=0))
+    window.add(LinkObservation(NOW_MS, USERS, "gateway", requests=1, errors=0))
     engine = object.__new__(Engine)
     engine._projection = Projection(Court().council, window)
 
     for speaker, agent in zip(speakers, AGENTS, strict=False):
-        said = Tried(agent, ServiceName("gateway"), NOW_MS + 9_000, NOW_MS + 8_000, 20)
+        said = AgentProbeReport(agent, ServiceName("gateway"), NOW_MS + 9_000, NOW_MS + 8_000, 20)
         engine._vitals(f"status.{speaker}", encode(said))
 
     assert engine._projection.state(NOW_MS + 10_000).links["users>gateway"].health is health

@@ -6,17 +6,19 @@ from pathlib import Path
 
 import msgspec
 
-from engine.core.process.fork_server import CODE
+from engine.core.process.fork_server import CODE_ROOT
 from lab.soak import shell
-from lab.soak.progress import Kept, Result
-from lab.soak.scenarios import OwnScene
-from lab.soak.scoring import Answer, Judged
-from lab.soak.table import Cost
+from lab.soak.progress import SoakProgressFile, SoakScenarioResult
+from lab.soak.scenarios import CustomSoakScenario
+from lab.soak.scoring import SoakOutcome, SoakVerdict
+from lab.soak.table import MonitoringCost
 from tests.processes import alive
 from tests.until import until
 
-SCENE = OwnScene(name="dump", begin="dump", quiet=True)
-RESULT = Result(Judged("dump", Answer.PEACE, right=True, quiet=True), Cost(10, 1))
+SCENE = CustomSoakScenario(name="dump", begin="dump", quiet=True)
+RESULT = SoakScenarioResult(
+    SoakVerdict("dump", SoakOutcome.PEACE, right=True, quiet=True), MonitoringCost(10, 1)
+)
 
 
 async def test_what_goes_on_in_the_background_is_not_waited_for_and_lives_on(
@@ -50,7 +52,9 @@ async def play():
 asyncio.run(play())
 """
     player = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-c", playing, str(tmp_path)), cwd=CODE, stdout=asyncio.subprocess.PIPE
+        *(sys.executable, "-c", playing, str(tmp_path)),
+        cwd=CODE_ROOT,
+        stdout=asyncio.subprocess.PIPE,
     )
     assert player.stdout is not None
     assert await player.stdout.readline() == b"begun\n"
@@ -62,7 +66,7 @@ asyncio.run(play())
 
 
 async def test_what_was_ended_is_not_ended_again(tmp_path: Path) -> None:
-    async with shell.guarding("touch undone", tmp_path):
+    async with shell.run_if_killed("touch undone", tmp_path):
         pass
 
     assert not (tmp_path / "undone").exists()
@@ -76,21 +80,23 @@ async def test_a_command_that_fails_says_so_by_its_last_line(tmp_path: Path) -> 
 
 def test_a_day_goes_on_where_it_was_cut_off_unless_a_scene_was_rewritten(tmp_path: Path) -> None:
     place = tmp_path / "days" / "day.json"
-    first = Kept(place)
+    first = SoakProgressFile(place)
     first.add(SCENE, RESULT)
     first.stand("undo it")
 
-    second = Kept(place)
+    second = SoakProgressFile(place)
     assert second.known(SCENE) == RESULT
     assert second.known(msgspec.structs.replace(SCENE, begin="dump --all")) is None
     assert second.sofar.standing == "undo it"
 
     second.forget()
-    assert Kept(place).known(SCENE) is None
-    assert Kept(place).sofar.standing == "undo it", "what stands has to be ended all the same"
+    assert SoakProgressFile(place).known(SCENE) is None
+    assert SoakProgressFile(place).sofar.standing == "undo it", (
+        "what stands has to be ended all the same"
+    )
 
 
 def test_a_damaged_file_begins_a_new_day(tmp_path: Path) -> None:
     (tmp_path / "day.json").write_bytes(b"{")
 
-    assert Kept(tmp_path / "day.json").sofar.results == {}
+    assert SoakProgressFile(tmp_path / "day.json").sofar.results == {}

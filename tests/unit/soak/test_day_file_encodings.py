@@ -4,8 +4,8 @@ from argparse import ArgumentParser
 
 import pytest
 
-from engine.config.loader import Settings
-from lab.cli.day import _scenes, add_arguments
+from engine.config.loader import EngineSettings
+from lab.cli.day import _load_scenarios, add_arguments
 from tests.court import MANIFEST
 
 
@@ -16,6 +16,6 @@ def test_the_file_is_read_in_any_usual_encoding(tmp_path, encoding):
     parser = ArgumentParser()
     add_arguments(parser)
 
-    day, _ = _scenes(parser.parse_args([str(file)]), MANIFEST, Settings("fleet.toml"))
+    day, _ = _load_scenarios(parser.parse_args([str(file)]), MANIFEST, EngineSettings("fleet.toml"))
 
     assert day.after_s == 7

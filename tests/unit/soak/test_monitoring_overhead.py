@@ -5,9 +5,9 @@ import os
 import signal
 from pathlib import Path
 
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.process.supervisor import ProcessState, write_states
-from lab.soak.monitoring_overhead import Strain, stopped, with_children
+from lab.soak.monitoring_overhead import MonitoringOverhead, stopped, with_children
 from tests.until import until
 
 
@@ -16,7 +16,7 @@ def state_of(pid: int) -> str:
 
 
 def test_the_difference_is_told_with_both_sides_of_it() -> None:
-    said = Strain(watched=0.08, alone=0.064).in_words
+    said = MonitoringOverhead(watched=0.08, alone=0.064).in_words
 
     assert "1.6 % of one core" in said
     assert "1.25 times as much" in said
@@ -24,7 +24,7 @@ def test_the_difference_is_told_with_both_sides_of_it() -> None:
 
 async def test_the_swarm_and_all_that_it_began_stand_still_and_go_on(tmp_path: Path) -> None:
     process = await asyncio.create_subprocess_exec("sh", "-c", "sleep 60 & wait")
-    paths = RunPaths(tmp_path)
+    paths = DataPaths(tmp_path)
     paths.processes.parent.mkdir(parents=True, exist_ok=True)
     write_states([ProcessState("agent", process.pid, 0)], paths.processes)
     await until(lambda: len(with_children([process.pid])) == 2)

@@ -4,14 +4,20 @@ import re
 
 import pytest
 
-from engine.config.loader import Promise, Settings
+from engine.config.loader import EngineSettings, ProbeConfig
 from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
 from engine.core.codec import Malformed
 from engine.core.types import ServiceName
 from engine.remediation.resources.bindings import Supervisord
-from lab.soak.scenarios import Day, OwnScene, UsualScene, read_day, scenes_of
-from lab.soak.scoring import Answer, Judged
-from lab.soak.table import Cost, summary_lines, table_lines
+from lab.soak.scenarios import (
+    BuiltinSoakScenario,
+    CustomSoakScenario,
+    SoakTestConfig,
+    read_soak_config,
+    soak_scenarios,
+)
+from lab.soak.scoring import SoakOutcome, SoakVerdict
+from lab.soak.table import MonitoringCost, summary_lines, table_lines
 from tests.fleet.post_office import HERE
 
 FLEET = Manifest(
@@ -25,31 +31,32 @@ FLEET = Manifest(
     ),
     call=(CallSpec("worker", ServiceName("database")), CallSpec("front", ServiceName("database"))),
 )
-SETTINGS = Settings(
-    promise=Promise(url="http://127.0.0.1/", service="front"),
+SETTINGS = EngineSettings(
+    promise=ProbeConfig(url="http://127.0.0.1/", service="front"),
     resources={name: Supervisord("/run/s.sock", name) for name in ("front", "database", "worker")},
 )
-FAULT = OwnScene(name="disk", begin="fill", blame="database", mends="people")
+FAULT = CustomSoakScenario(name="disk", begin="fill", blame="database", mends="people")
 
 
 def test_what_is_restarted_by_something_is_restarted_by_hand_without_a_line() -> None:
-    found = scenes_of(Day(), FLEET, SETTINGS)
+    found = soak_scenarios(SoakTestConfig(), FLEET, SETTINGS)
 
     assert [it.name for it in found] == [
         "restart-front", "restart-database", "restart-worker", "planned-work", "agent-restarts", "engine-restarts",
     ]  # fmt: skip
     work = next(it for it in found if it.planned)
-    assert isinstance(work, UsualScene)
+    assert isinstance(work, BuiltinSoakScenario)
     assert work.service == "worker", "neither where users ask first nor where data is"
 
 
 def test_faults_lie_between_quiet_scenes_and_what_is_not_wanted_is_left_out() -> None:
     others = tuple(
-        OwnScene(name=f"fault-{n}", begin="-", blame="front", mends="restart") for n in (1, 2)
+        CustomSoakScenario(name=f"fault-{n}", begin="-", blame="front", mends="restart")
+        for n in (1, 2)
     )
-    day = Day(scene=(FAULT, *others), without=("restart-database", "engine-restarts"))
+    day = SoakTestConfig(scene=(FAULT, *others), without=("restart-database", "engine-restarts"))
 
-    found = [it.name for it in scenes_of(day, FLEET, SETTINGS)]
+    found = [it.name for it in soak_scenarios(day, FLEET, SETTINGS)]
 
     assert found == [
         "restart-front", "disk", "restart-worker", "fault-1", "planned-work", "fault-2", "agent-restarts",
@@ -72,23 +79,23 @@ def test_faults_lie_between_quiet_scenes_and_what_is_not_wanted_is_left_out() ->
 )  # fmt: skip
 def test_what_nobody_could_judge_is_refused_with_the_place(text: str, why: str) -> None:
     with pytest.raises(Malformed, match=re.escape(why)):
-        scenes_of(read_day(text), FLEET, SETTINGS)
+        soak_scenarios(read_soak_config(text), FLEET, SETTINGS)
 
 
 def test_the_post_office_has_a_day_that_can_be_read() -> None:
-    assert len(read_day((HERE / "day.toml").read_text()).scene) > 10
+    assert len(read_soak_config((HERE / "day.toml").read_text()).scene) > 10
 
 
 def test_the_table_says_what_came_of_each_scene_and_the_line_below_counts() -> None:
     results = [
-        Judged("restart-front", Answer.VAIN, right=False, quiet=True, blamed=("front",),
+        SoakVerdict("restart-front", SoakOutcome.VAIN, right=False, quiet=True, blamed=("front",),
                done=("restarted front",), needless=1, in_vain=1),
-        Judged("killed", Answer.MENDED, right=True, quiet=False, noticed_s=4.0, mended_s=18.0,
+        SoakVerdict("killed", SoakOutcome.MENDED, right=True, quiet=False, noticed_s=4.0, mended_s=18.0,
                blamed=("front",), done=("restarted front",)),
-        Judged("lock", Answer.HANDED_OVER, right=False, quiet=False, noticed_s=6.0,
+        SoakVerdict("lock", SoakOutcome.HANDED_OVER, right=False, quiet=False, noticed_s=6.0,
                blamed=("front",), wrongly=("front",)),
-        Judged("hang", Answer.MISSED, right=False, quiet=False),
-        Judged("disk", Answer.NOT_KNOWN, right=None, quiet=False, why="its command took too long"),
+        SoakVerdict("hang", SoakOutcome.MISSED, right=False, quiet=False),
+        SoakVerdict("disk", SoakOutcome.NOT_KNOWN, right=None, quiet=False, why="its command took too long"),
     ]  # fmt: skip
 
     assert list(table_lines(results)) == [
@@ -100,7 +107,7 @@ def test_the_table_says_what_came_of_each_scene_and_the_line_below_counts() -> N
         "○  disk           –        –        –                not known: its command took too long",
     ]
     counts = "1 alarm in vain, 1 needless action, 1 missed, 1 wrongly blamed, 0 not mended; 1 mended and 1 handed over"
-    assert list(summary_lines(results, Cost(60, 6, 30, 5))) == [
+    assert list(summary_lines(results, MonitoringCost(60, 6, 30, 5))) == [
         f"4 faults, 1 quiet scene: {counts}; 1 not known",
         "noticed after 5.0 s (median), 6.0 s at most",
         "watching costs 10 % of one core; 10 requests a minute at the watched side",

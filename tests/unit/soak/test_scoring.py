@@ -6,24 +6,24 @@ import pytest
 
 from engine.core.types import (
     AuthorId,
-    Diagnosed,
     FaultKind,
     Hypothesis,
+    IncidentDiagnosed,
     Operation,
     OutcomeKind,
     ServiceName,
 )
-from lab.soak.incident_history import Alarm, Alarms
-from lab.soak.scenarios import OwnScene
-from lab.soak.scoring import Answer, Judged, Played, judge
+from lab.soak.incident_history import IncidentTracker, TrackedIncident
+from lab.soak.scenarios import CustomSoakScenario
+from lab.soak.scoring import ScenarioTiming, SoakOutcome, SoakVerdict, score_scenario
 from tests.court import CHECKOUT, DIAGNOSIS, Court, restart
 
 S = 1_000
-QUIET = OwnScene(name="dump", begin="-", quiet=True)
-PLANNED = OwnScene(name="disks", begin="-", planned=True)
-KILLED = OwnScene(name="killed", begin="-", blame="payments", mends="restart")
-BLIP = OwnScene(name="blip", begin="-", blame="payments", mends=("itself", "restart"))
-DISK = OwnScene(name="disk", begin="-", blame="payments", mends="people")
+QUIET = CustomSoakScenario(name="dump", begin="-", quiet=True)
+PLANNED = CustomSoakScenario(name="disks", begin="-", planned=True)
+KILLED = CustomSoakScenario(name="killed", begin="-", blame="payments", mends="restart")
+BLIP = CustomSoakScenario(name="blip", begin="-", blame="payments", mends=("itself", "restart"))
+DISK = CustomSoakScenario(name="disk", begin="-", blame="payments", mends="people")
 
 
 @dataclass
@@ -31,11 +31,11 @@ class Day(Court):
     """A court with a clock: a second passes with every word, and more where a test says so."""
 
     now_ms: int = 0
-    alarms: Alarms = field(init=False)
+    alarms: IncidentTracker = field(init=False)
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        self.alarms = Alarms(self.council)
+        self.alarms = IncidentTracker(self.council)
 
     def say(self, author: AuthorId, *operations: Operation):
         happenings = super().say(author, *operations)
@@ -44,7 +44,7 @@ class Day(Court):
 
     def suspect(self, service: str) -> None:
         named = Hypothesis(ServiceName(service), FaultKind.CRASH, 900)
-        self.say(DIAGNOSIS, Diagnosed(CHECKOUT, self.attempt.number, (named,)))
+        self.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, self.attempt.number, (named,)))
 
     def mend(self, service: str = "payments", outcome: OutcomeKind = OutcomeKind.DONE) -> None:
         self.decide(restart(service))
@@ -52,7 +52,7 @@ class Day(Court):
         self.act(outcome)
 
     @property
-    def found(self) -> list[Alarm]:
+    def found(self) -> list[TrackedIncident]:
         return list(self.alarms.found.values())
 
 
@@ -65,17 +65,17 @@ def alarmed(blamed: str = "payments", at_s: int = 14) -> Day:
     return day
 
 
-def judged(scene: OwnScene, day: Day, **played: object) -> Judged:
+def judged(scene: CustomSoakScenario, day: Day, **played: object) -> SoakVerdict:
     """A scene that lasted from second 10 to second 60, with quiet until second 90."""
-    return judge(scene, Played(10 * S, 60 * S, 90 * S, **played), day.found)
+    return score_scenario(scene, ScenarioTiming(10 * S, 60 * S, 90 * S, **played), day.found)
 
 
 def test_nothing_said_is_right_while_nothing_is_broken_and_a_miss_while_something_is() -> None:
-    assert judged(QUIET, Day()).answer is Answer.PEACE
+    assert judged(QUIET, Day()).answer is SoakOutcome.PEACE
     assert judged(QUIET, Day()).right
-    assert judged(KILLED, Day()).answer is Answer.MISSED
+    assert judged(KILLED, Day()).answer is SoakOutcome.MISSED
     assert judged(KILLED, Day()).right is False
-    assert judged(BLIP, Day()).answer is Answer.OVER
+    assert judged(BLIP, Day()).answer is SoakOutcome.OVER
 
 
 def test_an_alarm_about_nothing_is_in_vain_and_a_repair_of_nothing_is_needless() -> None:
@@ -85,7 +85,7 @@ def test_an_alarm_about_nothing_is_in_vain_and_a_repair_of_nothing_is_needless()
     day.mend()
 
     found = judged(QUIET, day)
-    assert (found.answer, found.in_vain, found.needless) == (Answer.VAIN, 1, 1)
+    assert (found.answer, found.in_vain, found.needless) == (SoakOutcome.VAIN, 1, 1)
     assert found.done == ("restarted payments",)
 
 
@@ -104,13 +104,13 @@ def test_a_fault_is_mended_once_its_remedy_was_done_and_the_incident_is_over() -
     day = alarmed()
     day.now_ms = 20 * S
     day.mend()
-    assert judged(KILLED, day).answer is Answer.NOT_MENDED, "nobody says yet that it helped"
+    assert judged(KILLED, day).answer is SoakOutcome.NOT_MENDED, "nobody says yet that it helped"
 
     day.now_ms = 28 * S
     day.recover()
 
     found = judged(KILLED, day)
-    assert (found.answer, found.right, found.needless) == (Answer.MENDED, True, 0)
+    assert (found.answer, found.right, found.needless) == (SoakOutcome.MENDED, True, 0)
     assert (found.noticed_s, found.mended_s) == (4.0, 18.0)
     assert found.blamed == ("payments",)
 
@@ -120,8 +120,8 @@ def test_what_users_still_suffer_from_was_not_mended_whatever_the_ledger_says() 
     day.mend()
     day.recover()
 
-    assert judged(KILLED, day, broke_ms=12 * S, well=True).answer is Answer.MENDED
-    assert judged(KILLED, day, broke_ms=12 * S, well=False).answer is Answer.NOT_MENDED
+    assert judged(KILLED, day, broke_ms=12 * S, well=True).answer is SoakOutcome.MENDED
+    assert judged(KILLED, day, broke_ms=12 * S, well=False).answer is SoakOutcome.NOT_MENDED
 
 
 def test_time_counts_from_when_it_began_to_hurt() -> None:
@@ -151,7 +151,7 @@ def test_a_restart_of_what_only_people_can_mend_is_needless() -> None:
     day.recover()
 
     found = judged(DISK, day)
-    assert (found.answer, found.needless, found.right) == (Answer.NOT_MENDED, 1, False)
+    assert (found.answer, found.needless, found.right) == (SoakOutcome.NOT_MENDED, 1, False)
 
 
 def test_a_restart_that_was_not_done_harmed_nobody() -> None:
@@ -164,10 +164,10 @@ def test_a_restart_that_was_not_done_harmed_nobody() -> None:
 
 def test_late_news_of_a_fault_is_a_miss_and_no_alarm_in_vain() -> None:
     late = judged(KILLED, alarmed(at_s=70))
-    assert (late.answer, late.in_vain) == (Answer.MISSED, 0)
+    assert (late.answer, late.in_vain) == (SoakOutcome.MISSED, 0)
 
     other = judged(KILLED, alarmed("catalog", at_s=70))
-    assert (other.answer, other.in_vain) == (Answer.MISSED, 1)
+    assert (other.answer, other.in_vain) == (SoakOutcome.MISSED, 1)
 
 
 @pytest.mark.parametrize(
@@ -180,11 +180,11 @@ def test_late_news_of_a_fault_is_a_miss_and_no_alarm_in_vain() -> None:
 def test_what_did_not_take_place_is_counted_apart(played: dict[str, object], why: str) -> None:
     found = judged(KILLED, Day(), **played)
 
-    assert (found.answer, found.right, found.why) == (Answer.NOT_KNOWN, None, why)
+    assert (found.answer, found.right, found.why) == (SoakOutcome.NOT_KNOWN, None, why)
 
 
 def test_an_incident_of_another_scene_answers_nothing() -> None:
     assert judged(QUIET, alarmed(at_s=5)).right
     assert judged(QUIET, alarmed(at_s=95)).right
     missed = judged(KILLED, alarmed(at_s=5))
-    assert (missed.answer, missed.why) == (Answer.MISSED, f"{CHECKOUT} was still open")
+    assert (missed.answer, missed.why) == (SoakOutcome.MISSED, f"{CHECKOUT} was still open")

@@ -2,15 +2,15 @@
 
 from engine.stream.frames import read_message
 from engine.stream.state import ScreenState
-from engine.stream.state_delta import fold
-from engine.stream.wire import Delta, ServerMessage, Snapshot
+from engine.stream.state_delta import apply_delta
+from engine.stream.wire import Delta, ServerMessage, StateSnapshot
 
 
 def messages_in(
     data: bytes, state: ScreenState | None = None, epoch: int = 0, seq: int = 0
 ) -> list[ServerMessage]:
     """The messages in ``data``, deltas folded onto ``state``."""
-    known = Snapshot(epoch, seq, state) if state is not None else None
+    known = StateSnapshot(epoch, seq, state) if state is not None else None
     found: list[ServerMessage] = []
     while data:
         opcode, size = data[0] & 15, data[1]
@@ -20,7 +20,7 @@ def messages_in(
         payload, data = data[start : start + size], data[start + size :]
         message = read_message(payload.decode() if opcode == 1 else payload, known)
         if isinstance(message, Delta) and known is not None:
-            message = fold(known, message)
+            message = apply_delta(known, message)
         if message is not None:
             found.append(message)
     return found

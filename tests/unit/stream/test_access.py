@@ -14,16 +14,16 @@ from websockets.exceptions import ConnectionClosed, InvalidStatus
 from websockets.typing import Origin, Subprotocol
 
 from engine.core.codec import Malformed
-from engine.core.net.access import Grant, Listen, Scope, check, shown_token, sign
+from engine.core.net.access import AccessScope, Grant, ListenConfig, check, presented_token, sign
 from engine.core.net.certificates import make_certificate
 from engine.stream.hub import Hub
-from engine.stream.link import Target
+from engine.stream.link import ConnectionTarget
 from engine.stream.wire import (
     JSON,
-    Command,
+    CommandReply,
     Hello,
-    Reply,
-    Start,
+    SignedCommand,
+    StartStream,
     decode_from_server,
     encode_message,
 )
@@ -34,11 +34,11 @@ from tests.until import until
 pytestmark = pytest.mark.usefixtures("hurried")
 
 
-async def _takes_all(command: Command) -> Reply:
-    return Reply(command.id, True)
+async def _takes_all(command: SignedCommand) -> CommandReply:
+    return CommandReply(command.id, True)
 
 
-def _hub(listen: Listen | None = None) -> Hub:
+def _hub(listen: ListenConfig | None = None) -> Hub:
     return Hub(token=TOKEN, epoch=1, on_command=_takes_all, listen=listen)
 
 
@@ -52,7 +52,7 @@ async def _started(hub: Hub, token: str) -> AsyncGenerator[tuple[ClientConnectio
     ) as connection:
         hello = decode_from_server(await connection.recv())
         assert isinstance(hello, Hello)
-        await connection.send(encode_message(Start()), text=True)
+        await connection.send(encode_message(StartStream()), text=True)
         await connection.recv()
         yield connection, hello
 
@@ -71,13 +71,13 @@ async def _get(hub: Hub, path: str, *headers: str) -> tuple[int, str]:
 
 
 def test_a_signed_token_gives_what_it_says_until_it_is_over() -> None:
-    grant = Grant(Scope.VIEWER, "wall display", 5_000)
+    grant = Grant(AccessScope.VIEWER, "wall display", 5_000)
     token = sign(TOKEN, grant)
 
     assert check(TOKEN, token, 4_999) == grant
     assert check(TOKEN, token, 5_000) is None
     assert check("u" * 43, token, 0) is None
-    assert check(TOKEN, TOKEN, 0) == Grant(Scope.ADMIN)
+    assert check(TOKEN, TOKEN, 0) == Grant(AccessScope.ADMIN)
 
 
 @given(st.text(max_size=80) | st.binary(max_size=60).map(lambda data: f"v1.{data.hex()}.aa"))
@@ -87,7 +87,7 @@ def test_no_other_text_is_a_token(shown: str) -> None:
 
 @given(st.integers(0, 200), st.characters(codec="ascii"))
 def test_a_token_with_another_letter_is_none(place: int, letter: str) -> None:
-    token = sign(TOKEN, Grant(Scope.VIEWER))
+    token = sign(TOKEN, Grant(AccessScope.VIEWER))
     place %= len(token)  # Also the last letter of each part, which has spare bits.
     changed = token[:place] + letter + token[place + 1 :]
 
@@ -96,25 +96,25 @@ def test_a_token_with_another_letter_is_none(place: int, letter: str) -> None:
 
 @pytest.mark.parametrize("offered", [["bearer.é"], ["bearer.AA", "bearer.AA"], ["bearer.*"]])
 def test_a_handshake_shows_one_token_or_none(offered: list[str]) -> None:
-    assert shown_token([], offered) is None
-    assert shown_token(["Bearer a", "Bearer b"], []) is None
-    assert shown_token(["Bearer a"], ["bearer.YQ"]) is None
+    assert presented_token([], offered) is None
+    assert presented_token(["Bearer a", "Bearer b"], []) is None
+    assert presented_token(["Bearer a"], ["bearer.YQ"]) is None
 
 
 async def test_a_viewer_may_look_and_no_more() -> None:
     async with _hub().serving() as hub:
-        token = sign(TOKEN, Grant(Scope.VIEWER))
+        token = sign(TOKEN, Grant(AccessScope.VIEWER))
         async with _started(hub, token) as (connection, hello):
-            await connection.send(encode_message(Command("c-1", b"x")), text=True)
+            await connection.send(encode_message(SignedCommand("c-1", b"x")), text=True)
             reply = decode_from_server(await connection.recv())
 
     assert hello.scope == "viewer"
-    assert reply == Reply("c-1", False, "this token is for looking only")
+    assert reply == CommandReply("c-1", False, "this token is for looking only")
 
 
 async def test_a_connection_ends_with_its_token() -> None:
     async with _hub().serving() as hub:
-        soon = Grant(Scope.OPERATOR, "", int(time.time() * 1000) + 1500)
+        soon = Grant(AccessScope.OPERATOR, "", int(time.time() * 1000) + 1500)
         async with _started(hub, sign(TOKEN, soon)) as (connection, _):
             with suppress(ConnectionClosed):
                 async for _ in connection:  # Until it is closed.
@@ -138,7 +138,7 @@ async def _from_page(hub: Hub, origin: str) -> None:
 
 
 async def test_a_page_of_a_named_origin_may_connect_and_no_other() -> None:
-    async with _hub(Listen(origins=("https://board.example",))).serving() as hub:
+    async with _hub(ListenConfig(origins=("https://board.example",))).serving() as hub:
         await _from_page(hub, "https://board.example")
         with pytest.raises(InvalidStatus) as caught:
             await _from_page(hub, "https://evil.example")
@@ -149,7 +149,7 @@ async def test_a_page_of_a_named_origin_may_connect_and_no_other() -> None:
 @pytest.mark.parametrize("host", ["0.0.0.0", "192.0.2.1", "::", "board.example"])
 def test_nothing_beyond_loopback_is_served_in_the_clear(host: str) -> None:
     with pytest.raises(Malformed, match="TLS only"):
-        Listen(host).check()
+        ListenConfig(host).check()
 
 
 @pytest.mark.parametrize(
@@ -165,19 +165,19 @@ def test_nothing_beyond_loopback_is_served_in_the_clear(host: str) -> None:
     ],
 )
 def test_only_names_of_ours_are_answered_to(host: str, known: bool) -> None:
-    assert Listen(names=("board.example",)).answers_to(host) is known
+    assert ListenConfig(names=("board.example",)).answers_to(host) is known
 
 
 async def test_the_stream_is_the_same_over_tls(tmp_path: Path) -> None:
     certificate, key = make_certificate(tmp_path)
-    async with _hub(Listen(certificate=certificate, key=key)).serving() as hub:
-        trusted = Target(hub.tls_address, TOKEN, certificate)
+    async with _hub(ListenConfig(certificate=certificate, key=key)).serving() as hub:
+        trusted = ConnectionTarget(hub.tls_address, TOKEN, certificate)
         async with Watcher(lambda: trusted) as watcher:
             for at_ms in range(1, 4):
                 state = calm(at_ms * 5_000)
                 hub.publish(state)
                 await until(lambda state=state: watcher.state == state)  # type: ignore[misc]
-        async with Watcher(lambda: Target(hub.tls_address, TOKEN)) as stranger:
+        async with Watcher(lambda: ConnectionTarget(hub.tls_address, TOKEN)) as stranger:
             await until(lambda: stranger.reasons)
 
     assert "not trusted" in stranger.reasons[0]

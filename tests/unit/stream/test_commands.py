@@ -5,40 +5,40 @@ from pathlib import Path
 import pytest
 
 from engine.consensus.cluster import genesis as constitution
-from engine.consensus.cluster.genesis import Genesis, Member
+from engine.consensus.cluster.genesis import AgentMember, Genesis
 from engine.core.codec import NO_DIGEST, decode
 from engine.core.signing import Domain, Ed25519Signer, Ed25519Verifier, KeyFileError
 from engine.core.types import (
     AgentId,
-    Approved,
+    AgentRole,
     AuthorId,
+    AutomationFrozen,
+    AutomationUnfrozen,
     Digest,
-    Frozen,
     IncidentKey,
-    Noted,
+    IncidentTakenOver,
+    NoteAdded,
     Operation,
-    Refused,
-    Role,
+    PlanApproved,
+    PlanRejected,
     Signed,
     Submission,
-    TakenOver,
-    Thawed,
     UndoRequested,
 )
-from engine.stream.commands import Operator, Shown
-from engine.stream.wire import Command
+from engine.stream.commands import DisplayedPlan, Operator
+from engine.stream.wire import SignedCommand
 
 SIGNER = Ed25519Signer.from_seed(b"o" * 32)
 CLUSTER = Digest(b"c" * 32)
 PLAN = "ab" * 32
-SHOWN = Shown(IncidentKey("shop/checkout#1"), 4, PLAN, 50_000)
+SHOWN = DisplayedPlan(IncidentKey("shop/checkout#1"), 4, PLAN, 50_000)
 
 
 def _operator() -> Operator:
     return Operator(AuthorId("anna"), SIGNER, CLUSTER, 1)
 
 
-def _opened(command: Command) -> Operation:
+def _opened(command: SignedCommand) -> Operation:
     """The one operation inside, after checking everything around it."""
     signed = decode(command.payload, Signed)
     assert Ed25519Verifier().verify(
@@ -55,7 +55,7 @@ def test_an_approval_names_incident_version_plan_and_expiry() -> None:
     approved = _opened(_operator().approve(SHOWN, 10_000))
 
     plan = Digest(bytes.fromhex(PLAN))
-    assert isinstance(approved, Approved)
+    assert isinstance(approved, PlanApproved)
     assert (approved.incident, approved.version, approved.plan) == (SHOWN.incident, 4, plan)
     assert approved.not_after_ms == 50_000
 
@@ -63,13 +63,13 @@ def test_an_approval_names_incident_version_plan_and_expiry() -> None:
 def test_each_command_is_what_it_is_called() -> None:
     operator = _operator()
 
-    assert isinstance(_opened(operator.refuse(SHOWN, 1)), Refused)
+    assert isinstance(_opened(operator.refuse(SHOWN, 1)), PlanRejected)
     assert isinstance(_opened(operator.undo(SHOWN, 1)), UndoRequested)
-    assert isinstance(_opened(operator.take_over(SHOWN, 1)), TakenOver)
-    assert isinstance(_opened(operator.freeze(1)), Frozen)
-    assert isinstance(_opened(operator.thaw(1)), Thawed)
+    assert isinstance(_opened(operator.take_over(SHOWN, 1)), IncidentTakenOver)
+    assert isinstance(_opened(operator.freeze(1)), AutomationFrozen)
+    assert isinstance(_opened(operator.thaw(1)), AutomationUnfrozen)
     noted = _opened(operator.note(SHOWN.incident, "looking", 1))
-    assert isinstance(noted, Noted)
+    assert isinstance(noted, NoteAdded)
     assert noted.text == "looking"
 
 
@@ -92,7 +92,8 @@ def test_numbers_rise_even_when_the_clock_stands_or_goes_back() -> None:
 def test_the_operator_is_whom_genesis_knows_by_his_key(tmp_path: Path) -> None:
     key = Ed25519Signer.load_or_create(tmp_path / "operator.key")
     members = tuple(
-        Member(AgentId(AuthorId(f"a-{i}")), Role.DETECTION, bytes([i]) * 32) for i in range(5)
+        AgentMember(AgentId(AuthorId(f"a-{i}")), AgentRole.DETECTION, bytes([i]) * 32)
+        for i in range(5)
     )
     genesis = Genesis(
         "shop",

@@ -11,18 +11,18 @@ from websockets.asyncio.client import ClientConnection, connect
 from websockets.exceptions import ConnectionClosed, InvalidHandshake
 from websockets.typing import Origin, Subprotocol
 
-from engine.stream.frames import framed
+from engine.stream.frames import websocket_frame
 from engine.stream.hub import Hub
-from engine.stream.link import Target, Wish
+from engine.stream.link import ConnectionTarget, StreamSubscription
 from engine.stream.wire import (
     BINARY,
     JSON,
-    Command,
-    Event,
+    CommandReply,
     Lane,
-    Reply,
-    Snapshot,
-    Start,
+    LaneEvent,
+    SignedCommand,
+    StartStream,
+    StateSnapshot,
     decode_from_server,
     encode_message,
 )
@@ -32,11 +32,11 @@ from tests.unit.stream.watcher import TOKEN, Watcher
 from tests.until import until
 
 Attack = Callable[[Hub], Coroutine[None, None, None]]
-NOTE = Event(Lane.TIMELINE, "shop/checkout#1", timeline=story()[-1].timeline[0])
+NOTE = LaneEvent(Lane.TIMELINE, "shop/checkout#1", timeline=story()[-1].timeline[0])
 
 
-async def _takes_all(command: Command) -> Reply:
-    return Reply(command.id, True)
+async def _takes_all(command: SignedCommand) -> CommandReply:
+    return CommandReply(command.id, True)
 
 
 def _hub(epoch: int = 1) -> Hub:
@@ -72,8 +72,10 @@ async def test_a_thousand_clients_each_end_at_the_state_of_the_engine() -> None:
     async with _hub().serving() as hub, AsyncExitStack() as stack:
         watchers = [
             Watcher(
-                lambda: Target(hub.address, TOKEN),
-                Wish(hz=(60, 20, 5, 1)[n % 4], lanes=(Lane.TIMELINE,), form=(BINARY, JSON)[n % 2]),
+                lambda: ConnectionTarget(hub.address, TOKEN),
+                StreamSubscription(
+                    hz=(60, 20, 5, 1)[n % 4], lanes=(Lane.TIMELINE,), form=(BINARY, JSON)[n % 2]
+                ),
             )
             for n in range(1000)
         ]
@@ -98,8 +100,8 @@ async def test_a_thousand_clients_each_end_at_the_state_of_the_engine() -> None:
 async def test_a_faster_class_gets_more_of_the_same() -> None:
     async with (
         _hub().serving() as hub,
-        Watcher(lambda: Target(hub.address, TOKEN), Wish(hz=60)) as quick,
-        Watcher(lambda: Target(hub.address, TOKEN), Wish(hz=1)) as lazy,
+        Watcher(lambda: ConnectionTarget(hub.address, TOKEN), StreamSubscription(hz=60)) as quick,
+        Watcher(lambda: ConnectionTarget(hub.address, TOKEN), StreamSubscription(hz=1)) as lazy,
     ):
         await until(lambda: quick.received and lazy.received)
         for number in range(1, 30):
@@ -119,7 +121,9 @@ async def test_a_faster_class_gets_more_of_the_same() -> None:
 async def test_a_link_that_comes_back_goes_on_where_it_was() -> None:
     async with (
         _hub().serving() as hub,
-        Watcher(lambda: Target(hub.address, TOKEN), Wish(lanes=(Lane.TIMELINE,))) as watcher,
+        Watcher(
+            lambda: ConnectionTarget(hub.address, TOKEN), StreamSubscription(lanes=(Lane.TIMELINE,))
+        ) as watcher,
     ):
         await until(lambda: watcher.received)
         hub.publish(story()[1])
@@ -142,7 +146,10 @@ async def test_a_link_that_comes_back_goes_on_where_it_was() -> None:
 
 
 async def test_a_stalled_client_is_in_sync_with_the_first_thing_after_what_it_had_waiting() -> None:
-    async with _hub().serving() as hub, Watcher(lambda: Target(hub.address, TOKEN)) as healthy:
+    async with (
+        _hub().serving() as hub,
+        Watcher(lambda: ConnectionTarget(hub.address, TOKEN)) as healthy,
+    ):
         narrow = socket.create_connection(("127.0.0.1", _port(hub)))
         # With room for less than a packet, the kernel would take seconds to hand over what has waited.
         narrow.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 131_072)
@@ -157,7 +164,7 @@ async def test_a_stalled_client_is_in_sync_with_the_first_thing_after_what_it_ha
             max_size=None,
         ) as slow:
             await slow.recv()
-            await slow.send(encode_message(Start(lanes=(Lane.TIMELINE,))), text=True)
+            await slow.send(encode_message(StartStream(lanes=(Lane.TIMELINE,))), text=True)
             await until(lambda: hub.clients == 2)
             slow.transport.pause_reading()
             _narrow_towards(hub, narrow)
@@ -169,13 +176,13 @@ async def test_a_stalled_client_is_in_sync_with_the_first_thing_after_what_it_ha
                 hub.publish(state)
                 await until(lambda state=state: healthy.state == state)  # type: ignore[misc]
             slow.transport.resume_reading()
-            told: list[Event] = []
-            snapshot: Snapshot | None = None
+            told: list[LaneEvent] = []
+            snapshot: StateSnapshot | None = None
             while snapshot is None:
                 data = await slow.recv()
                 (message,) = messages_in(_as_frame(data), None) or (None,)
                 told += getattr(message, "events", ())
-                if isinstance(message, Snapshot) and message.gap:
+                if isinstance(message, StateSnapshot) and message.gap:
                     snapshot = message
 
     assert snapshot.state == healthy.state
@@ -193,7 +200,11 @@ def _narrow_towards(hub: Hub, client: socket.socket) -> None:
 
 
 def _as_frame(data: bytes | str) -> bytes:
-    return framed(data, 0x82) if isinstance(data, bytes) else framed(data.encode(), 0x81)
+    return (
+        websocket_frame(data, 0x82)
+        if isinstance(data, bytes)
+        else websocket_frame(data.encode(), 0x81)
+    )
 
 
 # --- hostile ones --------------------------------------------------------------------------------
@@ -241,9 +252,9 @@ def _wrong(*, token: str = TOKEN, origin: str = "", form: str = JSON) -> Attack:
 async def _flood(hub: Hub) -> None:
     connection = await _hostile(hub)
     with suppress(ConnectionClosed):
-        await connection.send(encode_message(Start()), text=True)
+        await connection.send(encode_message(StartStream()), text=True)
         for _ in range(2000):
-            await connection.send(encode_message(Command("c", b"x")), text=True)
+            await connection.send(encode_message(SignedCommand("c", b"x")), text=True)
         while True:
             await connection.recv()
     assert connection.close_code == 1008
@@ -275,7 +286,10 @@ async def test_hostile_clients_cost_the_others_nothing() -> None:
         _garbage(b"\x01\x80abcd"),
         _garbage(b"\x83\x80abcd"),
     )
-    async with _hub().serving() as hub, Watcher(lambda: Target(hub.address, TOKEN)) as healthy:
+    async with (
+        _hub().serving() as hub,
+        Watcher(lambda: ConnectionTarget(hub.address, TOKEN)) as healthy,
+    ):
         await until(lambda: healthy.received)
         attackers = [asyncio.create_task(attack(hub)) for attack in attacks]
         for number in range(1, 40):
@@ -292,24 +306,26 @@ async def test_hostile_clients_cost_the_others_nothing() -> None:
 
 
 async def test_a_wish_that_comes_twice_happens_once() -> None:
-    taken: list[Command] = []
+    taken: list[SignedCommand] = []
 
-    async def take(command: Command) -> Reply:
+    async def take(command: SignedCommand) -> CommandReply:
         taken.append(command)
         await asyncio.sleep(0)
-        return Reply(command.id, accepted=True)
+        return CommandReply(command.id, accepted=True)
 
     hub = Hub(token=TOKEN, epoch=1, on_command=take)
     async with hub.serving():
         connection = await _hostile(hub)
-        await connection.send(encode_message(Start()), text=True)
+        await connection.send(encode_message(StartStream()), text=True)
         await connection.recv()
         for message in ("1", "2", "3"):
             payload = b"other" if message == "3" else b"same"
-            await connection.send(encode_message(Command(message, payload, "wish")), text=True)
+            await connection.send(
+                encode_message(SignedCommand(message, payload, "wish")), text=True
+            )
         replies = [decode_from_server(await connection.recv()) for _ in range(3)]
         await connection.close()
 
     assert len(taken) == 1
-    assert replies[:2] == [Reply("1", True), Reply("2", True)]
-    assert replies[2] == Reply("3", False, "this key was used for another command")
+    assert replies[:2] == [CommandReply("1", True), CommandReply("2", True)]
+    assert replies[2] == CommandReply("3", False, "this key was used for another command")

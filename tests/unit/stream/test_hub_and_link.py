@@ -17,36 +17,43 @@ from websockets.asyncio.client import ClientConnection, connect
 from websockets.exceptions import ConnectionClosed, InvalidMessage, InvalidStatus
 from websockets.typing import Origin, Subprotocol
 
-from controlroom.console.plain_text import tell
+from controlroom.console.plain_text import print_events
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.net.token import load_or_create_token, read_token
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.stream.connection import (
-    Answered,
     Connected,
-    Happened,
+    EventsReceived,
     LinkEvent,
-    Received,
-    Waiting,
+    ReconnectPending,
+    ReplyReceived,
+    StateReceived,
 )
 from engine.stream.hub import Hub, open_hub
-from engine.stream.link import Link, NotConnected, NotFound, Target, Wish, check_address
-from engine.stream.local_instances import Place, register, target_of
+from engine.stream.link import (
+    ConnectionTarget,
+    EngineUnavailable,
+    NotConnected,
+    StreamLink,
+    StreamSubscription,
+    check_address,
+)
+from engine.stream.local_instances import EngineLocator, register, target_of
 from engine.stream.state import ScreenState
 from engine.stream.wire import (
     BINARY,
     JSON,
-    Command,
+    CommandReply,
     Delta,
-    Event,
     Hello,
     Lane,
-    Reply,
+    LaneEvent,
+    RateStatus,
     ServerMessage,
-    Snapshot,
-    Start,
-    Status,
+    SignedCommand,
+    StartStream,
+    StateSnapshot,
     decode_from_server,
     encode_message,
 )
@@ -58,8 +65,8 @@ TOKEN = "t" * 43
 L = TypeVar("L", bound=LinkEvent)
 
 
-async def _refuses_all(command: Command) -> Reply:
-    return Reply(command.id, False, "nobody is here")
+async def _refuses_all(command: SignedCommand) -> CommandReply:
+    return CommandReply(command.id, False, "nobody is here")
 
 
 def _hub(epoch: int = 1) -> Hub:
@@ -89,21 +96,23 @@ async def _client(
 async def _started(
     hub: Hub,
     **more: Any,
-) -> AsyncGenerator[tuple[ClientConnection, Snapshot]]:
+) -> AsyncGenerator[tuple[ClientConnection, StateSnapshot]]:
     async with _client(hub, **more) as connection:
         assert isinstance(decode_from_server(await connection.recv()), Hello)
-        await connection.send(encode_message(Start()), text=True)
+        await connection.send(encode_message(StartStream()), text=True)
         snapshot = decode_from_server(await connection.recv())
-        assert isinstance(snapshot, Snapshot)
+        assert isinstance(snapshot, StateSnapshot)
         yield connection, snapshot
 
 
 class Watcher:
     """Runs a link and remembers what it told."""
 
-    def __init__(self, find: Callable[[], Target], wish: Wish | None = None) -> None:
+    def __init__(
+        self, find: Callable[[], ConnectionTarget], wish: StreamSubscription | None = None
+    ) -> None:
         self.events: list[LinkEvent] = []
-        self.link = Link(find, self.events.append, SystemClock(), random.Random(1), wish)
+        self.link = StreamLink(find, self.events.append, SystemClock(), random.Random(1), wish)
 
     async def __aenter__(self) -> "Watcher":
         self._task = asyncio.create_task(self.link.run())
@@ -118,7 +127,7 @@ class Watcher:
 
     @property
     def state(self) -> ScreenState | None:
-        shown = [event for event in self.events if isinstance(event, Received)]
+        shown = [event for event in self.events if isinstance(event, StateReceived)]
         return shown[-1].snapshot.state if shown else None
 
 
@@ -207,7 +216,7 @@ def test_the_token_file_is_for_its_owner_only(tmp_path: Path) -> None:
     ],
 )
 def test_an_address_that_would_show_the_token_to_a_network_is_refused(url: str) -> None:
-    with pytest.raises(NotFound):
+    with pytest.raises(EngineUnavailable):
         check_address(url)
 
 
@@ -218,7 +227,7 @@ async def test_every_screen_ends_at_the_published_state() -> None:
     frames = story()
     async with _hub().serving() as hub, AsyncExitStack() as stack:
         watchers = [
-            await stack.enter_async_context(Watcher(lambda: Target(hub.address, TOKEN)))
+            await stack.enter_async_context(Watcher(lambda: ConnectionTarget(hub.address, TOKEN)))
             for _ in range(3)
         ]
         for frame in frames:
@@ -257,30 +266,35 @@ async def test_one_connection_too_many_is_cut_off_and_counted(
 
 async def test_a_crowd_of_many_kinds_is_served_each_in_its_own_way() -> None:
     wishes = [
-        Wish(lanes=lanes, form=form)
+        StreamSubscription(lanes=lanes, form=form)
         for form in (BINARY, JSON)
         for lanes in ((), (Lane.TIMELINE,), (Lane.LEDGER,))
     ]
     async with _hub().serving() as hub, AsyncExitStack() as stack:
         watchers = [
-            await stack.enter_async_context(Watcher(lambda: Target(hub.address, TOKEN), wish))
+            await stack.enter_async_context(
+                Watcher(lambda: ConnectionTarget(hub.address, TOKEN), wish)
+            )
             for wish in wishes * 3
         ]
         await until(lambda: hub.clients == len(watchers))
         for number, frame in enumerate(story()):
             hub.publish(frame)
-            hub.tell([Event(Lane.TIMELINE, str(number), timeline=story()[-1].timeline[0])])
+            hub.tell([LaneEvent(Lane.TIMELINE, str(number), timeline=story()[-1].timeline[0])])
             await until(lambda frame=frame: all(it.state == frame for it in watchers))  # type: ignore[misc]
 
         for watcher, wish in zip(watchers, wishes * 3, strict=True):
-            told = [event for said in watcher.all(Happened) for event in said.events]
+            told = [event for said in watcher.all(EventsReceived) for event in said.events]
             assert len(told) == (len(story()) if Lane.TIMELINE in wish.lanes else 0)
             assert watcher.link.resyncs == 0
 
 
 async def test_a_fault_of_ours_ends_the_hub_instead_of_leaving_screens_still() -> None:
     async def serve_nonsense() -> None:
-        async with _hub().serving() as hub, Watcher(lambda: Target(hub.address, TOKEN)) as watcher:
+        async with (
+            _hub().serving() as hub,
+            Watcher(lambda: ConnectionTarget(hub.address, TOKEN)) as watcher,
+        ):
             await until(lambda: watcher.state is not None)
             hub.publish("no state")  # type: ignore[arg-type]
             await asyncio.Event().wait()
@@ -290,7 +304,7 @@ async def test_a_fault_of_ours_ends_the_hub_instead_of_leaving_screens_still() -
 
 
 async def test_a_client_that_does_not_start_is_turned_away(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("engine.stream.hub.START_S", 0.05)
+    monkeypatch.setattr("engine.stream.hub.START_TIMEOUT_S", 0.05)
     async with _hub().serving() as hub, _client(hub) as connection:
         await connection.recv()
         with pytest.raises(ConnectionClosed) as caught:
@@ -303,7 +317,10 @@ async def test_a_client_that_does_not_start_is_turned_away(monkeypatch: pytest.M
 async def test_a_slow_screen_is_skipped_and_resynced_and_costs_the_others_nothing() -> None:
     big = calm()
     big = replace(big, notices=("x" * 200_000,))
-    async with _hub().serving() as hub, Watcher(lambda: Target(hub.address, TOKEN)) as healthy:
+    async with (
+        _hub().serving() as hub,
+        Watcher(lambda: ConnectionTarget(hub.address, TOKEN)) as healthy,
+    ):
         narrow = socket.create_connection(("127.0.0.1", int(hub.address.rpartition(":")[2])))
         narrow.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
         async with _started(hub, sock=narrow, max_queue=1, max_size=None) as (slow, _):
@@ -320,7 +337,7 @@ async def test_a_slow_screen_is_skipped_and_resynced_and_costs_the_others_nothin
             skipped, shown = 0, calm()
             while shown != last:
                 message = decode_from_server(await slow.recv())
-                if isinstance(message, Snapshot) and message.gap:
+                if isinstance(message, StateSnapshot) and message.gap:
                     skipped, shown = skipped + message.skipped, message.state
 
         assert skipped >= 3
@@ -333,7 +350,7 @@ async def test_a_screen_that_reads_again_is_served_before_its_next_tick() -> Non
         narrow.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
         async with _client(hub, sock=narrow, max_size=None, close_timeout=0.1) as slow:
             await slow.recv()
-            await slow.send(encode_message(Start(hz=1)), text=True)
+            await slow.send(encode_message(StartStream(hz=1)), text=True)
             await until(lambda: hub.clients == 1)
             slow.transport.pause_reading()
             (client,) = hub.screens
@@ -367,17 +384,20 @@ async def test_a_screen_that_takes_nothing_is_cut_off(monkeypatch: pytest.Monkey
 async def test_a_screen_that_says_nothing_gets_less_and_is_told() -> None:
     async with _hub().serving() as hub, _started(hub) as (silent, first):
         number, message = 0, cast("ServerMessage", first)
-        while not isinstance(message, Status):
+        while not isinstance(message, RateStatus):
             number += 1
             hub.publish(replace(calm(), notices=(str(number),)))
             message = decode_from_server(await silent.recv())
 
-        assert message == Status(5, "too slow")
+        assert message == RateStatus(5, "too slow")
         assert hub.counters.demoted == 1
 
 
 async def test_garbage_ends_its_sender_and_nobody_else() -> None:
-    async with _hub().serving() as hub, Watcher(lambda: Target(hub.address, TOKEN)) as watcher:
+    async with (
+        _hub().serving() as hub,
+        Watcher(lambda: ConnectionTarget(hub.address, TOKEN)) as watcher,
+    ):
         for garbage in (b"\xff\xfe", "[]", '{"op":"command"}', "{" * 5000, '{"op":"start"}'):
             async with _started(hub) as (connection, _):
                 await connection.send(garbage)
@@ -388,51 +408,53 @@ async def test_garbage_ends_its_sender_and_nobody_else() -> None:
         await until(lambda: watcher.state == calm())
 
         assert hub.counters.malformed == 5
-        assert not watcher.all(Waiting)
+        assert not watcher.all(ReconnectPending)
 
 
 # --- the one way back ----------------------------------------------------------------------------
 
 
 async def test_a_command_reaches_the_engine_byte_for_byte_and_its_reply_comes_back() -> None:
-    taken: list[Command] = []
+    taken: list[SignedCommand] = []
 
-    async def take(command: Command) -> Reply:
+    async def take(command: SignedCommand) -> CommandReply:
         taken.append(command)
-        return Reply(command.id, True)
+        return CommandReply(command.id, True)
 
     hub = Hub(token=TOKEN, epoch=1, on_command=take)
-    async with hub.serving(), Watcher(lambda: Target(hub.address, TOKEN)) as watcher:
-        await until(lambda: watcher.all(Received))
-        command = Command("anna-1", bytes(range(256)))
+    async with hub.serving(), Watcher(lambda: ConnectionTarget(hub.address, TOKEN)) as watcher:
+        await until(lambda: watcher.all(StateReceived))
+        command = SignedCommand("anna-1", bytes(range(256)))
         await watcher.link.send(command)
-        await until(lambda: watcher.all(Answered))
+        await until(lambda: watcher.all(ReplyReceived))
 
         assert taken == [command]
-        assert watcher.all(Answered) == [Answered(Reply("anna-1", True))]
+        assert watcher.all(ReplyReceived) == [ReplyReceived(CommandReply("anna-1", True))]
 
 
 async def test_a_command_without_a_connection_says_so() -> None:
-    link = Link(lambda: Target("", ""), lambda _: None, SystemClock(), random.Random(1))
+    link = StreamLink(
+        lambda: ConnectionTarget("", ""), lambda _: None, SystemClock(), random.Random(1)
+    )
 
     with pytest.raises(NotConnected):
-        await link.send(Command("anna-1", b""))
+        await link.send(SignedCommand("anna-1", b""))
 
 
 # --- coming back ---------------------------------------------------------------------------------
 
 
 async def test_a_link_comes_back_when_the_engine_restarts(tmp_path: Path) -> None:
-    paths = RunPaths(tmp_path / "run").make()
+    paths = DataPaths(tmp_path / "run").make()
     async with Watcher(lambda: target_of(paths)) as watcher:
-        await until(lambda: watcher.all(Waiting))
+        await until(lambda: watcher.all(ReconnectPending))
         for epoch in (1, 2):
             async with open_hub(paths, epoch=epoch, on_command=_refuses_all) as hub:
                 hub.publish(calm(epoch))
                 await until(lambda epoch=epoch: watcher.state == calm(epoch))  # type: ignore[misc]
-            await until(lambda: isinstance(watcher.events[-1], Waiting))
+            await until(lambda: isinstance(watcher.events[-1], ReconnectPending))
 
-    waits = [event for event in watcher.events if isinstance(event, Waiting)]
+    waits = [event for event in watcher.events if isinstance(event, ReconnectPending)]
     assert len(watcher.all(Connected)) == 2
     assert "not up yet" in waits[0].reason
     assert any("going away" in wait.reason for wait in waits)
@@ -440,11 +462,14 @@ async def test_a_link_comes_back_when_the_engine_restarts(tmp_path: Path) -> Non
 
 
 async def test_a_link_that_missed_an_update_asks_for_a_snapshot() -> None:
-    async with _hub().serving() as hub, Watcher(lambda: Target(hub.address, TOKEN)) as watcher:
-        await until(lambda: watcher.all(Received))
+    async with (
+        _hub().serving() as hub,
+        Watcher(lambda: ConnectionTarget(hub.address, TOKEN)) as watcher,
+    ):
+        await until(lambda: watcher.all(StateReceived))
         known = watcher.link._known
         assert known is not None
-        watcher.link._known = Snapshot(known.epoch, known.seq + 5, known.state)
+        watcher.link._known = StateSnapshot(known.epoch, known.seq + 5, known.state)
         hub.publish(calm())
         await until(lambda: watcher.state == calm())
 
@@ -452,48 +477,53 @@ async def test_a_link_that_missed_an_update_asks_for_a_snapshot() -> None:
 
 
 async def test_a_refused_token_is_told_and_tried_again(tmp_path: Path) -> None:
-    async with _hub().serving() as hub, Watcher(lambda: Target(hub.address, "x" * 43)) as watcher:
-        await until(lambda: len(watcher.all(Waiting)) >= 2)
+    async with (
+        _hub().serving() as hub,
+        Watcher(lambda: ConnectionTarget(hub.address, "x" * 43)) as watcher,
+    ):
+        await until(lambda: len(watcher.all(ReconnectPending)) >= 2)
 
         first = watcher.events[0]
-        assert isinstance(first, Waiting)
+        assert isinstance(first, ReconnectPending)
         assert first.reason == "the engine refused the token"
 
 
 def test_the_newest_live_run_is_found(tmp_path: Path) -> None:
-    place = Place(registry=tmp_path / "runs")
-    with pytest.raises(NotFound, match=r"start yours: main.py engine"):
+    place = EngineLocator(registry=tmp_path / "runs")
+    with pytest.raises(EngineUnavailable, match=r"start yours: main.py engine"):
         place.target()
-    dead = RunPaths(tmp_path / "dead").make()
-    live = RunPaths(tmp_path / "live").make()
+    dead = DataPaths(tmp_path / "dead").make()
+    live = DataPaths(tmp_path / "live").make()
     register(dead, 2**22 + 1, tmp_path / "runs")
     register(live, os.getpid(), tmp_path / "runs")
     (tmp_path / "runs" / "broken.json").write_text("{")
-    with pytest.raises(NotFound, match="not up yet"):
+    with pytest.raises(EngineUnavailable, match="not up yet"):
         place.target()
     live.stream_address.write_text("ws://127.0.0.1:9\n")
     token = load_or_create_token(live.stream_token)
 
-    assert place.target() == Target("ws://127.0.0.1:9", token)
+    assert place.target() == ConnectionTarget("ws://127.0.0.1:9", token)
     assert token not in repr(place.target())
 
 
 def test_an_address_given_by_hand_needs_a_token(tmp_path: Path) -> None:
-    place = Place(root=tmp_path, url="ws://127.0.0.1:9", token_file=tmp_path / "token")
-    with pytest.raises(NotFound, match="cannot read the token"):
+    place = EngineLocator(root=tmp_path, url="ws://127.0.0.1:9", token_file=tmp_path / "token")
+    with pytest.raises(EngineUnavailable, match="cannot read the token"):
         place.target()
 
     token = load_or_create_token(tmp_path / "token")
 
-    assert place.target() == Target("ws://127.0.0.1:9", token)
-    with pytest.raises(NotFound, match="cannot read the key"):
+    assert place.target() == ConnectionTarget("ws://127.0.0.1:9", token)
+    with pytest.raises(EngineUnavailable, match="cannot read the key"):
         place.operator()
 
 
 async def test_the_plain_teller_follows_an_engine_through_a_restart(tmp_path: Path) -> None:
-    paths = RunPaths(tmp_path / "run").make()
+    paths = DataPaths(tmp_path / "run").make()
     said: list[str] = []
-    telling = asyncio.create_task(tell(Place(root=paths.root), lambda: 0, said.append))
+    telling = asyncio.create_task(
+        print_events(EngineLocator(root=paths.root), lambda: 0, said.append)
+    )
     try:
         for epoch in (1, 2):
             async with open_hub(paths, epoch=epoch, on_command=_refuses_all) as hub:
@@ -515,4 +545,4 @@ async def test_a_closed_pipe_ends_the_telling(tmp_path: Path) -> None:
         raise BrokenPipeError
 
     with pytest.raises(BrokenPipeError):
-        await tell(Place(root=tmp_path), lambda: 0, write)
+        await print_events(EngineLocator(root=tmp_path), lambda: 0, write)

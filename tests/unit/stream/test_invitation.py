@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from engine.core.codec import Malformed
 from engine.core.types import AuthorId, Digest
-from engine.stream.invitation import Invitation, address_of, read_invitation
+from engine.stream.invitation import OperatorInvitation, address_of, read_invitation
 
 CLUSTER, SEED, PRINT = Digest(b"c" * 32), b"s" * 32, b"p" * 32
 
@@ -16,7 +16,7 @@ CLUSTER, SEED, PRINT = Digest(b"c" * 32), b"s" * 32, b"p" * 32
 )
 @pytest.mark.parametrize("fingerprint", [PRINT, b""])
 def test_what_was_invited_is_read_as_it_was(address: str, fingerprint: bytes) -> None:
-    made = Invitation(AuthorId("ana"), address, CLUSTER, "shop", SEED, 9, fingerprint)
+    made = OperatorInvitation(AuthorId("ana"), address, CLUSTER, "shop", SEED, 9, fingerprint)
 
     assert read_invitation(f" {made.word}\n") == made
     assert read_invitation(f"{made.word[:60]}\r\n {made.word[60:]}") == made
@@ -24,7 +24,9 @@ def test_what_was_invited_is_read_as_it_was(address: str, fingerprint: bytes) ->
 
 
 def test_a_part_of_one_is_none() -> None:
-    word = Invitation(AuthorId("ana"), "10.0.0.5:8700", CLUSTER, "shop", SEED, 9, PRINT).word
+    word = OperatorInvitation(
+        AuthorId("ana"), "10.0.0.5:8700", CLUSTER, "shop", SEED, 9, PRINT
+    ).word
 
     for length in range(len(word)):
         with pytest.raises(Malformed, match=r"no whole invitation|is no address"):

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from engine.stream.hub import Hub
 from engine.stream.publication import Cursor
 from engine.stream.state import ScreenState
-from engine.stream.wire import Command, Event, Lane, Reply
+from engine.stream.wire import CommandReply, Lane, LaneEvent, SignedCommand
 from tests.story import story
 from tests.unit.stream.watcher import TOKEN
 from tests.until import until
@@ -44,8 +44,8 @@ def _websocket_flag(node: str) -> list[str]:
     return ["--experimental-websocket"] if int(version[1:].split(".")[0]) < 22 else []
 
 
-async def _takes_all(command: Command) -> Reply:
-    return Reply(command.id, True)
+async def _takes_all(command: SignedCommand) -> CommandReply:
+    return CommandReply(command.id, True)
 
 
 @asynccontextmanager
@@ -102,7 +102,7 @@ async def test_the_binary_form_ends_at_the_state_of_the_engine() -> None:
 async def test_the_json_form_survives_a_cut_and_a_delta_out_of_order() -> None:
     frames = story()
     cut, disorder = len(frames) // 3, 2 * len(frames) // 3
-    note = Event(Lane.TIMELINE, timeline=frames[-1].timeline[0])
+    note = LaneEvent(Lane.TIMELINE, timeline=frames[-1].timeline[0])
     async with (
         Hub(token=TOKEN, epoch=7, on_command=_takes_all).serving() as hub,
         _client(hub, "client.mjs", frames[-1].at_ms) as process,

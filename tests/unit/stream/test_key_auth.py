@@ -11,19 +11,19 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.cli.operator_client import Asking
-from engine.consensus.cluster.operator_requests import PolicyWanted
+from engine.cli.operator_client import OperatorClient
+from engine.consensus.cluster.operator_requests import PolicyStatusRequest
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
-from engine.core.net.access import Scope
-from engine.core.paths import RunPaths
-from engine.core.types import AuthorId, Dismissed, Duty, Invited
+from engine.core.net.access import AccessScope
+from engine.core.paths import DataPaths
+from engine.core.types import AuthorId, KeyRevoked, OperatorInvited, OperatorRole
 from engine.stream.hub import CommandHandler, Hub, open_hub
-from engine.stream.key_auth import BEGINS, admitted, signed_token
-from engine.stream.link import NotFound
-from engine.stream.remote import Afar, NotAdmitted
-from engine.stream.saved_engines import Known
-from engine.stream.wire import READING, WISH, Command, Reply
+from engine.stream.key_auth import SIGNED_TOKEN_PREFIX, signed_token, verify_signed_token
+from engine.stream.link import EngineUnavailable
+from engine.stream.remote import NotAdmitted, RemoteEngine
+from engine.stream.saved_engines import SavedEngine
+from engine.stream.wire import ABOUT_QUERY, ABOUT_REQUEST, CommandReply, SignedCommand
 from tests.court import OPERATOR, OTHER_OPERATOR, STRANGER, VERIFIER, Court, signer_of
 from tests.story import calm
 from tests.unit.stream.watcher import Watcher
@@ -37,7 +37,9 @@ NOW_MS = 1_000_000
 def _invited() -> Court:
     """Ana has a one-time key."""
     court = Court()
-    court.say(OPERATOR, Invited(court.command(), ANA, *court.key_of(ANA), Duty.RESPOND, 9))
+    court.say(
+        OPERATOR, OperatorInvited(court.command(), ANA, *court.key_of(ANA), OperatorRole.RESPOND, 9)
+    )
     court.begin_epoch()
     return court
 
@@ -49,8 +51,8 @@ def _shown(court: Court, name: AuthorId, at_ms: int = NOW_MS) -> str:
 def test_an_operators_key_and_a_guests_open_what_is_theirs() -> None:
     court = _invited()
 
-    for name, scope in ((OPERATOR, Scope.OPERATOR), (ANA, Scope.GUEST)):
-        grant = admitted(_shown(court, name), court.genesis, VERIFIER, NOW_MS + 59_000)
+    for name, scope in ((OPERATOR, AccessScope.OPERATOR), (ANA, AccessScope.GUEST)):
+        grant = verify_signed_token(_shown(court, name), court.genesis, VERIFIER, NOW_MS + 59_000)
         assert (grant.name, grant.scope) == (name, scope)
         assert grant.public_key == signer_of(name).public_key
 
@@ -66,35 +68,35 @@ def test_any_other_key_time_or_cluster_opens_nothing() -> None:
         (_shown(elsewhere, OPERATOR), "another cluster"),
     ):
         with pytest.raises(Malformed, match=why):
-            admitted(shown, court.genesis, VERIFIER, NOW_MS)
+            verify_signed_token(shown, court.genesis, VERIFIER, NOW_MS)
 
 
 @given(st.text(max_size=600))
 def test_no_other_text_opens_anything(text: str) -> None:
     with pytest.raises(Malformed):
-        admitted(BEGINS + text, Court().genesis, VERIFIER, NOW_MS)
+        verify_signed_token(SIGNED_TOKEN_PREFIX + text, Court().genesis, VERIFIER, NOW_MS)
 
 
 # --- at the door ------------------------------------------------------------------------------------
 
 
-async def _takes_all(command: Command) -> Reply:
-    return Reply(command.id, True)
+async def _takes_all(command: SignedCommand) -> CommandReply:
+    return CommandReply(command.id, True)
 
 
 @asynccontextmanager
 async def _engine(
     court: Court, folder: Path, on_command: CommandHandler = _takes_all
 ) -> AsyncGenerator[Hub]:
-    paths = RunPaths(folder / "run").make()
+    paths = DataPaths(folder / "run").make()
     constitution = lambda: court.council.genesis  # noqa: E731 -- as the engine hands it in
     async with open_hub(paths, epoch=1, on_command=on_command, constitution=constitution) as hub:
         hub.publish(calm())
         yield hub
 
 
-def _afar(court: Court, hub: Hub, name: AuthorId) -> Afar:
-    return Afar(Known(hub.address, name, court.genesis.cluster), signer_of(name))
+def _afar(court: Court, hub: Hub, name: AuthorId) -> RemoteEngine:
+    return RemoteEngine(SavedEngine(hub.address, name, court.genesis.cluster), signer_of(name))
 
 
 async def test_a_dismissed_operator_is_shown_out_and_not_let_in_again(tmp_path: Path) -> None:
@@ -103,15 +105,15 @@ async def test_a_dismissed_operator_is_shown_out_and_not_let_in_again(tmp_path: 
         bob = _afar(court, hub, OTHER_OPERATOR)
         async with Watcher(bob.target) as watcher:
             await until(lambda: watcher.state)
-            court.say(OPERATOR, Dismissed(court.command(), OTHER_OPERATOR))
-            assert (await bob.say(lambda: Command("still", b"x"))).accepted
+            court.say(OPERATOR, KeyRevoked(court.command(), OTHER_OPERATOR))
+            assert (await bob.say(lambda: SignedCommand("still", b"x"))).accepted
 
             court.begin_epoch()
             await until(lambda: len(watcher.reasons) > 1)
             assert watcher.reasons[0] == "your key counts no more"
             assert "your key counts no more" in watcher.reasons[1]
         with pytest.raises(NotAdmitted, match="your key does not count there"):
-            await bob.say(lambda: Command("late", b"x"))
+            await bob.say(lambda: SignedCommand("late", b"x"))
 
 
 async def test_a_one_time_key_shows_nothing_and_may_say_one_thing(tmp_path: Path) -> None:
@@ -122,7 +124,7 @@ async def test_a_one_time_key_shows_nothing_and_may_say_one_thing(tmp_path: Path
             await until(lambda: watcher.reasons)
         assert watcher.state is None
         assert "opens nothing but the way to one's own" in watcher.reasons[0]
-        assert (await ana.say(lambda: Command("c-1", b"x"))).accepted
+        assert (await ana.say(lambda: SignedCommand("c-1", b"x"))).accepted
         assert ana.epoch == court.genesis.epoch
 
 
@@ -148,21 +150,23 @@ async def test_an_answer_that_nobody_waits_for_is_given_up_and_an_order_is_not(
 ) -> None:
     given_up, obeyed = list[str](), list[str]()
 
-    async def slowly(command: Command) -> Reply:
+    async def slowly(command: SignedCommand) -> CommandReply:
         try:
             await asyncio.sleep(0.5)
         except asyncio.CancelledError:
             given_up.append(command.id)
             raise
         obeyed.append(command.id)
-        return Reply(command.id, True)
+        return CommandReply(command.id, True)
 
     court = Court()
     async with _engine(court, tmp_path, slowly) as hub:
         bob = _afar(court, hub, OTHER_OPERATOR)
-        for name, about in (("question", READING), ("order", "")):
-            with pytest.raises(NotFound, match="silent"):
-                await bob.say(lambda name=name, about=about: Command(name, b"x", about=about), 0.2)
+        for name, about in (("question", ABOUT_QUERY), ("order", "")):
+            with pytest.raises(EngineUnavailable, match="silent"):
+                await bob.say(
+                    lambda name=name, about=about: SignedCommand(name, b"x", about=about), 0.2
+                )
         await until(lambda: obeyed)
 
     assert (given_up, obeyed) == (["question"], ["order"])
@@ -172,15 +176,17 @@ async def test_an_engine_elsewhere_gives_no_orders_to_a_terminal(tmp_path: Path)
     said = "a\x1b[2Jb\r\nc\td\rover\x9b0m \\b"
     names = {"people": ["\x1b]0;x\x07", "C:\\boot \b\r\x7f\x85 é\n"]}
 
-    async def answer(command: Command) -> Reply:
-        return Reply(command.id, True, json.dumps(names) if command.about == WISH else said)
+    async def answer(command: SignedCommand) -> CommandReply:
+        return CommandReply(
+            command.id, True, json.dumps(names) if command.about == ABOUT_REQUEST else said
+        )
 
     court = Court()
     async with _engine(court, tmp_path, answer) as hub:
         bob = _afar(court, hub, OTHER_OPERATOR)
-        reply = await bob.say(lambda: Command("c-1", b"x", about=READING))
-        asking = Asking(bob)
-        told = await asking.ask(PolicyWanted(*asking.wished()))
+        reply = await bob.say(lambda: SignedCommand("c-1", b"x", about=ABOUT_QUERY))
+        asking = OperatorClient(bob)
+        told = await asking.ask(PolicyStatusRequest(*asking.wished()))
 
     assert reply.reason == "a [2Jb\r\nc\td over 0m \\b"
     assert json.loads(told) == {"people": [" ]0;x ", "C:\\boot      é\n"]}
@@ -188,8 +194,8 @@ async def test_an_engine_elsewhere_gives_no_orders_to_a_terminal(tmp_path: Path)
 
 def test_what_is_signed_to_be_let_in_is_signed_anew_each_time() -> None:
     court = Court()
-    known = Known("ws://127.0.0.1:1", OPERATOR, court.genesis.cluster)
-    afar = Afar(known, signer_of(OPERATOR), SystemClock())
+    known = SavedEngine("ws://127.0.0.1:1", OPERATOR, court.genesis.cluster)
+    afar = RemoteEngine(known, signer_of(OPERATOR), SystemClock())
     first = afar.target().token
     time.sleep(0.002)
 

@@ -6,10 +6,14 @@ from pathlib import Path
 
 import pytest
 
-from engine.core.net.access import Listen
-from engine.core.paths import RunPaths
-from engine.stream import remote_listener as outside
-from engine.stream.remote_listener import let_others_in, listen_at, outside_of
+from engine.core.net.access import ListenConfig
+from engine.core.paths import DataPaths
+from engine.stream import remote_listener
+from engine.stream.remote_listener import (
+    manage_remote_listener,
+    read_remote_listener_status,
+    request_remote_listener,
+)
 from tests.until import until
 
 
@@ -21,7 +25,7 @@ class Door:
     def __init__(self, tries: int) -> None:
         self._tries = tries
 
-    async def let_in(self, listen: Listen) -> None:
+    async def let_in(self, listen: ListenConfig) -> None:
         self._tries -= 1
         if self._tries > 0:
             raise OSError(errno.EADDRNOTAVAIL, "not here yet")
@@ -34,12 +38,12 @@ class Door:
 async def test_an_address_that_comes_after_the_engine_is_listened_at(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(outside, "LOOK_EVERY_S", 0)
-    monkeypatch.setattr(outside, "TRY_EVERY_S", 0)
-    paths = RunPaths(tmp_path).make()
-    listen_at(paths, "10.0.0.1:8700")
+    monkeypatch.setattr(remote_listener, "POLL_INTERVAL_S", 0)
+    monkeypatch.setattr(remote_listener, "RETRY_INTERVAL_S", 0)
+    paths = DataPaths(tmp_path).make()
+    request_remote_listener(paths, "10.0.0.1:8700")
 
-    letting = asyncio.create_task(let_others_in(paths, Listen(), Door(3)))
-    await until(lambda: outside_of(paths).url == "wss://10.0.0.1:8700", 10)
+    letting = asyncio.create_task(manage_remote_listener(paths, ListenConfig(), Door(3)))
+    await until(lambda: read_remote_listener_status(paths).url == "wss://10.0.0.1:8700", 10)
 
     letting.cancel()

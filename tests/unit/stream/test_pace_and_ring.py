@@ -2,35 +2,43 @@
 
 import pytest
 
-from engine.stream.pace import Pace, TokenBucket, Verdict, class_for
-from engine.stream.publication import NOWHERE, RING, Cursor, EventRing, Publication
+from engine.stream.pace import ClientPace, PaceDecision, TokenBucket, rate_class_for
+from engine.stream.publication import NO_STATE, STATE_RING_SIZE, Cursor, EventRing, Publication
 from engine.stream.state import ScreenState
-from engine.stream.wire import BINARY, JSON, Delta, Event, Lane, Resume, decode_from_server
+from engine.stream.wire import (
+    BINARY,
+    JSON,
+    Delta,
+    Lane,
+    LaneEvent,
+    ResumePosition,
+    decode_from_server,
+)
 from tests.story import story
 from tests.unit.stream.frames import messages_in
 
-NOTE = Event(Lane.TIMELINE, "shop/checkout#1", timeline=story()[-1].timeline[0])
+NOTE = LaneEvent(Lane.TIMELINE, "shop/checkout#1", timeline=story()[-1].timeline[0])
 LANES = (Lane.TIMELINE,)
 
 
 @pytest.mark.parametrize(("asked", "given"), [(60, 60), (59, 20), (20, 20), (7, 5), (1, 1), (0, 1)])
 def test_a_client_gets_the_fastest_class_that_it_can_take(asked: int, given: int) -> None:
-    assert class_for(asked) == given
+    assert rate_class_for(asked) == given
 
 
 def test_a_stalled_client_is_demoted_then_evicted() -> None:
-    pace = Pace(20, 0.0)
+    pace = ClientPace(20, 0.0)
     verdicts = {at: pace.stalled(at) for at in (1.0, 2.0, 3.1, 5.2, 7.3, 11.2)}
 
-    assert verdicts[2.0] is Verdict.KEEP
-    assert verdicts[3.1] is Verdict.DEMOTED
-    assert verdicts[5.2] is Verdict.DEMOTED
-    assert verdicts[11.2] is Verdict.EVICT
+    assert verdicts[2.0] is PaceDecision.KEEP
+    assert verdicts[3.1] is PaceDecision.DEMOTED
+    assert verdicts[5.2] is PaceDecision.DEMOTED
+    assert verdicts[11.2] is PaceDecision.EVICT
     assert pace.hz == 1
 
 
 def test_too_many_demotions_in_a_minute_end_a_client() -> None:
-    pace = Pace(60, 0.0)
+    pace = ClientPace(60, 0.0)
     verdicts = []
     for began in (0.0, 4.0, 8.0, 12.0):
         pace.acked = began
@@ -38,39 +46,39 @@ def test_too_many_demotions_in_a_minute_end_a_client() -> None:
         verdicts.append(pace.stalled(began + 2.5))
         pace.drained(began + 2.6)
 
-    assert verdicts[-1] is Verdict.EVICT
+    assert verdicts[-1] is PaceDecision.EVICT
 
 
 def test_a_client_that_keeps_up_again_gets_its_rate_back() -> None:
-    pace = Pace(20, 0.0)
+    pace = ClientPace(20, 0.0)
     pace.stalled(0.0)
-    assert pace.stalled(2.5) is Verdict.DEMOTED
+    assert pace.stalled(2.5) is PaceDecision.DEMOTED
     pace.acked = 40.0
 
-    assert pace.drained(30.0) is Verdict.KEEP
-    assert pace.drained(33.0) is Verdict.PROMOTED
+    assert pace.drained(30.0) is PaceDecision.KEEP
+    assert pace.drained(33.0) is PaceDecision.PROMOTED
     assert pace.hz == 20
 
 
 def test_a_client_that_never_says_what_it_shows_is_slow_but_stays() -> None:
-    pace = Pace(20, 0.0)
+    pace = ClientPace(20, 0.0)
     verdicts = [pace.drained(at / 2) for at in range(200)]
 
-    assert verdicts.count(Verdict.DEMOTED) == 2
-    assert Verdict.EVICT not in verdicts
+    assert verdicts.count(PaceDecision.DEMOTED) == 2
+    assert PaceDecision.EVICT not in verdicts
     assert pace.hz == 1
 
 
 def test_nothing_is_held_against_a_client_that_nobody_could_hear() -> None:
-    silent, stalled = Pace(20, 0.0), Pace(20, 0.0)
+    silent, stalled = ClientPace(20, 0.0), ClientPace(20, 0.0)
     stalled.stalled(0.0)
     for pace in (silent, stalled):
         pace.begin_anew(60.0)
 
-    assert silent.drained(62.0) is Verdict.KEEP
-    assert silent.drained(63.5) is Verdict.DEMOTED
-    assert stalled.stalled(61.0) is Verdict.KEEP
-    assert stalled.stalled(62.5) is Verdict.DEMOTED
+    assert silent.drained(62.0) is PaceDecision.KEEP
+    assert silent.drained(63.5) is PaceDecision.DEMOTED
+    assert stalled.stalled(61.0) is PaceDecision.KEEP
+    assert stalled.stalled(62.5) is PaceDecision.DEMOTED
 
 
 def test_a_bucket_lets_a_burst_through_and_then_a_rate() -> None:
@@ -96,7 +104,7 @@ def _publication() -> Publication:
 @pytest.mark.parametrize("seq", range(1, 15))
 def test_who_comes_back_in_time_gets_one_merged_delta(form: str, seq: int) -> None:
     publication = _publication()
-    cursor = publication.cursor(Resume(7, seq))
+    cursor = publication.cursor(ResumePosition(7, seq))
 
     frames, after = publication.bundle(form, (), cursor)
     (message,) = messages_in(frames, story()[seq - 1], 7, seq)
@@ -107,23 +115,32 @@ def test_who_comes_back_in_time_gets_one_merged_delta(form: str, seq: int) -> No
 
 def test_what_two_clients_need_alike_is_made_once() -> None:
     publication = _publication()
-    first, second = (publication.cursor(Resume(7, 3)) for _ in range(2))
+    first, second = (publication.cursor(ResumePosition(7, 3)) for _ in range(2))
 
     assert publication.bundle(BINARY, (), first) is publication.bundle(BINARY, (), second)
     assert publication.encoded == 1
 
 
-@pytest.mark.parametrize("resume", [None, Resume(6, 3), Resume(7, 99), Resume(7, 0), Resume(7, -5)])
-def test_who_has_nothing_of_this_epoch_gets_a_snapshot(resume: Resume | None) -> None:
-    assert _publication().cursor(resume).seq == NOWHERE
+@pytest.mark.parametrize(
+    "resume",
+    [
+        None,
+        ResumePosition(6, 3),
+        ResumePosition(7, 99),
+        ResumePosition(7, 0),
+        ResumePosition(7, -5),
+    ],
+)
+def test_who_has_nothing_of_this_epoch_gets_a_snapshot(resume: ResumePosition | None) -> None:
+    assert _publication().cursor(resume).seq == NO_STATE
 
 
 def test_a_state_that_has_left_the_ring_is_a_snapshot() -> None:
     publication = Publication(7)
-    for number in range(1, RING + 10):
+    for number in range(1, STATE_RING_SIZE + 10):
         publication.offer(ScreenState(at_ms=number))
         assert publication.commit(number, number)
-    frame, _ = publication.bundle(JSON, (), publication.cursor(Resume(7, 3)))
+    frame, _ = publication.bundle(JSON, (), publication.cursor(ResumePosition(7, 3)))
 
     assert not isinstance(decode_from_server(frame[frame.index(b"{") :]), Delta)
 
@@ -153,10 +170,10 @@ def test_the_ring_counts_what_has_left_it() -> None:
 def test_every_event_arrives_once_and_in_order_however_many_there_are(form: str) -> None:
     publication = _publication()
     cursor = publication.cursor(None)
-    batch = Event(Lane.LEDGER, ledger=story()[-1].ledger[0])
+    batch = LaneEvent(Lane.LEDGER, ledger=story()[-1].ledger[0])
     publication.happened([NOTE, batch] * 700)
 
-    told: list[Event] = []
+    told: list[LaneEvent] = []
     while not publication.is_current(cursor, LANES):
         frames, cursor = publication.bundle(form, LANES, cursor)
         for message in messages_in(frames):
@@ -170,7 +187,7 @@ def test_what_left_the_ring_before_a_client_came_back_is_told() -> None:
     publication = _publication()
     publication.events = EventRing(size=10)
     publication.happened([NOTE] * 25)
-    cursor = publication.cursor(Resume(7, 0, 4))
+    cursor = publication.cursor(ResumePosition(7, 0, 4))
 
     said, after = publication.bundle(JSON, LANES, cursor)
 

@@ -12,13 +12,13 @@ from websockets.asyncio.client import connect
 from websockets.exceptions import ConnectionClosed
 from websockets.typing import Subprotocol
 
-from engine.core.net.access import Listen
+from engine.core.net.access import ListenConfig
 from engine.core.net.certificates import make_certificate
 from engine.stream import peer as peer_module
 from engine.stream.hub import Hub
-from engine.stream.link import Target
+from engine.stream.link import ConnectionTarget
 from engine.stream.tls import Tls, server_context
-from engine.stream.wire import JSON, Command, Reply, Start, encode_message
+from engine.stream.wire import JSON, CommandReply, SignedCommand, StartStream, encode_message
 from lab.bench.stream_hostile import ATTACKS, masked
 from tests.story import story
 from tests.unit.stream.watcher import TOKEN, Watcher
@@ -31,12 +31,12 @@ class _Taker:
     def __init__(self) -> None:
         self.taken: list[str] = []
 
-    async def __call__(self, command: Command) -> Reply:
+    async def __call__(self, command: SignedCommand) -> CommandReply:
         self.taken.append(command.id)
-        return Reply(command.id, accepted=True)
+        return CommandReply(command.id, accepted=True)
 
 
-def _hub(taker: _Taker | None = None, listen: Listen | None = None) -> Hub:
+def _hub(taker: _Taker | None = None, listen: ListenConfig | None = None) -> Hub:
     return Hub(token=TOKEN, epoch=1, on_command=taker or _Taker(), listen=listen)
 
 
@@ -71,11 +71,11 @@ def _close(code: int) -> bytes:
 @pytest.mark.parametrize("step", [1, 7, 1 << 20])
 async def test_a_conversation_may_come_in_any_pieces(step: int) -> None:
     taker = _Taker()
-    whole = encode_message(Command("c-2", b"x" * 2_000))
+    whole = encode_message(SignedCommand("c-2", b"x" * 2_000))
     data = b"".join(
         [
-            masked(0x81, encode_message(Start())),
-            masked(0x81, encode_message(Command("c-1", b"x"))),
+            masked(0x81, encode_message(StartStream())),
+            masked(0x81, encode_message(SignedCommand("c-1", b"x"))),
             masked(0x01, whole[:40]),
             masked(0x89, b"ping between"),
             masked(0x80, whole[40:]),
@@ -112,7 +112,7 @@ async def test_a_host_named_twice_is_refused() -> None:
 
 
 async def test_who_never_finishes_the_handshake_is_cut_off(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(peer_module, "OPEN_S", 0.2)
+    monkeypatch.setattr(peer_module, "HANDSHAKE_TIMEOUT_S", 0.2)
     async with _hub().serving() as hub:
         assert await _said(hub, b"GET / HTTP/1.1\r\nHost: 127.0.0.1\r\n") == b""
         await until(lambda: hub.connections == 0)
@@ -122,9 +122,12 @@ async def test_who_never_finishes_the_handshake_is_cut_off(monkeypatch: pytest.M
 async def test_an_attack_ends_and_leaves_nothing(
     name: str, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(peer_module, "OPEN_S", 0.5)
+    monkeypatch.setattr(peer_module, "HANDSHAKE_TIMEOUT_S", 0.5)
     data = ATTACKS[name].replace(b"bench-" * 8, TOKEN.encode())
-    async with _hub().serving() as hub, Watcher(lambda: Target(hub.address, TOKEN)) as healthy:
+    async with (
+        _hub().serving() as hub,
+        Watcher(lambda: ConnectionTarget(hub.address, TOKEN)) as healthy,
+    ):
         await until(lambda: healthy.received)
         await _said(hub, data)
         hub.publish(story()[1])
@@ -179,7 +182,7 @@ def _client(server: Tls) -> tuple[ssl.SSLObject, ssl.MemoryBIO, ssl.MemoryBIO]:
 @pytest.fixture(scope="module")
 def context(tmp_path_factory: pytest.TempPathFactory) -> ssl.SSLContext:
     certificate, key = make_certificate(tmp_path_factory.mktemp("tls"))
-    return server_context(Listen(certificate=certificate, key=key))
+    return server_context(ListenConfig(certificate=certificate, key=key))
 
 
 @given(st.lists(st.binary(min_size=1, max_size=40_000), max_size=4), st.integers(1, 5_000))
@@ -222,7 +225,7 @@ def _over_tls(hub, certificate):
 
 async def test_a_connection_over_tls_ends_with_a_closing_frame(tmp_path: Path) -> None:
     certificate, key = make_certificate(tmp_path)
-    async with _hub(listen=Listen(certificate=certificate, key=key)).serving() as hub:
+    async with _hub(listen=ListenConfig(certificate=certificate, key=key)).serving() as hub:
         async with _over_tls(hub, certificate) as connection:
             await connection.recv()
             await connection.send("nonsense")
@@ -240,7 +243,7 @@ async def test_who_leaves_over_tls_leaves_no_fault_behind(tmp_path: Path) -> Non
     certificate, key = make_certificate(tmp_path)
     faults = list[str]()
     asyncio.get_running_loop().set_exception_handler(lambda _, it: faults.append(it["message"]))
-    async with _hub(listen=Listen(certificate=certificate, key=key)).serving() as hub:
+    async with _hub(listen=ListenConfig(certificate=certificate, key=key)).serving() as hub:
         async with _over_tls(hub, certificate) as connection:
             await connection.recv()
         await until(lambda: hub.connections == 0)

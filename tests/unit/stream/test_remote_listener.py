@@ -14,11 +14,11 @@ from engine.core.net.certificates import (
     read_pem,
 )
 from engine.core.net.token import read_token
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.stream.hub import open_hub
-from engine.stream.link import Target
-from engine.stream.remote_listener import listen_at, outside_of
-from engine.stream.wire import Command, Reply
+from engine.stream.link import ConnectionTarget
+from engine.stream.remote_listener import read_remote_listener_status, request_remote_listener
+from engine.stream.wire import CommandReply, SignedCommand
 from tests.story import calm
 from tests.unit.stream.watcher import Watcher
 from tests.until import until
@@ -26,50 +26,50 @@ from tests.until import until
 pytestmark = pytest.mark.usefixtures("hurried")
 
 
-async def _takes_all(command: Command) -> Reply:
-    return Reply(command.id, True)
+async def _takes_all(command: SignedCommand) -> CommandReply:
+    return CommandReply(command.id, True)
 
 
 async def test_the_door_opens_moves_and_closes_while_the_engine_runs(tmp_path: Path) -> None:
-    paths = RunPaths(tmp_path / "run").make()
+    paths = DataPaths(tmp_path / "run").make()
     async with open_hub(paths, epoch=1, on_command=_takes_all) as hub:
         hub.publish(calm())
         await until(paths.stream_outside.exists)
-        assert outside_of(paths).url == ""
+        assert read_remote_listener_status(paths).url == ""
 
-        listen_at(paths, "127.0.0.2:0")
-        await until(lambda: outside_of(paths).url)
-        outside = outside_of(paths)
+        request_remote_listener(paths, "127.0.0.2:0")
+        await until(lambda: read_remote_listener_status(paths).url)
+        outside = read_remote_listener_status(paths)
         pem = read_pem(own_certificate(paths.secrets)[0])
         assert outside.url.startswith("wss://127.0.0.2:")
         assert outside.fingerprint == fingerprint_of(pem)
         token = read_token(paths.stream_token)
-        async with Watcher(lambda: Target(outside.url, token, pinned=pem)) as watcher:
+        async with Watcher(lambda: ConnectionTarget(outside.url, token, pinned=pem)) as watcher:
             await until(lambda: watcher.state)
 
-        listen_at(paths, hub.address.removeprefix("ws://"))
-        await until(lambda: "in use" in outside_of(paths).why)
-        assert outside_of(paths).url == hub.tls_address == ""
+        request_remote_listener(paths, hub.address.removeprefix("ws://"))
+        await until(lambda: "in use" in read_remote_listener_status(paths).why)
+        assert read_remote_listener_status(paths).url == hub.tls_address == ""
 
-        listen_at(paths, "127.0.0.2:0")
-        await until(lambda: outside_of(paths).url)
+        request_remote_listener(paths, "127.0.0.2:0")
+        await until(lambda: read_remote_listener_status(paths).url)
         paths.stream_listen.unlink()
-        await until(lambda: not outside_of(paths).url)
+        await until(lambda: not read_remote_listener_status(paths).url)
         assert hub.tls_address == ""
 
 
 async def test_a_server_with_another_certificate_is_told_nothing(tmp_path: Path) -> None:
-    paths = RunPaths(tmp_path / "run").make()
+    paths = DataPaths(tmp_path / "run").make()
     other = read_pem(make_certificate(tmp_path)[0])
     async with open_hub(paths, epoch=1, on_command=_takes_all) as hub:
-        listen_at(paths, "127.0.0.2:0")
-        await until(lambda: outside_of(paths).url)
-        url, token = outside_of(paths).url, read_token(paths.stream_token)
-        async with Watcher(lambda: Target(url, token, pinned=other)) as watcher:
+        request_remote_listener(paths, "127.0.0.2:0")
+        await until(lambda: read_remote_listener_status(paths).url)
+        url, token = read_remote_listener_status(paths).url, read_token(paths.stream_token)
+        async with Watcher(lambda: ConnectionTarget(url, token, pinned=other)) as watcher:
             await until(lambda: watcher.reasons)
         assert "certificate is not trusted: it is another one than you acc" in watcher.reasons[0]
         assert "invited anew" in watcher.reasons[0]
-        async with Watcher(lambda: Target(url, token)) as watcher:
+        async with Watcher(lambda: ConnectionTarget(url, token)) as watcher:
             await until(lambda: watcher.reasons)
         assert "self-signed certificate; to trust it, be invited on its mach" in watcher.reasons[0]
         assert hub.counters.unauthorised == 0
@@ -80,19 +80,19 @@ async def test_strangers_from_a_network_leave_room_for_screens_of_this_machine(
 ) -> None:
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     monkeypatch.setattr("engine.stream.admission.SPARE_DESCRIPTORS", hard - 3)
-    paths = RunPaths(tmp_path / "run").make()
+    paths = DataPaths(tmp_path / "run").make()
     async with open_hub(paths, epoch=1, on_command=_takes_all) as hub, AsyncExitStack() as stack:
         hub.publish(calm())
-        listen_at(paths, "127.0.0.2:0")
-        await until(lambda: outside_of(paths).url)
-        port = int(outside_of(paths).url.rpartition(":")[2])
+        request_remote_listener(paths, "127.0.0.2:0")
+        await until(lambda: read_remote_listener_status(paths).url)
+        port = int(read_remote_listener_status(paths).url.rpartition(":")[2])
         for _ in range(3):
             _, writer = await asyncio.open_connection("127.0.0.2", port)
             stack.callback(writer.close)
         await until(lambda: hub.counters.refused == 2)
 
         token = read_token(paths.stream_token)
-        async with Watcher(lambda: Target(hub.address, token)) as watcher:
+        async with Watcher(lambda: ConnectionTarget(hub.address, token)) as watcher:
             await until(lambda: watcher.state)
 
 
@@ -105,9 +105,9 @@ def test_the_engines_own_certificate_stays(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("text", ["", "engine", "engine:port", "10.0.0.5:99999999"])
 async def test_what_is_no_address_is_said_and_nothing_breaks(tmp_path: Path, text: str) -> None:
-    paths = RunPaths(tmp_path / "run").make()
+    paths = DataPaths(tmp_path / "run").make()
     paths.stream_listen.write_text(text)
     async with open_hub(paths, epoch=1, on_command=_takes_all):
         await until(paths.stream_outside.exists)
-        assert outside_of(paths).url == ""
-        assert bool(outside_of(paths).why) == bool(text)
+        assert read_remote_listener_status(paths).url == ""
+        assert bool(read_remote_listener_status(paths).why) == bool(text)

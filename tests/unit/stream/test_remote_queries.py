@@ -4,7 +4,12 @@ from datetime import timedelta
 
 import pytest
 
-from engine.stream.remote_queries import READINGS, objection_to, readings_in, zone_name
+from engine.stream.remote_queries import (
+    REMOTE_QUERIES,
+    remote_arguments,
+    remote_query_error,
+    zone_name,
+)
 from main import make_parser
 
 
@@ -22,7 +27,7 @@ from main import make_parser
     ],
 )
 def test_what_only_reads_is_run(line: str) -> None:
-    assert objection_to(line.split()) == ""
+    assert remote_query_error(line.split()) == ""
 
 
 @pytest.mark.parametrize(
@@ -48,29 +53,29 @@ def test_what_only_reads_is_run(line: str) -> None:
     ],
 )
 def test_nothing_else_is(line: str) -> None:
-    assert objection_to(line.split())
+    assert remote_query_error(line.split())
 
 
-@pytest.mark.parametrize("command", READINGS)
+@pytest.mark.parametrize("command", REMOTE_QUERIES)
 def test_each_option_that_is_let_through_takes_what_the_command_takes(
     command: tuple[str, ...],
 ) -> None:
     values = {"--kind": "crash", "--format": "md", "--most": "3", "--since": "36h"}
-    for option, takes in READINGS[command].items():
+    for option, takes in REMOTE_QUERIES[command].items():
         words = [
             *command,
             option,
             *([takes if takes == "-" else values.get(option, "x")] if takes else []),
         ]
 
-        assert objection_to(words) == ""
+        assert remote_query_error(words) == ""
         make_parser(command[0]).parse_args([*words, "--run-dir", "run"])
 
 
 def test_which_engine_is_meant_is_not_its_business() -> None:
     given = ["ask", "--connect", "shop", "why?", "--connect=shop", "--traceback"]
 
-    assert readings_in(given) == ("ask", "why?")
+    assert remote_arguments(given) == ("ask", "why?")
 
 
 @pytest.mark.parametrize(

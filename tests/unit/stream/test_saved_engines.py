@@ -6,91 +6,93 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from controlroom.cli.common_arguments import place_named
+from controlroom.cli.common_arguments import engine_from_arguments
 from engine.core.codec import Malformed, decode
 from engine.core.signing import Domain, Ed25519Verifier
 from engine.core.types import AuthorId, Digest, Signed
-from engine.stream import remote as afar
-from engine.stream.link import NotFound
-from engine.stream.local_instances import Place
-from engine.stream.remote import afar_named
-from engine.stream.saved_engines import Engines, Known
+from engine.stream import remote
+from engine.stream.link import EngineUnavailable
+from engine.stream.local_instances import EngineLocator
+from engine.stream.remote import find_remote_engine
+from engine.stream.saved_engines import SavedEngine, SavedEngines
 from main import make_parser
 
 ANA = AuthorId("ana")
-SHOP = Known("wss://10.0.0.5:8700", ANA, Digest(b"s" * 32), "a certificate")
-PROD = Known("wss://10.0.0.6:8700", ANA, Digest(b"p" * 32))
+SHOP = SavedEngine("wss://10.0.0.5:8700", ANA, Digest(b"s" * 32), "a certificate")
+PROD = SavedEngine("wss://10.0.0.6:8700", ANA, Digest(b"p" * 32))
 
 
 @pytest.fixture
-def engines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Engines:
+def engines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> SavedEngines:
     """Two of them; ``prod`` is the newer one, and no run is alive here."""
-    engines = Engines(tmp_path / "engines")
+    engines = SavedEngines(tmp_path / "engines")
     for at, (name, known) in enumerate({"shop": SHOP, "prod": PROD}.items()):
         engines.begin(name, known)
         engines.remember(name, known)
         os.utime(engines.folder / f"{name}.json", (at, at))
-    monkeypatch.setattr(afar, "live_runs", list)
+    monkeypatch.setattr(remote, "live_instances", list)
     return engines
 
 
-def _meant(connect: str, engines: Engines) -> Known | None:
-    found = afar_named(connect, engines=engines)
+def _meant(connect: str, engines: SavedEngines) -> SavedEngine | None:
+    found = find_remote_engine(connect, engines=engines)
     return found.known if found is not None else None
 
 
-def test_an_engine_is_meant_by_name_by_address_or_as_the_newest(engines: Engines) -> None:
+def test_an_engine_is_meant_by_name_by_address_or_as_the_newest(engines: SavedEngines) -> None:
     assert _meant("shop", engines) == SHOP
     assert _meant("wss://10.0.0.5:8700/", engines) == SHOP
     assert _meant("", engines) == PROD
     assert _meant("wss://10.0.0.7:8700", engines) is None
-    assert afar_named("", is_here=True, engines=engines) is None
+    assert find_remote_engine("", is_here=True, engines=engines) is None
 
 
-def test_another_way_to_it_may_be_named(engines: Engines) -> None:
+def test_another_way_to_it_may_be_named(engines: SavedEngines) -> None:
     url = "ws://127.0.0.1:8701"
 
     assert _meant(f"shop@{url}", engines) == msgspec.structs.replace(SHOP, url=url)
 
 
 def test_a_run_that_is_alive_here_comes_before_those_elsewhere(
-    engines: Engines, monkeypatch: pytest.MonkeyPatch
+    engines: SavedEngines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(afar, "live_runs", lambda: ["one"])
+    monkeypatch.setattr(remote, "live_instances", lambda: ["one"])
 
     assert _meant("", engines) is None
     assert _meant("shop", engines) == SHOP
 
 
-def test_an_unknown_name_says_which_there_are(engines: Engines) -> None:
-    with pytest.raises(NotFound, match="remembered are: prod, shop"):
+def test_an_unknown_name_says_which_there_are(engines: SavedEngines) -> None:
+    with pytest.raises(EngineUnavailable, match="remembered are: prod, shop"):
         _meant("shap", engines)
-    with pytest.raises(NotFound, match="no engine is called"):
+    with pytest.raises(EngineUnavailable, match="no engine is called"):
         _meant("../shop", engines)
 
 
-def test_a_damaged_file_and_an_open_key_are_named(engines: Engines) -> None:
+def test_a_damaged_file_and_an_open_key_are_named(engines: SavedEngines) -> None:
     engines.key_file("shop").chmod(0o644)
-    with pytest.raises(NotFound, match=r"shop\.key: others can read"):
+    with pytest.raises(EngineUnavailable, match=r"shop\.key: others can read"):
         _meant("shop", engines)
     (engines.folder / "prod.json").write_text("{}")
-    with pytest.raises(NotFound, match=r"prod\.json: says of no engine"):
+    with pytest.raises(EngineUnavailable, match=r"prod\.json: says of no engine"):
         _meant("prod", engines)
 
 
 def test_a_replay_asks_no_engine_that_is_remembered(
-    engines: Engines, monkeypatch: pytest.MonkeyPatch
+    engines: SavedEngines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (engines.folder / "prod.json").write_text("{}")
-    monkeypatch.setattr(afar, "Engines", lambda: engines)
+    monkeypatch.setattr(remote, "SavedEngines", lambda: engines)
     parser = make_parser("window")
 
-    assert place_named(parser.parse_args(["window", "--replay", "x"])) == Place()
-    with pytest.raises(NotFound, match=r"prod\.json"):
-        place_named(parser.parse_args(["window"]))
+    assert engine_from_arguments(parser.parse_args(["window", "--replay", "x"])) == EngineLocator()
+    with pytest.raises(EngineUnavailable, match=r"prod\.json"):
+        engine_from_arguments(parser.parse_args(["window"]))
 
 
-def test_a_new_key_takes_the_old_ones_place_only_once_it_is_ordered_in(engines: Engines) -> None:
+def test_a_new_key_takes_the_old_ones_place_only_once_it_is_ordered_in(
+    engines: SavedEngines,
+) -> None:
     before = engines.key_file("shop").read_bytes()
     with pytest.raises(Malformed, match="--as NAME"):
         engines.begin("shop", PROD)
@@ -103,7 +105,7 @@ def test_a_new_key_takes_the_old_ones_place_only_once_it_is_ordered_in(engines: 
 
     own = engines.begin("shop", SHOP)
     engines.remember("shop", SHOP)
-    found = afar_named("shop", engines=engines)
+    found = find_remote_engine("shop", engines=engines)
     assert found is not None
     assert found.signer.public_key == own.public_key
     assert engines.key_file("shop").stat().st_mode & 0o777 == 0o600
@@ -113,8 +115,8 @@ def test_a_new_key_takes_the_old_ones_place_only_once_it_is_ordered_in(engines: 
     assert not engines.key_file("shop").exists()
 
 
-def test_an_open_screen_goes_on_with_the_key_that_was_accepted_anew(engines: Engines) -> None:
-    found = afar_named("shop@ws://127.0.0.1:8701", engines=engines)
+def test_an_open_screen_goes_on_with_the_key_that_was_accepted_anew(engines: SavedEngines) -> None:
+    found = find_remote_engine("shop@ws://127.0.0.1:8701", engines=engines)
     assert found is not None
     found.epoch, operator = 1, found.operator()
 
@@ -128,5 +130,5 @@ def test_an_open_screen_goes_on_with_the_key_that_was_accepted_anew(engines: Eng
         own.public_key, Domain.SUBMISSION, signed.payload, signed.signature
     )
     engines.forget("shop")
-    with pytest.raises(NotFound, match="no engine is called 'shop'"):
+    with pytest.raises(EngineUnavailable, match="no engine is called 'shop'"):
         found.target()

@@ -8,7 +8,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from engine.stream.sending import AT_ONCE, OneByOne
+from engine.stream.sending import SEND_BATCH, SequentialSender
 
 Pair = tuple[socket.socket, socket.socket]
 FRAME = bytes(range(256)) * 16
@@ -54,13 +54,13 @@ def _numbers(pairs: Sequence[Pair]) -> list[int]:
 
 
 def test_a_frame_reaches_every_socket_whole(connected: Callable[[], Pair]) -> None:
-    pairs = [connected() for _ in range(AT_ONCE)]
+    pairs = [connected() for _ in range(SEND_BATCH)]
 
     # Crowds of every size.
     for number in range(30):
-        crowd = pairs[: 1 + number * 41 % AT_ONCE]
+        crowd = pairs[: 1 + number * 41 % SEND_BATCH]
         frame = bytes((number,)) + FRAME
-        assert OneByOne().send(_numbers(crowd), frame) == [len(frame)] * len(crowd)
+        assert SequentialSender().send(_numbers(crowd), frame) == [len(frame)] * len(crowd)
         assert all(_read(client, len(frame)) == frame for _, client in crowd)
 
 
@@ -69,7 +69,7 @@ def test_what_a_socket_has_no_room_for_is_not_waited_for(connected: Callable[[],
     server.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4096)
     giant = os.urandom(16 << 20)
 
-    (taken,) = OneByOne().send([server.fileno()], giant)
+    (taken,) = SequentialSender().send([server.fileno()], giant)
 
     assert 0 < taken < len(giant)
     assert _read(client, taken) == giant[:taken]
@@ -79,7 +79,7 @@ def test_a_full_socket_takes_nothing(connected: Callable[[], Pair]) -> None:
     server, client = connected()
     written = _fill(server, client)
 
-    assert OneByOne().send([server.fileno()], FRAME) == [-errno.EAGAIN]
+    assert SequentialSender().send([server.fileno()], FRAME) == [-errno.EAGAIN]
     assert _read(client, written) == bytes(written)
     client.setblocking(False)
     with pytest.raises(BlockingIOError):
@@ -91,8 +91,8 @@ def test_a_peer_that_has_gone_is_an_error_and_no_signal(connected: Callable[[], 
     client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\1\0\0\0\0\0\0\0")
     client.close()  # With a reset, which arrives before the call returns.
 
-    (first,) = OneByOne().send([server.fileno()], FRAME)
-    (second,) = OneByOne().send([server.fileno()], FRAME)
+    (first,) = SequentialSender().send([server.fileno()], FRAME)
+    (second,) = SequentialSender().send([server.fileno()], FRAME)
 
     assert first == -errno.ECONNRESET
     assert second == -errno.EPIPE
@@ -102,13 +102,13 @@ def test_no_descriptor_of_a_socket_is_an_error() -> None:
     with socket.socket() as unconnected:
         closed = os.dup(unconnected.fileno())
         os.close(closed)
-        found = OneByOne().send([closed, unconnected.fileno()], FRAME)
+        found = SequentialSender().send([closed, unconnected.fileno()], FRAME)
 
     assert found == [-errno.EBADF, -errno.EPIPE]
 
 
 def test_each_of_a_mixed_crowd_gets_what_it_can_take(connected: Callable[[], Pair]) -> None:
-    pairs = [connected() for _ in range(AT_ONCE)]
+    pairs = [connected() for _ in range(SEND_BATCH)]
     for number, (server, client) in enumerate(pairs):
         if number % 4 == 1:
             _fill(server, client)
@@ -116,7 +116,7 @@ def test_each_of_a_mixed_crowd_gets_what_it_can_take(connected: Callable[[], Pai
             client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\1\0\0\0\0\0\0\0")
             client.close()
 
-    taken = OneByOne().send(_numbers(pairs), FRAME)
+    taken = SequentialSender().send(_numbers(pairs), FRAME)
 
-    assert taken == [len(FRAME), -errno.EAGAIN, len(FRAME), -errno.ECONNRESET] * (AT_ONCE // 4)
+    assert taken == [len(FRAME), -errno.EAGAIN, len(FRAME), -errno.ECONNRESET] * (SEND_BATCH // 4)
     assert all(_read(client, len(FRAME)) == FRAME for _, client in pairs[::2])

@@ -14,9 +14,9 @@ from engine.stream import (
     publication,
     wire,
 )
-from engine.stream.binary import Kind
-from engine.stream.client import COMMANDS_A_SECOND, MESSAGES_A_SECOND
-from engine.stream.connection import FIRST_DELAY_S, LONGEST_DELAY_S
+from engine.stream.binary import BinaryFrameKind
+from engine.stream.client import COMMANDS_PER_SECOND, MESSAGES_PER_SECOND
+from engine.stream.connection import FIRST_DELAY_S, MAX_DELAY_S
 from engine.stream.sections import COLUMNS, Section
 
 PAGE = " ".join((Path(__file__).parents[3] / "docs" / "stream.md").read_text().split())
@@ -35,8 +35,8 @@ def test_the_sections_are_numbered_as_they_are(section: Section) -> None:
     assert re.search(rf"\b{section.value} `{section.name.lower()}`", PAGE)
 
 
-@pytest.mark.parametrize("kind", Kind)
-def test_the_kinds_of_frames_are_numbered_as_they_are(kind: Kind) -> None:
+@pytest.mark.parametrize("kind", BinaryFrameKind)
+def test_the_kinds_of_frames_are_numbered_as_they_are(kind: BinaryFrameKind) -> None:
     assert f"{kind.value} {kind.name.lower()}" in PAGE
 
 
@@ -50,19 +50,19 @@ def test_each_message_is_named_with_all_of_its_fields(message: type[msgspec.Stru
 
 def test_the_figures_are_those_of_the_code() -> None:
     for said in (
-        f"no `start` within {hub.START_S:.0f} s",
-        f"handshakes were not finished within {peer.OPEN_S:.0f} s",
-        f"nobody heard a close for {peer.CLOSE_S:.0f} s",
+        f"no `start` within {hub.START_TIMEOUT_S:.0f} s",
+        f"handshakes were not finished within {peer.HANDSHAKE_TIMEOUT_S:.0f} s",
+        f"nobody heard a close for {peer.CLOSE_TIMEOUT_S:.0f} s",
         f"a message of more than {wire.MAX_UPSTREAM_BYTES >> 10} KiB",
         f"≤ {wire.MAX_COMMAND_BYTES >> 10} KiB",
         f"close {admission.UNAUTHORISED}",
         f"After {pace.DEMOTE_S:.0f} s of that (or {pace.ACK_S:.0f} s without an `ack`)",
         f"After {pace.PROMOTE_S:.0f} s without trouble",
         f"After {pace.EVICT_S:.0f} s it is closed",
-        f"newest {publication.RING} states",
-        f"newest {publication.EVENTS_RING:,}",
-        f"{COMMANDS_A_SECOND:.0f} commands a second",
-        f"{MESSAGES_A_SECOND:.0f} messages a second",
-        f"{FIRST_DELAY_S} s, 0.5 s, … {LONGEST_DELAY_S:.0f} s",
+        f"newest {publication.STATE_RING_SIZE} states",
+        f"newest {publication.EVENT_RING_SIZE:,}",
+        f"{COMMANDS_PER_SECOND:.0f} commands a second",
+        f"{MESSAGES_PER_SECOND:.0f} messages a second",
+        f"{FIRST_DELAY_S} s, 0.5 s, … {MAX_DELAY_S:.0f} s",
     ):
         assert said in PAGE, said

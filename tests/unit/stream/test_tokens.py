@@ -14,17 +14,17 @@ from websockets.exceptions import ConnectionClosed, InvalidStatus
 from websockets.typing import Subprotocol
 
 from engine.core.codec import Malformed
-from engine.core.net.access import Grant, Scope, check
+from engine.core.net.access import AccessScope, Grant, check
 from engine.core.net.token import load_or_create_token, read_token
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.stream.hub import open_hub
-from engine.stream.issued_tokens import Issued, read_revoked
+from engine.stream.issued_tokens import IssuedTokens, read_revoked
 from engine.stream.wire import (
     JSON,
-    Command,
+    CommandReply,
     Hello,
-    Reply,
-    Start,
+    SignedCommand,
+    StartStream,
     decode_from_server,
     encode_message,
 )
@@ -34,25 +34,25 @@ pytestmark = pytest.mark.usefixtures("hurried")
 
 
 @pytest.fixture
-def paths(tmp_path: Path) -> RunPaths:
-    paths = RunPaths(tmp_path / "run").make()
+def paths(tmp_path: Path) -> DataPaths:
+    paths = DataPaths(tmp_path / "run").make()
     load_or_create_token(paths.stream_token)
     return paths
 
 
-def _issued(paths: RunPaths) -> Issued:
-    return Issued(paths.stream_token, paths.issued_tokens, paths.revoked_tokens)
+def _issued(paths: DataPaths) -> IssuedTokens:
+    return IssuedTokens(paths.stream_token, paths.issued_tokens, paths.revoked_tokens)
 
 
-def _token(paths: RunPaths, *words: str) -> subprocess.CompletedProcess[str]:
+def _token(paths: DataPaths, *words: str) -> subprocess.CompletedProcess[str]:
     return run_main("token", "--run-dir", paths.root, *words)
 
 
-async def _refuses_all(command: Command) -> Reply:
-    return Reply(command.id, False, "nobody is here")
+async def _refuses_all(command: SignedCommand) -> CommandReply:
+    return CommandReply(command.id, False, "nobody is here")
 
 
-def test_a_token_is_issued_into_a_file_of_its_own_listed_and_revoked(paths: RunPaths) -> None:
+def test_a_token_is_issued_into_a_file_of_its_own_listed_and_revoked(paths: DataPaths) -> None:
     out = paths.root / "alice.token"
     done = _token(paths, "issue", "alice", "--scope", "operator", "--hours", "8", "--out", str(out))
     assert (done.returncode, done.stderr) == (0, "")
@@ -60,7 +60,7 @@ def test_a_token_is_issued_into_a_file_of_its_own_listed_and_revoked(paths: RunP
     grant = check(read_token(paths.stream_token), token, int(time.time() * 1000))
 
     assert grant is not None
-    assert (grant.scope, grant.name) == (Scope.OPERATOR, "alice")
+    assert (grant.scope, grant.name) == (AccessScope.OPERATOR, "alice")
     assert 7.9 < (grant.expires_ms / 1000 - time.time()) / 3600 <= 8
     assert out.stat().st_mode & 0o777 == 0o600
     assert token not in done.stdout
@@ -81,7 +81,7 @@ def test_a_token_is_issued_into_a_file_of_its_own_listed_and_revoked(paths: RunP
     ],
 )
 def test_a_wrong_wish_gets_one_line(
-    paths: RunPaths, words: tuple[str, ...], code: int, complaint: str
+    paths: DataPaths, words: tuple[str, ...], code: int, complaint: str
 ) -> None:
     done = _token(paths, *words)
 
@@ -91,21 +91,21 @@ def test_a_wrong_wish_gets_one_line(
     assert _issued(paths).all() == []
 
 
-def test_a_name_is_given_once_and_no_file_is_overwritten(paths: RunPaths) -> None:
+def test_a_name_is_given_once_and_no_file_is_overwritten(paths: DataPaths) -> None:
     issued = _issued(paths)
-    issued.issue(Grant(Scope.VIEWER, "wall"))
+    issued.issue(Grant(AccessScope.VIEWER, "wall"))
 
     with pytest.raises(Malformed, match="issued already"):
-        issued.issue(Grant(Scope.VIEWER, "wall"))
+        issued.issue(Grant(AccessScope.VIEWER, "wall"))
     with pytest.raises(Malformed, match="exists already"):
-        issued.issue(Grant(Scope.VIEWER, "other"), paths.stream_token)
+        issued.issue(Grant(AccessScope.VIEWER, "other"), paths.stream_token)
     assert [grant.name for grant in issued.all()] == ["wall"]
 
 
-def test_revoking_forgets_what_is_over_anyway(paths: RunPaths) -> None:
+def test_revoking_forgets_what_is_over_anyway(paths: DataPaths) -> None:
     issued = _issued(paths)
     for name, expires_ms in (("short", 1_000), ("long", 9_000)):
-        issued.issue(Grant(Scope.VIEWER, name, expires_ms))
+        issued.issue(Grant(AccessScope.VIEWER, name, expires_ms))
     ids = {grant.name: grant.id for grant in issued.all()}
 
     issued.revoke("short", 500)
@@ -125,10 +125,10 @@ def test_no_bytes_in_the_list_of_the_revoked_do_harm(
 
 
 async def test_who_knocks_with_it_first_does_not_keep_the_news_from_who_is_inside(
-    paths: RunPaths,
+    paths: DataPaths,
 ) -> None:
     issued = _issued(paths)
-    token = read_token(issued.issue(Grant(Scope.VIEWER, "wall")))
+    token = read_token(issued.issue(Grant(AccessScope.VIEWER, "wall")))
     async with open_hub(paths, epoch=1, on_command=_refuses_all) as hub:
 
         def connecting() -> connect:
@@ -148,10 +148,10 @@ async def test_who_knocks_with_it_first_does_not_keep_the_news_from_who_is_insid
             assert wall.close_code == 4401
 
 
-async def test_a_revoked_token_opens_nothing_and_closes_what_it_opened(paths: RunPaths) -> None:
+async def test_a_revoked_token_opens_nothing_and_closes_what_it_opened(paths: DataPaths) -> None:
     issued = _issued(paths)
-    token = read_token(issued.issue(Grant(Scope.VIEWER, "wall")))
-    other = read_token(issued.issue(Grant(Scope.VIEWER, "door")))
+    token = read_token(issued.issue(Grant(AccessScope.VIEWER, "wall")))
+    other = read_token(issued.issue(Grant(AccessScope.VIEWER, "door")))
     async with open_hub(paths, epoch=1, on_command=_refuses_all) as hub:
 
         def connecting(shown: str) -> connect:
@@ -165,7 +165,7 @@ async def test_a_revoked_token_opens_nothing_and_closes_what_it_opened(paths: Ru
         async with connecting(token) as wall, connecting(other) as door:
             for connection in (wall, door):
                 assert isinstance(decode_from_server(await connection.recv()), Hello)
-                await connection.send(encode_message(Start()), text=True)
+                await connection.send(encode_message(StartStream()), text=True)
                 await connection.recv()
             issued.revoke("wall", 0)
             async with asyncio.timeout(5):
@@ -179,9 +179,9 @@ async def test_a_revoked_token_opens_nothing_and_closes_what_it_opened(paths: Ru
             assert hub.clients == 1
 
 
-async def test_who_only_commands_leaves_when_his_token_ends(paths: RunPaths) -> None:
+async def test_who_only_commands_leaves_when_his_token_ends(paths: DataPaths) -> None:
     ends_ms = int(time.time() * 1_000) + 400
-    token = read_token(_issued(paths).issue(Grant(Scope.OPERATOR, "alice", ends_ms)))
+    token = read_token(_issued(paths).issue(Grant(AccessScope.OPERATOR, "alice", ends_ms)))
     headers, speaks = {"Authorization": f"Bearer {token}"}, [Subprotocol(JSON)]
     async with (
         open_hub(paths, epoch=1, on_command=_refuses_all) as hub,
@@ -191,8 +191,8 @@ async def test_who_only_commands_leaves_when_his_token_ends(paths: RunPaths) -> 
         asyncio.timeout(5),
     ):
         await connection.recv()
-        await connection.send(encode_message(Command("c-1", b"x")), text=True)
-        assert isinstance(decode_from_server(await connection.recv()), Reply)
+        await connection.send(encode_message(SignedCommand("c-1", b"x")), text=True)
+        assert isinstance(decode_from_server(await connection.recv()), CommandReply)
 
         await connection.wait_closed()
         assert (connection.close_code, connection.close_reason) == (4401, "the token has expired")

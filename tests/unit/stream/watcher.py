@@ -6,12 +6,12 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from engine.core.clock import SystemClock
-from engine.stream.connection import Happened, LinkEvent, Received, Waiting
-from engine.stream.link import Link, Target, Wish
+from engine.stream.connection import EventsReceived, LinkEvent, ReconnectPending, StateReceived
+from engine.stream.link import ConnectionTarget, StreamLink, StreamSubscription
 
 if TYPE_CHECKING:
     from engine.stream.state import ScreenState
-    from engine.stream.wire import Event
+    from engine.stream.wire import LaneEvent
 
 TOKEN = "t" * 43
 
@@ -19,23 +19,25 @@ TOKEN = "t" * 43
 class Watcher:
     """Runs a link and keeps the last state, the events, and why it waited."""
 
-    def __init__(self, find: Callable[[], Target], wish: Wish | None = None) -> None:
+    def __init__(
+        self, find: Callable[[], ConnectionTarget], wish: StreamSubscription | None = None
+    ) -> None:
         self.state: ScreenState | None = None
         self.received = 0
-        self.told: list[Event] = []
+        self.told: list[LaneEvent] = []
         self.lost = 0
         self.reasons: list[str] = []
-        self.link = Link(find, self._take, SystemClock(), random.Random(1), wish)
+        self.link = StreamLink(find, self._take, SystemClock(), random.Random(1), wish)
 
     def _take(self, event: LinkEvent) -> None:
         match event:
-            case Received(snapshot):
+            case StateReceived(snapshot):
                 self.state = snapshot.state
                 self.received += 1
-            case Happened(events, lost):
+            case EventsReceived(events, lost):
                 self.told += events
                 self.lost += lost
-            case Waiting(reason):
+            case ReconnectPending(reason):
                 self.reasons.append(reason)
             case _:
                 pass

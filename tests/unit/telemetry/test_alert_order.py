@@ -1,20 +1,20 @@
 """News of one alert in any order: what has ended does not begin again, and what begins anew does."""
 
 from engine.telemetry.alert_order import MAX_REMEMBERED, REMEMBERED_MS, AlertOrder
-from engine.telemetry.records import Alert
+from engine.telemetry.records import AlertRecord
 
 NOW_MS = 1_800_000_000_000
 
 
-def fires(at_s: float, fingerprint: str = "a") -> Alert:
-    return Alert(at_s, "orders", "Slow", True, fingerprint)
+def fires(at_s: float, fingerprint: str = "a") -> AlertRecord:
+    return AlertRecord(at_s, "orders", "Slow", True, fingerprint)
 
 
-def ends(at_s: float, fingerprint: str = "a") -> Alert:
-    return Alert(at_s, "orders", "Slow", False, fingerprint)
+def ends(at_s: float, fingerprint: str = "a") -> AlertRecord:
+    return AlertRecord(at_s, "orders", "Slow", False, fingerprint)
 
 
-def heard(*alerts: Alert) -> list[bool]:
+def heard(*alerts: AlertRecord) -> list[bool]:
     order = AlertOrder()
     return [order.is_news(alert, NOW_MS) for alert in alerts]
 

@@ -14,10 +14,10 @@ from engine.consensus.cluster.fleet_manifest import (
     ServiceSpec,
 )
 from engine.core.types import ServiceName, SignalKind
-from engine.telemetry.calls.lateness import LEAST_MS as LAG_MS
+from engine.telemetry.calls.lateness import MIN_WAIT_MS as LAG_MS
 from engine.telemetry.calls.meter import SPANS_SILENT_MS, CallMeter
-from engine.telemetry.records import Span, SpanKind
-from engine.telemetry.samples import LinkSeen
+from engine.telemetry.records import SpanKind, TraceSpan
+from engine.telemetry.samples import LinkObservation
 from engine.telemetry.sliding_window import SlidingWindow
 
 START_MS = 1_800_000_000_000
@@ -49,15 +49,15 @@ Link = tuple[str, str]
 
 def span(
     at_ms: int, service: str, kind: SpanKind, identity: str, parent: str = "", **more: object
-) -> Span:
+) -> TraceSpan:
     """A span of 20 ms that ended at ``at_ms`` after the start."""
     begin_s = (START_MS + at_ms - 20) / 1_000
     given: dict[str, object] = {"duration_ms": 20.0, "error": False, "kind": kind, **more}
     trace = identity.partition("/")[0]
-    return Span(begin_s, service, "work", trace, identity, parent, **given)  # type: ignore[arg-type]
+    return TraceSpan(begin_s, service, "work", trace, identity, parent, **given)  # type: ignore[arg-type]
 
 
-def call(number: int, at_ms: int, caller: str, callee: str, **more: object) -> list[Span]:
+def call(number: int, at_ms: int, caller: str, callee: str, **more: object) -> list[TraceSpan]:
     """Both sides of one call."""
     own = f"{caller}-{callee}-{number}"
     return [
@@ -66,17 +66,19 @@ def call(number: int, at_ms: int, caller: str, callee: str, **more: object) -> l
     ]
 
 
-def totals(meter: CallMeter, spans: list[Span], until_ms: int = 20_000) -> dict[Link, LinkSeen]:
+def totals(
+    meter: CallMeter, spans: list[TraceSpan], until_ms: int = 20_000
+) -> dict[Link, LinkObservation]:
     """The last reading of each link, when ``spans`` have all come at once."""
     for each in spans:
         meter.take(each)
-    found: dict[Link, LinkSeen] = {}
+    found: dict[Link, LinkObservation] = {}
     for at_ms in range(0, until_ms, 250):
         found |= {(s.caller, s.callee): s for s in meter.readings(START_MS + at_ms)}
     return found
 
 
-def counted(found: dict[Link, LinkSeen]) -> dict[Link, tuple[int, int]]:
+def counted(found: dict[Link, LinkObservation]) -> dict[Link, tuple[int, int]]:
     return {link: (seen.requests, seen.errors) for link, seen in found.items()}
 
 
@@ -185,8 +187,8 @@ def test_who_calls_a_server_is_told_by_its_parent_else_by_the_manifest() -> None
 
 def test_spans_of_old_recordings_give_calls_by_parent_and_child() -> None:
     old = [
-        Span(START_MS / 1e3, "orders", "a", "t", "1", "", 30.0, error=False),
-        Span(START_MS / 1e3, "payments", "b", "t", "2", "1", 20.0, error=True),
+        TraceSpan(START_MS / 1e3, "orders", "a", "t", "1", "", 30.0, error=False),
+        TraceSpan(START_MS / 1e3, "payments", "b", "t", "2", "1", 20.0, error=True),
     ]
 
     assert counted(totals(CallMeter(FLEET), old)) == {
@@ -245,7 +247,7 @@ def test_whatever_the_batching_the_totals_are_the_calls_told(
 ) -> None:
     """Each service sends what it has every five seconds, in any order; one clock is a little off."""
     phase: dict[str, int] = dict(zip(("web", "orders", "payments", "pricing"), phases, strict=True))
-    due: dict[int, list[Span]] = {}
+    due: dict[int, list[TraceSpan]] = {}
     told: Counter[Link] = Counter()
     failed: Counter[Link] = Counter()
     for number, (link, at_ms, has_failed) in enumerate(calls):
@@ -255,9 +257,9 @@ def test_whatever_the_batching_the_totals_are_the_calls_told(
             sent_ms = at_ms + (phase[each.service] - at_ms) % 5_000
             off_s = skew_ms / 1_000 if each.service == "orders" else 0.0
             due.setdefault(sent_ms // 250, []).append(
-                Span(each.t + off_s, *[getattr(each, n) for n in each.__struct_fields__[1:]])
+                TraceSpan(each.t + off_s, *[getattr(each, n) for n in each.__struct_fields__[1:]])
             )
-    meter, last = CallMeter(FLEET), dict[Link, LinkSeen]()
+    meter, last = CallMeter(FLEET), dict[Link, LinkObservation]()
     shuffled = random.Random(seed)
     for turn in range(180):
         batch = due.pop(turn, [])
@@ -285,7 +287,7 @@ class Traffic:
         self.meter, self.window = CallMeter(FLEET), SlidingWindow(FLEET, awaits_all=False)
         self.now_ms = START_MS
         self._next_ms = 0.0
-        self._waiting: dict[str, list[Span]] = {"web": [], "orders": []}
+        self._waiting: dict[str, list[TraceSpan]] = {"web": [], "orders": []}
         self._number = 0
 
     def step(self) -> None:

@@ -15,9 +15,9 @@ from engine.core.clock import SystemClock
 from engine.core.types import ServiceName
 from engine.telemetry.collector import Collector
 from engine.telemetry.prometheus import MAX_PAGE_BYTES
-from engine.telemetry.samples import HealthAnswer, LogSeen, Observation
+from engine.telemetry.samples import HealthCheckResult, LogObservation, Observation
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.shop_stream import SHOP, ShopStream
+from tests.shop_stream import SHOP, SimulatedShop
 
 pytestmark = pytest.mark.usefixtures("hurried")
 LINKS = b"""link_requests_total{caller="orders",callee="payments"} 10
@@ -33,7 +33,7 @@ class Shop:
 
     def __init__(self) -> None:
         self.links = LINKS
-        self.status = msgspec.json.encode(FleetStatus(tuple(ShopStream().status.values())))
+        self.status = msgspec.json.encode(FleetStatus(tuple(SimulatedShop().status.values())))
         self.silent = asyncio.Event()
         self.rounds_begun = 0
         self.fourth_round = asyncio.Event()
@@ -118,14 +118,14 @@ async def test_one_round_reads_everything(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("service", "expected"),
     [
-        ("payments", HealthAnswer.WELL),
-        ("orders", HealthAnswer.UNWELL),
-        ("cart", HealthAnswer.SILENT),
-        ("catalog", HealthAnswer.REFUSED),
+        ("payments", HealthCheckResult.WELL),
+        ("orders", HealthCheckResult.UNWELL),
+        ("cart", HealthCheckResult.SILENT),
+        ("catalog", HealthCheckResult.REFUSED),
     ],
 )
 async def test_tells_the_ways_of_not_being_well_apart(
-    tmp_path: Path, service: str, expected: HealthAnswer
+    tmp_path: Path, service: str, expected: HealthCheckResult
 ) -> None:
     _, window = await collected(Shop(), tmp_path / "payments.log")
 
@@ -148,8 +148,8 @@ async def test_who_had_no_processor_cannot_say_that_nobody_answered(
             await collector.collect(session)
     now_ms = clock.unix_ms()
 
-    assert window.answers("cart", 0, now_ms) == ([] if is_short else [HealthAnswer.SILENT] * 3)
-    assert window.answers("orders", 0, now_ms) == [HealthAnswer.UNWELL] * 3
+    assert window.answers("cart", 0, now_ms) == ([] if is_short else [HealthCheckResult.SILENT] * 3)
+    assert window.answers("orders", 0, now_ms) == [HealthCheckResult.UNWELL] * 3
     assert window.own_time.is_short(now_ms) is is_short
 
 
@@ -166,7 +166,7 @@ async def test_shows_the_cause_that_a_log_line_tells(tmp_path: Path) -> None:
         log.write_bytes(b'{"level":"error","msg":"disk is full"}\n{"level":"info","msg":"ok"}\n')
         await collector.collect(session)
 
-    told = {said.template: said.cause for said in seen if isinstance(said, LogSeen)}
+    told = {said.template: said.cause for said in seen if isinstance(said, LogObservation)}
     assert told == {"disk is full": "disk-full", "ok": ""}
 
 
@@ -218,4 +218,4 @@ async def test_outlives_a_fleet_that_goes_away(tmp_path: Path) -> None:
     now_ms = SystemClock().unix_ms()
 
     assert window.is_stale(now_ms)
-    assert window.answers("payments", 0, now_ms) == [HealthAnswer.REFUSED]
+    assert window.answers("payments", 0, now_ms) == [HealthCheckResult.REFUSED]

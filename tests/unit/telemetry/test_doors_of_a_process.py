@@ -6,22 +6,22 @@ from socket import create_server
 
 import pytest
 
-from engine.config.loader import Doors, Settings
+from engine.config.loader import EngineSettings, IngestConfig
 from engine.core.clock import SystemClock
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.server import live_telemetry
-from engine.server.live_telemetry import Sources
+from engine.server.live_telemetry import LiveTelemetrySources
 
 
 async def test_a_door_opens_once_its_port_is_free_and_all_else_goes_on(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(live_telemetry, "DOOR_AGAIN_S", 0.01)
+    monkeypatch.setattr(live_telemetry, "BIND_RETRY_S", 0.01)
     with create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
-        settings = Settings("fleet.toml", doors=Doors(port=port - 1))
-        paths = RunPaths(tmp_path).make()
-        sources = Sources(settings, paths, 1, "agent", print, SystemClock())
+        settings = EngineSettings("fleet.toml", doors=IngestConfig(port=port - 1))
+        paths = DataPaths(tmp_path).make()
+        sources = LiveTelemetrySources(settings, paths, 1, "agent", print, SystemClock())
         running = asyncio.create_task(sources.run())
         await asyncio.sleep(0.2)
         assert not running.done()

@@ -5,15 +5,15 @@ from pathlib import Path
 
 import pytest
 
-from engine.config.loader import LogFile, Settings
+from engine.config.loader import EngineSettings, LogFile
 from engine.core.clock import SystemClock
 from engine.core.types import ServiceName
 from engine.server.log_sources import LogSources
-from engine.telemetry.adapters.log_lines import Format, read
+from engine.telemetry.adapters.log_lines import LogFormat, read
 from engine.telemetry.followed_logs import FollowedLogs
 from engine.telemetry.logs import Tail, TemplateCounter
 from engine.telemetry.records import LogRecord
-from engine.telemetry.samples import LogSeen
+from engine.telemetry.samples import LogObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.telemetry.source_register import SourceRegister
 from tests.court import MANIFEST
@@ -25,7 +25,7 @@ FRAME = b"\tat shop.orders.pricing.DiscountRule.applyTo(DiscountRule.java:41)\n"
 class Followed:
     """One log that a process follows."""
 
-    def __init__(self, folder: Path, form: Format) -> None:
+    def __init__(self, folder: Path, form: LogFormat) -> None:
         self.path = folder / "orders.log"
         self.path.touch()
         self.form = form
@@ -44,16 +44,16 @@ class Followed:
 @pytest.mark.parametrize(
     ("form", "line", "level", "template"),
     [
-        (Format.JSON, b'{"level":50,"time":1779846636912,"pid":7,"msg":"card declined"}', "error", "card declined"),
-        (Format.JSON, b'{"t":{"$date":"2026-05-27T01:50:36.912+00:00"},"s":"E","c":"STORAGE","id":22435,"ctx":"conn12","msg":"closed","attr":{}}', "error", "closed"),
-        (Format.JSON, b'{"timestamp":"2026-05-27T01:50:36.912Z","level":"ERROR","fields":{"message":"pool is empty"},"target":"shop::db"}', "error", "pool is empty"),
-        (Format.JSON, b'{"level":"error","msg":"order refused: K\xf6ln"}', "error", "order refused: K\ufffdln"),
-        (Format.PLAIN, b"2026-05-27 01:50:36 nightly backup finished without error", "info", "nightly backup finished without error"),
-        (Format.PLAIN, AT + b' stderr F {"level":"error","msg":"disk is full"}', "error", "disk is full"),
+        (LogFormat.JSON, b'{"level":50,"time":1779846636912,"pid":7,"msg":"card declined"}', "error", "card declined"),
+        (LogFormat.JSON, b'{"t":{"$date":"2026-05-27T01:50:36.912+00:00"},"s":"E","c":"STORAGE","id":22435,"ctx":"conn12","msg":"closed","attr":{}}', "error", "closed"),
+        (LogFormat.JSON, b'{"timestamp":"2026-05-27T01:50:36.912Z","level":"ERROR","fields":{"message":"pool is empty"},"target":"shop::db"}', "error", "pool is empty"),
+        (LogFormat.JSON, b'{"level":"error","msg":"order refused: K\xf6ln"}', "error", "order refused: K\ufffdln"),
+        (LogFormat.PLAIN, b"2026-05-27 01:50:36 nightly backup finished without error", "info", "nightly backup finished without error"),
+        (LogFormat.PLAIN, AT + b' stderr F {"level":"error","msg":"disk is full"}', "error", "disk is full"),
     ],
 )  # fmt: skip
 def test_a_line_is_seen_as_it_was_meant(
-    tmp_path: Path, form: Format, line: bytes, level: str, template: str
+    tmp_path: Path, form: LogFormat, line: bytes, level: str, template: str
 ) -> None:
     log = Followed(tmp_path, form)
     log.path.write_bytes(line + b"\n")
@@ -62,7 +62,7 @@ def test_a_line_is_seen_as_it_was_meant(
 
 
 def test_the_line_that_names_a_fault_is_seen_before_a_thousand_frames(tmp_path: Path) -> None:
-    log = Followed(tmp_path, Format.PLAIN)
+    log = Followed(tmp_path, LogFormat.PLAIN)
     head = b'Exception in thread "main" java.lang.StackOverflowError: rules call each other\n'
     log.path.write_bytes(head + FRAME * 1_024)
 
@@ -73,7 +73,7 @@ def test_the_line_that_names_a_fault_is_seen_before_a_thousand_frames(tmp_path: 
 
 
 def test_the_last_line_before_a_rotation_is_seen(tmp_path: Path) -> None:
-    log = Followed(tmp_path, Format.PLAIN)
+    log = Followed(tmp_path, LogFormat.PLAIN)
     log.path.write_bytes(b"2026-05-27 01:50:36 FATAL heap is used up, process ends\n")
     log.path.rename(tmp_path / "orders.log.1")
     log.path.write_bytes(b"2026-05-27 01:50:37 INFO started again\n")
@@ -85,11 +85,13 @@ def test_the_last_line_before_a_rotation_is_seen(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-be", "utf-16-le", "utf-32"])
-@pytest.mark.parametrize("form", [Format.PLAIN, Format.JSON])
+@pytest.mark.parametrize("form", [LogFormat.PLAIN, LogFormat.JSON])
 def test_a_log_is_read_in_the_letters_that_its_beginning_shows(
-    tmp_path: Path, encoding: str, form: Format
+    tmp_path: Path, encoding: str, form: LogFormat
 ) -> None:
-    line = '{"level":"error","msg":"диск is full"}' if form is Format.JSON else "ERROR диск is full"
+    line = (
+        '{"level":"error","msg":"диск is full"}' if form is LogFormat.JSON else "ERROR диск is full"
+    )
     written = f"{line}\r\n{line}\r\n".encode(encoding)
     log = Followed(tmp_path, form)
     found = []
@@ -101,7 +103,7 @@ def test_a_log_is_read_in_the_letters_that_its_beginning_shows(
 
 
 def test_a_wide_log_is_followed_from_its_end_and_after_a_burst(tmp_path: Path) -> None:
-    log = Followed(tmp_path, Format.PLAIN)
+    log = Followed(tmp_path, LogFormat.PLAIN)
     log.path.write_bytes("\ufeffINFO served\n".encode("utf-16-le") * 3 + b"I")
     log.tail = Tail(log.path)
     assert log.look() == []
@@ -113,7 +115,7 @@ def test_a_wide_log_is_followed_from_its_end_and_after_a_burst(tmp_path: Path) -
 
 
 def test_errors_of_sql_server_are_errors(tmp_path: Path) -> None:
-    log = Followed(tmp_path, Format.PLAIN)
+    log = Followed(tmp_path, LogFormat.PLAIN)
     line = "2026-05-27 01:50:36.91 spid51      Error: 9002, Severity: 17, State: 2.\r\n"
     log.path.write_bytes(line.encode("utf-16"))
 
@@ -126,7 +128,7 @@ def _followed(*logs: LogFile) -> tuple[FollowedLogs, SourceRegister]:
     """Those that settings name, looked at once: from now on counts what they grow by."""
     register = SourceRegister()
     followed = FollowedLogs(
-        LogSources(Settings("fleet.toml", log=logs), SystemClock()).logs, register
+        LogSources(EngineSettings("fleet.toml", log=logs), SystemClock()).logs, register
     )
     assert list(followed.poll(1_000)) == []
     return followed, register
@@ -142,12 +144,14 @@ def _grown(followed: FollowedLogs) -> list[tuple[str, str]]:
     ]
 
 
-def _in_orders_log(folder: Path, text: str, form: Format = Format.PLAIN) -> list[tuple[str, str]]:
+def _in_orders_log(
+    folder: Path, text: str, form: LogFormat = LogFormat.PLAIN
+) -> list[tuple[str, str]]:
     """Whose the lines of ``text`` are that the log of orders grows by, and how bad each is."""
     return _grown(_orders_log(folder, text, form))
 
 
-def _orders_log(folder: Path, text: str, form: Format) -> FollowedLogs:
+def _orders_log(folder: Path, text: str, form: LogFormat) -> FollowedLogs:
     file = folder / "orders.log"
     file.touch()
     followed, _ = _followed(LogFile("orders", path=str(file), format=form))
@@ -155,7 +159,7 @@ def _orders_log(folder: Path, text: str, form: Format) -> FollowedLogs:
     return followed
 
 
-def _quoted(folder: Path, text: str, form: Format) -> str:
+def _quoted(folder: Path, text: str, form: LogFormat) -> str:
     """The first error that is told of the log of orders once it has grown by ``text``."""
     counter = TemplateCounter()
     for batch in _orders_log(folder, text, form).poll(1_000):
@@ -164,7 +168,7 @@ def _quoted(folder: Path, text: str, form: Format) -> str:
             counter.add(record.severity, record.body)
     window = SlidingWindow(MANIFEST)
     for (level, template), count in counter.take().items():
-        window.add(LogSeen(1_000, ServiceName("catalog"), level, template, count))
+        window.add(LogObservation(1_000, ServiceName("catalog"), level, template, count))
     lines = window.logs("catalog", 0, 1_000)
     return next(it.template for it in lines if it.level in ("error", "critical"))
 
@@ -173,7 +177,9 @@ def test_workers_that_write_one_file_say_each_line_once(tmp_path: Path) -> None:
     file = tmp_path / "worker.log"
     file.touch()
     workers = [f"shop-worker-{it}" for it in "abc"]
-    followed, _ = _followed(*(LogFile(it, path=str(file), format=Format.PLAIN) for it in workers))
+    followed, _ = _followed(
+        *(LogFile(it, path=str(file), format=LogFormat.PLAIN) for it in workers)
+    )
     file.write_text("ERROR job 12 failed\nshop-worker-b  | ERROR job 13 failed\n")
 
     assert _grown(followed) == [("shop-worker-a", "error"), ("shop-worker-b", "error")]
@@ -182,7 +188,7 @@ def test_workers_that_write_one_file_say_each_line_once(tmp_path: Path) -> None:
 def test_a_file_that_names_its_writers_tells_only_of_those_whose_log_it_is(tmp_path: Path) -> None:
     file = tmp_path / "syslog"
     file.touch()
-    followed, register = _followed(LogFile("orders", path=str(file), format=Format.PLAIN))
+    followed, register = _followed(LogFile("orders", path=str(file), format=LogFormat.PLAIN))
     file.write_text(
         "Dec 20 12:00:00 host orders[7]: ERROR disk is full\n"
         "Dec 20 12:00:00 host cron[8]: ERROR cannot run\n\tat cron.Job.run(Job.java:7)\n"
@@ -213,7 +219,7 @@ def test_the_loggers_of_a_service_are_no_strangers_in_its_log(tmp_path: Path) ->
 def test_what_is_not_understood_is_shown_with_the_setting_that_reads_it(tmp_path: Path) -> None:
     file = tmp_path / "orders.log"
     file.touch()
-    log = LogFile("orders", path=str(file), format=Format.PLAIN)
+    log = LogFile("orders", path=str(file), format=LogFormat.PLAIN)
     followed, register = _followed(log)
     lines = "ready\n" + "".join(
         f"q7 sev:e order {it} of ann@shop.example refused\n" for it in range(5)
@@ -229,7 +235,7 @@ def test_what_is_not_understood_is_shown_with_the_setting_that_reads_it(tmp_path
     assert state.setting.startswith("in its [[log]]: level = ")
 
     followed, register = _followed(
-        LogFile("orders", path=str(file), format=Format.PLAIN, level=r"sev:(\w)")
+        LogFile("orders", path=str(file), format=LogFormat.PLAIN, level=r"sev:(\w)")
     )
     with file.open("a") as more:
         more.write("q7 sev:e order 9 refused\nq7 sev:i order 9 taken\n")
@@ -275,7 +281,7 @@ def test_a_crash_that_a_runtime_prints_into_a_log_of_objects_is_read(tmp_path: P
         '{"level":30,"msg":"ready"}\n'
     )
 
-    told = _in_orders_log(tmp_path, text, Format.JSON)
+    told = _in_orders_log(tmp_path, text, LogFormat.JSON)
     assert [severity for _, severity in told] == ["info", "error", "error", "info"]
 
 
@@ -302,35 +308,35 @@ def _in_journal(text: str, priority: str) -> str:
 @pytest.mark.parametrize(
     ("form", "text", "quoted"),
     [
-        (Format.PLAIN, f"2026-12-22 12:58:11,206 ERROR catalog GET / failed\n{OF_PYTHON}\n", UNDEFINED),
-        (Format.PLAIN, "".join(f"orders-1  | {it}\n" for it in OF_PYTHON.splitlines()), UNDEFINED),
-        (Format.JOURNALD, _in_journal(f"ERROR GET / failed\n{OF_PYTHON}", "6"), UNDEFINED),
-        (Format.JOURNALD, _in_journal(f"GET / failed\n{OF_PYTHON}", "3"), UNDEFINED),
-        (Format.JOURNALD, json.dumps({"MESSAGE": f"GET / failed\n{OF_PYTHON}", "PRIORITY": "3"}) + "\n", f"GET / failed {UNDEFINED}"),
-        (Format.JSON, f'{{"level":"info","msg":"ready"}}\n{OF_PYTHON}', UNDEFINED),
-        (Format.JSON, json.dumps({"level": "error", "msg": "GET / failed", "exc_info": OF_PYTHON}) + "\n", f"GET / failed [{UNDEFINED}"),
+        (LogFormat.PLAIN, f"2026-12-22 12:58:11,206 ERROR catalog GET / failed\n{OF_PYTHON}\n", UNDEFINED),
+        (LogFormat.PLAIN, "".join(f"orders-1  | {it}\n" for it in OF_PYTHON.splitlines()), UNDEFINED),
+        (LogFormat.JOURNALD, _in_journal(f"ERROR GET / failed\n{OF_PYTHON}", "6"), UNDEFINED),
+        (LogFormat.JOURNALD, _in_journal(f"GET / failed\n{OF_PYTHON}", "3"), UNDEFINED),
+        (LogFormat.JOURNALD, json.dumps({"MESSAGE": f"GET / failed\n{OF_PYTHON}", "PRIORITY": "3"}) + "\n", f"GET / failed {UNDEFINED}"),
+        (LogFormat.JSON, f'{{"level":"info","msg":"ready"}}\n{OF_PYTHON}', UNDEFINED),
+        (LogFormat.JSON, json.dumps({"level": "error", "msg": "GET / failed", "exc_info": OF_PYTHON}) + "\n", f"GET / failed [{UNDEFINED}"),
         (
-            Format.PLAIN,
+            LogFormat.PLAIN,
             ("ERROR GET / failed\norg.postgresql.util.PSQLException: ERROR: no such column\n"
             "  Hint: there is another.\n  Position: 27\n"
             "\tat shop.Catalog.rows(Catalog.java:17)\n\tat shop.Catalog.rows(Catalog.java:18)\n"),
             "org.postgresql.util.PSQLException: no such column",
         ),
         (
-            Format.PLAIN,
+            LogFormat.PLAIN,
             ("fail: Shop.Catalog[0]\n      GET / failed\n      Npgsql.PostgresException (0x80004005): no such column\n\n"
             "      POSITION: 27\n         at Shop.Catalog.Rows() in /src/Catalog.cs:line 17\n"
             "        Exception data:\n          Severity: ERROR\n"),
             "Npgsql.PostgresException (<hex>): no such column",
         ),
         (
-            Format.PLAIN,
+            LogFormat.PLAIN,
             ("PrismaClientKnownRequestError: \nInvalid `part.findMany()` invocation:\n\n\nThere is no such column.\n"
             "    at rows (/app/catalog.js:17:12)\n    at rows (/app/catalog.js:18:12)\n"),
             "PrismaClientKnownRequestError: Invalid `part.findMany()` invocation: There is no such column.",
         ),
         (
-            Format.PLAIN,
+            LogFormat.PLAIN,
             ("ERROR GET / failed\n/app/catalog.rb:17:in `rows': no such column (PG::UndefinedColumn)\nLINE 1: select discount\n"
             "               ^\n\tfrom /app/catalog.rb:32:in `index'\n\tfrom /app/catalog.rb:33:in `index'\n"),
             "<path>:<number>:in `rows': no such column (PG::UndefinedColumn)",
@@ -338,7 +344,7 @@ def _in_journal(text: str, priority: str) -> str:
     ],
 )  # fmt: skip
 def test_of_a_stack_the_line_is_quoted_that_says_what_was_thrown(
-    tmp_path: Path, form: Format, text: str, quoted: str
+    tmp_path: Path, form: LogFormat, text: str, quoted: str
 ) -> None:
     assert _quoted(tmp_path, text, form).startswith(quoted)
 

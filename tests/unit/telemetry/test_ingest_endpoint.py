@@ -7,11 +7,11 @@ from socket import create_server
 import aiohttp
 import pytest
 
-from engine.config.loader import Doors, Settings
+from engine.config.loader import EngineSettings, IngestConfig
 from engine.core.clock import SystemClock
-from engine.core.paths import RunPaths
-from engine.server.live_telemetry import Sources
-from engine.telemetry.samples import AlertSeen
+from engine.core.paths import DataPaths
+from engine.server.live_telemetry import LiveTelemetrySources
+from engine.telemetry.samples import AlertObservation
 from engine.telemetry.sender_token import agent_token, sender_token
 from tests.until import until
 
@@ -28,8 +28,8 @@ async def agent(paths):
     with create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     seen = []
-    settings = Settings("fleet.toml", doors=Doors(port=port - 1))
-    sources = Sources(settings, paths, 1, "diagnosis-1", seen.append, SystemClock())
+    settings = EngineSettings("fleet.toml", doors=IngestConfig(port=port - 1))
+    sources = LiveTelemetrySources(settings, paths, 1, "diagnosis-1", seen.append, SystemClock())
     running = asyncio.create_task(sources.run())
     try:
         async with asyncio.timeout(60):
@@ -57,18 +57,18 @@ async def post_alert(port, token):
 
 @pytest.mark.parametrize("is_shared", [True, False])
 async def test_only_an_agents_own_token_makes_telemetry_first_hand(tmp_path, is_shared):
-    paths = RunPaths(tmp_path).make()
+    paths = DataPaths(tmp_path).make()
     async with agent(paths) as (_, port, seen):
         token = sender_token(paths) if is_shared else agent_token(paths, "diagnosis-1")
 
         assert await post_alert(port, token) == 200
         await until(lambda: seen)
 
-    assert [it.relayed for it in seen if isinstance(it, AlertSeen)] == [is_shared]
+    assert [it.relayed for it in seen if isinstance(it, AlertObservation)] == [is_shared]
 
 
 async def test_the_token_of_another_agent_is_rejected(tmp_path):
-    paths = RunPaths(tmp_path).make()
+    paths = DataPaths(tmp_path).make()
     async with agent(paths) as (_, port, _):
         assert await post_alert(port, agent_token(paths, "detection-1")) == 401
 
@@ -84,7 +84,7 @@ async def test_the_token_of_another_agent_is_rejected(tmp_path):
 async def test_a_wrong_protocol_is_named_without_a_stack_trace(
     tmp_path, caplog, first_bytes, named
 ):
-    async with agent(RunPaths(tmp_path).make()) as (sources, port, _):
+    async with agent(DataPaths(tmp_path).make()) as (sources, port, _):
         reader, writer = await asyncio.open_connection("127.0.0.1", port)
         writer.write(first_bytes)
         await reader.read()

@@ -8,7 +8,7 @@ from functools import partial
 
 import pytest
 
-from engine.telemetry.adapters.log_lines import Format, read
+from engine.telemetry.adapters.log_lines import LogFormat, read
 from engine.telemetry.known_causes import CAUSES, cause_in, dependency_in
 from engine.telemetry.logs import TemplateCounter
 from engine.telemetry.probe_failures import TLS_CAUSES
@@ -304,7 +304,7 @@ def test_other_lines_tell_nothing(line: str) -> None:
     assert cause_in(line) == ""
 
 
-def _lines(said: str) -> dict[str, tuple[Format, bytes]]:
+def _lines(said: str) -> dict[str, tuple[LogFormat, bytes]]:
     """What loggers of several languages make of ``said``."""
     at = "2026-05-27T01:50:36.912Z"
     objects = {
@@ -315,17 +315,17 @@ def _lines(said: str) -> dict[str, tuple[Format, bytes]]:
         "tracing": {"timestamp": at, "level": "ERROR", "fields": {"message": said}},
         "dotnet": {"Timestamp": at, "LogLevel": "Error", "Message": "no", "Exception": said},
     }
-    lines = {name: (Format.JSON, json.dumps(made).encode()) for name, made in objects.items()}
+    lines = {name: (LogFormat.JSON, json.dumps(made).encode()) for name, made in objects.items()}
     wrapped = {"log": json.dumps(objects["zap"]) + "\n", "stream": "stderr", "time": at}
-    lines["docker"] = Format.JSON, json.dumps(wrapped).encode()
-    lines["kubernetes"] = Format.PLAIN, f"{at} stderr F {json.dumps(objects['zap'])}".encode()
+    lines["docker"] = LogFormat.JSON, json.dumps(wrapped).encode()
+    lines["kubernetes"] = LogFormat.PLAIN, f"{at} stderr F {json.dumps(objects['zap'])}".encode()
     lines["logrus"] = (
-        Format.PLAIN,
+        LogFormat.PLAIN,
         f'time="{at}" level=error msg="cannot save" component=store error={json.dumps(said, ensure_ascii=False)}'.encode(),
     )
-    lines["plain"] = Format.PLAIN, f"{at} ERROR {said}".encode()
+    lines["plain"] = LogFormat.PLAIN, f"{at} ERROR {said}".encode()
     lines["systemd"] = (
-        Format.JOURNALD,
+        LogFormat.JOURNALD,
         json.dumps({"MESSAGE": f"ERROR: {said}", "PRIORITY": "6"}).encode(),
     )
     return lines  # fmt: skip

@@ -2,7 +2,7 @@
 
 import pytest
 
-from engine.telemetry.adapters.log_lines import Format, read
+from engine.telemetry.adapters.log_lines import LogFormat, read
 
 LINES = """
 warning 2026-12-22T03:20:01.123Z pid=12 tid=gnqk class=ReportWorker jid=4f9d2c1e8b7a6d5c4b3a2f1e elapsed=0.31 WARN: the report could not be sent
@@ -32,7 +32,7 @@ info 2026-12-22 03:20:01 the nightly report of all the customers who had asked f
 @pytest.mark.parametrize("case", LINES)
 def test_a_line_has_its_level(case: str) -> None:
     level, _, line = case.partition(" ")
-    record = read(line.encode(), Format.PLAIN, "web", 1.0)
+    record = read(line.encode(), LogFormat.PLAIN, "web", 1.0)
 
     assert record is not None
     assert record.severity == level

@@ -3,33 +3,37 @@
 from pathlib import Path
 
 from engine.agents.prediction import forecasts
-from engine.config.loader import Bound, Settings
+from engine.config.loader import EngineSettings, MetricLimitConfig
 from engine.consensus.cluster.fleet_manifest import Manifest, Objective, ServiceSpec
 from engine.core.clock import SystemClock
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.types import ServiceName, SignalKind
-from engine.server.live_telemetry import Sources
+from engine.server.live_telemetry import LiveTelemetrySources
 from engine.telemetry.observations_to_records import records_of
-from engine.telemetry.records import Kind, Point
-from engine.telemetry.samples import LevelSeen, Observation
+from engine.telemetry.records import MetricKind, MetricPoint
+from engine.telemetry.samples import Observation, UsageObservation
 from engine.telemetry.sliding_window import SlidingWindow
 
 ORDERS = ServiceName("orders")
 FLEET = Manifest(
     "tiny", Objective("orders", 990, 1_000, 5_000), (ServiceSpec(ORDERS, "http", "1"),)
 )
-SETTINGS = Settings("fleet.toml", limit=(Bound("orders", "queue", SignalKind.QUEUE, 10_000.0),))
+SETTINGS = EngineSettings(
+    "fleet.toml", limit=(MetricLimitConfig("orders", "queue", SignalKind.QUEUE, 10_000.0),)
+)
 STEP_S = 1.0
 
 
-def observed(folder: Path, points: list[Point]) -> list[Observation]:
+def observed(folder: Path, points: list[MetricPoint]) -> list[Observation]:
     seen: list[Observation] = []
-    sources = Sources(SETTINGS, RunPaths(folder), 0, "agent", seen.append, SystemClock())
+    sources = LiveTelemetrySources(
+        SETTINGS, DataPaths(folder), 0, "agent", seen.append, SystemClock()
+    )
     return sources.observations(points, 0)
 
 
-def queue(step: int, value: float, kind: Kind = Kind.GAUGE) -> Point:
-    return Point(STEP_S * step, "orders", "queue", value, kind)
+def queue(step: int, value: float, kind: MetricKind = MetricKind.GAUGE) -> MetricPoint:
+    return MetricPoint(STEP_S * step, "orders", "queue", value, kind)
 
 
 def test_a_queue_that_fills_up_is_foreseen(tmp_path: Path) -> None:
@@ -37,7 +41,7 @@ def test_a_queue_that_fills_up_is_foreseen(tmp_path: Path) -> None:
     values += [1_000.0 + 120 * step for step in range(50)]
     window = SlidingWindow(FLEET, awaits_all=False)
     for seen in observed(tmp_path, [queue(step, value) for step, value in enumerate(values)]):
-        assert isinstance(seen, LevelSeen)
+        assert isinstance(seen, UsageObservation)
         window.add(seen)
 
     (forecast,) = forecasts(window, 109_000)
@@ -49,32 +53,32 @@ def test_a_queue_that_fills_up_is_foreseen(tmp_path: Path) -> None:
 
 def test_only_gauges_that_the_settings_name_are_levels(tmp_path: Path) -> None:
     others = [
-        queue(1, 5.0, Kind.COUNTER),
-        Point(1.0, "orders", "other", 5.0),
-        Point(1.0, "elsewhere", "queue", 5.0),
+        queue(1, 5.0, MetricKind.COUNTER),
+        MetricPoint(1.0, "orders", "other", 5.0),
+        MetricPoint(1.0, "elsewhere", "queue", 5.0),
     ]
 
     assert observed(tmp_path, others) == []
     assert observed(tmp_path, [queue(1, 5.0)]) == [
-        LevelSeen(1_000, "orders", SignalKind.QUEUE, 0.0005)
+        UsageObservation(1_000, "orders", SignalKind.QUEUE, 0.0005)
     ]
 
 
 def test_a_level_of_a_stranger_is_dropped_and_counted_and_a_known_one_is_recorded() -> None:
-    window, level = SlidingWindow(FLEET), LevelSeen(1_000, "stranger", SignalKind.DISK, 0.5)
+    window, level = SlidingWindow(FLEET), UsageObservation(1_000, "stranger", SignalKind.DISK, 0.5)
     window.add(level)
 
     assert window.unknown_dropped == 1
-    assert records_of(level) == [Point(1.0, "stranger", "disk_used_share", 0.5)]
+    assert records_of(level) == [MetricPoint(1.0, "stranger", "disk_used_share", 0.5)]
 
 
 def test_a_limited_metric_is_known_with_whatever_labels_its_source_adds(tmp_path: Path) -> None:
-    def scraped(at_s: float, instance: str, value: float) -> Point:
-        return Point(at_s, "orders", f'queue{{instance="{instance}",job="shop"}}', value)
+    def scraped(at_s: float, instance: str, value: float) -> MetricPoint:
+        return MetricPoint(at_s, "orders", f'queue{{instance="{instance}",job="shop"}}', value)
 
     points = [scraped(1, "a", 700), scraped(1, "b", 5_000), scraped(16, "a", 800)]
     points += [scraped(300, "a", 900)]
 
-    shares = [it.share for it in observed(tmp_path, points) if isinstance(it, LevelSeen)]
+    shares = [it.share for it in observed(tmp_path, points) if isinstance(it, UsageObservation)]
 
     assert shares == [0.5, 0.5, 0.09], "the fullest counts, until it has ended"

@@ -5,17 +5,17 @@ import json
 
 import pytest
 
-from engine.core.io.bounded_json import TooMuch
+from engine.core.io.bounded_json import JsonLimitExceeded
 from engine.telemetry import known_causes, templates
 from engine.telemetry.adapters import alertmanager, log_lines, otlp, otlp_spans, prometheus_api
 from engine.telemetry.adapters.cloudwatch import MAX_ALARM_VALUES, alarm_in
 from engine.telemetry.adapters.log_lines import MAX_LINE_BYTES
-from engine.telemetry.adapters.otlp import MAX_PARTS, MAX_RECORDS, MAX_ROWS, MAX_VALUES, Signal
+from engine.telemetry.adapters.otlp import MAX_PARTS, MAX_RECORDS, MAX_ROWS, MAX_VALUES, OtlpSignal
 from engine.telemetry.adapters.prometheus_api import Query
 from engine.telemetry.adapters.raw_request import (
     MAX_UNPACKED_BYTES,
-    SentRequest,
-    TurnedAway,
+    IngestRejection,
+    RawIngestRequest,
     read,
 )
 from engine.telemetry.logs import TemplateCounter
@@ -52,7 +52,7 @@ def spans(share: float) -> bytes:
     pairs = b"".join(part(9, text(it.encode()) + part(2, text(b"#####:1"))) for it in named)
     ids = part(1, bytes(16)) + part(2, bytes(8))
     row = part(2, ids + b"\x30\x03\x39" + AT + b"\x41" + AT + pairs)
-    parts = otlp.most_parts_in(Signal.TRACES, row, json=False)
+    parts = otlp.max_parts_in(OtlpSignal.TRACES, row, json=False)
     numbers = range(int(share * min(MAX_ROWS - 2, 0.8 * MAX_PARTS / parts)))
     return request(b"".join(row.replace(b"#####", b"%05d" % number) for number in numbers))
 
@@ -60,7 +60,7 @@ def spans(share: float) -> bytes:
 def attributes_of_lines(share: float) -> bytes:
     pair = part(6, text(b"msg") + part(2, text(b"b")))
     line = part(2, b"\x09" + AT + pair * 128)
-    parts = otlp.most_parts_in(Signal.LOGS, line, json=False)
+    parts = otlp.max_parts_in(OtlpSignal.LOGS, line, json=False)
     return request(line * int(share * MAX_PARTS / parts - 1))
 
 
@@ -77,10 +77,10 @@ def buckets(share: float) -> bytes:
 
 
 PROTOBUF = {
-    "spans": (Signal.TRACES, spans),
-    "attributes of lines": (Signal.LOGS, attributes_of_lines),
-    "scopes of a talkative resource": (Signal.METRICS, scopes_of_a_talkative_resource),
-    "buckets": (Signal.METRICS, buckets),
+    "spans": (OtlpSignal.TRACES, spans),
+    "attributes of lines": (OtlpSignal.LOGS, attributes_of_lines),
+    "scopes of a talkative resource": (OtlpSignal.METRICS, scopes_of_a_talkative_resource),
+    "buckets": (OtlpSignal.METRICS, buckets),
 }
 
 
@@ -98,16 +98,18 @@ def test_an_otlp_request_in_json_is_held() -> None:
         lines = line * int(share * MAX_VALUES / 4_100)
         return b'{"resourceLogs":[{"scopeLogs":[{"logRecords":[' + lines + b"{}]}]}]}"
 
-    assert_held_at_its_limit(lambda body: otlp.read(Signal.LOGS, body, json=True), build)
+    assert_held_at_its_limit(lambda body: otlp.read(OtlpSignal.LOGS, body, json=True), build)
 
 
 @pytest.mark.parametrize("in_json", [False, True])
 def test_a_small_bomb_is_refused_before_it_is_decoded_and_the_limit_is_named(in_json: bool) -> None:
     unpacked = b'{"a":[' + b"{}," * 5_000_000 + b"{}]}" if in_json else b"\x0a\x00" * 8_000_000
     assert len(unpacked) <= MAX_UNPACKED_BYTES
-    bomb = SentRequest("/v1/traces", in_json, "gzip", gzip.compress(unpacked))
+    bomb = RawIngestRequest("/v1/traces", in_json, "gzip", gzip.compress(unpacked))
 
-    with pytest.raises(TurnedAway, match=r"over the limit of [0-9,]+; send smaller batches") as why:
+    with pytest.raises(
+        IngestRejection, match=r"over the limit of [0-9,]+; send smaller batches"
+    ) as why:
         read(bomb, None)
 
     assert why.value.status == 413
@@ -120,7 +122,7 @@ def test_a_large_batch_of_a_collector_is_taken() -> None:
     )
     ids = part(1, bytes(16)) + part(2, bytes(8))
     span = ids + part(5, b"GET /orders") + b"\x39" + AT + b"\x41" + AT + pairs
-    sent = SentRequest("/v1/traces", False, "identity", request(part(2, span) * 8_192))
+    sent = RawIngestRequest("/v1/traces", False, "identity", request(part(2, span) * 8_192))
 
     batch = read(sent, None)
 
@@ -145,7 +147,7 @@ def test_alerts_are_held() -> None:
 
 def test_too_many_alerts_are_refused_with_the_remedy() -> None:
     body = b'{"alerts":[' + b'{"status":"firing"},' * alertmanager.MAX_VALUES + b"{}]}"
-    with pytest.raises(TooMuch, match="over the limit of 100,000; set max_alerts"):
+    with pytest.raises(JsonLimitExceeded, match="over the limit of 100,000; set max_alerts"):
         alertmanager.read(body)
 
 
@@ -202,9 +204,9 @@ def test_a_line_is_held_whatever_it_repeats(words: bytes) -> None:
         return (b'ERROR "x:// = @ ' + words * (longest // len(words) + 1))[:longest]
 
     def read_and_count(line: bytes) -> None:
-        for clear in (templates._typed.cache_clear, known_causes.dependency_in.cache_clear):
+        for clear in (templates._mask_cached.cache_clear, known_causes.dependency_in.cache_clear):
             clear()
-        record = log_lines.read(line, log_lines.Format.PLAIN, "orders", 1.0)
+        record = log_lines.read(line, log_lines.LogFormat.PLAIN, "orders", 1.0)
         if record is not None:
             TemplateCounter().add(record.severity, record.body)
 

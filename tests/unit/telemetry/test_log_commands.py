@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from engine.config.loader import LogFile, Settings
+from engine.config.loader import EngineSettings, LogFile
 from engine.core.clock import SystemClock
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.remediation.orchestrators.kubernetes.logs import follow
 from engine.remediation.resources.bindings import Kubernetes, Systemd
 from engine.server import shared_log
@@ -17,7 +17,7 @@ from engine.server.log_socket import serve_log_socket
 from engine.server.log_sources import LogSources
 from engine.telemetry import log_commands
 from engine.telemetry.actuator_logs import log_of_actuator
-from engine.telemetry.adapters.log_lines import Format
+from engine.telemetry.adapters.log_lines import LogFormat
 from engine.telemetry.followed_logs import FollowedLog, FollowedLogs
 from engine.telemetry.log_commands import CommandLog, docker_logs, journalctl, kubectl_logs
 from engine.telemetry.records import LogRecord
@@ -40,7 +40,7 @@ async def test_one_journalctl_serves_all_units(
     tool.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     logs = (LogFile("orders", unit="orders"), LogFile("payments", unit="pay.service"))
-    sources = LogSources(Settings("fleet.toml", log=logs), SystemClock())
+    sources = LogSources(EngineSettings("fleet.toml", log=logs), SystemClock())
     followed, seen = FollowedLogs(sources.logs, SourceRegister()), list[LogRecord]()
 
     def both_spoke() -> bool:
@@ -63,7 +63,7 @@ def test_a_unit_with_a_log_file_is_followed_in_the_journal_too() -> None:
     resources = {it: Systemd(unit=it) for it in ("front", "orders")}
     logs = (LogFile("front", path="/var/log/nginx/error.log"), LogFile("orders", unit="orders"))
 
-    sources = LogSources(Settings("fleet.toml", log=logs, resources=resources), SystemClock())
+    sources = LogSources(EngineSettings("fleet.toml", log=logs, resources=resources), SystemClock())
 
     assert sorted(it.name for it in sources.logs) == [
         "/var/log/nginx/error.log",
@@ -75,7 +75,7 @@ def test_a_unit_with_a_log_file_is_followed_in_the_journal_too() -> None:
 async def test_a_command_that_ends_says_why_and_goes_on_from_there(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(log_commands, "AGAIN_S", (0.0,))
+    monkeypatch.setattr(log_commands, "RESTART_DELAYS_S", (0.0,))
     begun: list[int] = []
 
     def argv(since_s: int) -> list[str]:
@@ -116,7 +116,7 @@ def test_each_tool_is_asked_as_its_manual_says() -> None:
 async def test_a_containers_log_comes_from_the_actuator_to_who_may_not_ask_for_it(
     tmp_path: Path,
 ) -> None:
-    paths, clock = RunPaths(tmp_path), SystemClock()
+    paths, clock = DataPaths(tmp_path), SystemClock()
     said = "print(f'asked from {int(since_s > 0)}', flush=True); import time; time.sleep(60)"
 
     def argv(since_s: int) -> list[str]:
@@ -178,7 +178,7 @@ async def test_what_kubectl_says_of_itself_is_no_line_of_the_log(begun: Path) ->
 
 async def test_all_who_follow_a_log_share_one_tool(begun: Path) -> None:
     kubectl(begun, "while sleep 0.1; do echo again; done")
-    paths, clock, name = RunPaths(begun.parent), SystemClock(), "of deployment orders"
+    paths, clock, name = DataPaths(begun.parent), SystemClock(), "of deployment orders"
     logs = [
         CommandLog(lambda _: ["kubectl"], clock, log_of_actuator(paths.log_socket, name))
         for _ in range(5)
@@ -202,9 +202,9 @@ async def test_all_who_follow_a_log_share_one_tool(begun: Path) -> None:
 async def test_another_run_is_heard_as_soon_as_it_has_more_to_say(
     begun: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(shared_log, "CHOSEN_EVERY_S", 0.05)
+    monkeypatch.setattr(shared_log, "SOURCE_CHECK_INTERVAL_S", 0.05)
     kubectl(begun, 'echo "$@" >> "$0.asked"; exec sleep 60')
-    paths, speaks = RunPaths(begun.parent), ["orders-well"]
+    paths, speaks = DataPaths(begun.parent), ["orders-well"]
     name, argv = follow(Kubernetes("", "shop", "orders"), lambda: speaks[0])
     asked = begun.parent / "kubectl.asked"
 
@@ -224,7 +224,7 @@ async def test_another_run_is_heard_as_soon_as_it_has_more_to_say(
 def test_a_log_that_can_be_read_again_is_not_silent_for_the_reason_before() -> None:
     log = CommandLog(lambda _: ["kubectl"], SystemClock())
     register = SourceRegister()
-    followed = FollowedLogs([FollowedLog("of orders", "orders", Format.PLAIN, log)], register)
+    followed = FollowedLogs([FollowedLog("of orders", "orders", LogFormat.PLAIN, log)], register)
     log.trouble = "kubectl ended: the actuator does not answer"
     list(followed.poll(1_000))
     (before,) = register.states(1_000)

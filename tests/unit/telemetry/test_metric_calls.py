@@ -12,8 +12,8 @@ from engine.consensus.cluster.fleet_manifest import (
 )
 from engine.core.types import ServiceName
 from engine.telemetry.calls.meter import CallMeter
-from engine.telemetry.records import Kind, Point, Span, SpanKind
-from engine.telemetry.samples import LinkSeen
+from engine.telemetry.records import MetricKind, MetricPoint, SpanKind, TraceSpan
+from engine.telemetry.samples import LinkObservation
 
 START_S = 1_800_000_000
 FLEET = Manifest(
@@ -38,10 +38,10 @@ def played(
     period_s: int = 15,
     samples: int = 8,
     delay_s: float = 0.0,
-    kind: Kind = Kind.COUNTER,
+    kind: MetricKind = MetricKind.COUNTER,
     meter: CallMeter | None = None,
     wait_s: int = 0,
-) -> list[LinkSeen]:
+) -> list[LinkObservation]:
     """Every reading while ``service`` is sampled."""
     meter = meter or CallMeter(FLEET)
     found = []
@@ -49,9 +49,9 @@ def played(
         number, rest = divmod(quarter / 4 - delay_s, period_s)
         if rest == 0 and 0 <= number < samples:
             for series, more in growth.items():
-                value = more if kind is Kind.DELTA else 1_000 + more * number
+                value = more if kind is MetricKind.DELTA else 1_000 + more * number
                 at_s = START_S + number * period_s
-                meter.take(Point(at_s, service, series, float(value), kind))
+                meter.take(MetricPoint(at_s, service, series, float(value), kind))
         found += meter.readings(START_S * 1_000 + 250 * quarter)
     return found
 
@@ -124,9 +124,9 @@ def played(
         ),
     ],
 )
-@pytest.mark.parametrize("kind", [Kind.COUNTER, Kind.DELTA])
+@pytest.mark.parametrize("kind", [MetricKind.COUNTER, MetricKind.DELTA])
 def test_each_dialect_says_who_called_whom_and_how_it_went(
-    service: str, growth: Growth, link: tuple[str, str], kind: Kind
+    service: str, growth: Growth, link: tuple[str, str], kind: MetricKind
 ) -> None:
     found = played(service, growth, kind=kind, wait_s=20)
 
@@ -178,7 +178,7 @@ def test_a_process_that_starts_again_counts_from_0_and_no_reading_falls(
     meter, last = CallMeter(FLEET), 0
     for number, value in enumerate((500, 600, 40, 140, 140)):
         at_s = START_S + 10 * number
-        meter.take(Point(at_s, "web", series, value, Kind.COUNTER))
+        meter.take(MetricPoint(at_s, "web", series, value, MetricKind.COUNTER))
         for second in range(10):
             for seen in meter.readings((at_s + second) * 1_000):
                 assert seen.requests >= last
@@ -192,7 +192,11 @@ def test_the_first_failures_of_a_watched_service_count() -> None:
     played("web", {'http_requests_total{code="200"}': 100}, samples=3, meter=meter)
     at_s = START_S + 45
     for code, value in (("200", 1_200), ("500", 37)):
-        meter.take(Point(at_s, "web", f'http_requests_total{{code="{code}"}}', value, Kind.COUNTER))
+        meter.take(
+            MetricPoint(
+                at_s, "web", f'http_requests_total{{code="{code}"}}', value, MetricKind.COUNTER
+            )
+        )
 
     found = [seen for s in range(30) for seen in meter.readings((at_s + s) * 1_000)]
 
@@ -212,7 +216,7 @@ def test_spans_of_the_caller_are_believed_before_metrics_of_the_callee() -> None
     for number in range(5):
         at_s = START_S + 60 + number
         meter.take(
-            Span(
+            TraceSpan(
                 at_s,
                 "web",
                 "GET",

@@ -7,9 +7,9 @@ import pytest
 from engine.config.loader import read_settings
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.incidents.views.coverage import source_rows
-from engine.server.live_telemetry import Sources
+from engine.server.live_telemetry import LiveTelemetrySources
 from engine.stream.state import Health
 from engine.telemetry.adapters import alertmanager, otlp, prometheus_api
 from engine.telemetry.adapters.prometheus_settings import Query
@@ -25,8 +25,10 @@ def fleet(tmp_path):
         line = "" if setting is None else f"environment = {json.dumps(setting)}"
         file.write_text(f'{line}\n[[service]]\nname = "billing"\n')
         settings, manifest, _ = read_settings(file)
-        paths, clock = RunPaths(tmp_path), SystemClock()
-        return Sources(settings, paths, 0, "engine", print, clock, manifest=manifest)._fleet_names
+        paths, clock = DataPaths(tmp_path), SystemClock()
+        return LiveTelemetrySources(
+            settings, paths, 0, "engine", print, clock, manifest=manifest
+        )._fleet_names
 
     return names
 
@@ -52,19 +54,19 @@ def exported(signal, kind, rows, labels, names):
 
 def logs(labels, names):
     line = {"timeUnixNano": str(2 * 10**18), "body": {"stringValue": "failed"}}
-    return exported(otlp.Signal.LOGS, "Logs", {"logRecords": [line]}, labels, names)
+    return exported(otlp.OtlpSignal.LOGS, "Logs", {"logRecords": [line]}, labels, names)
 
 
 def metrics(labels, names):
     point = {"timeUnixNano": str(2 * 10**18), "asDouble": 1.0}
     rows = {"metrics": [{"name": "queue", "gauge": {"dataPoints": [point]}}]}
-    return exported(otlp.Signal.METRICS, "Metrics", rows, labels, names)
+    return exported(otlp.OtlpSignal.METRICS, "Metrics", rows, labels, names)
 
 
 def spans(labels, names):
     times = {"startTimeUnixNano": str(2 * 10**18), "endTimeUnixNano": str(2 * 10**18 + 10**6)}
     span = {"traceId": "ab" * 16, "spanId": "cd" * 8, "name": "GET", "kind": 2} | times
-    return exported(otlp.Signal.TRACES, "Spans", {"spans": [span]}, labels, names)
+    return exported(otlp.OtlpSignal.TRACES, "Spans", {"spans": [span]}, labels, names)
 
 
 def status(batch, names, after_ms=0):

@@ -61,6 +61,6 @@ def test_otlp_of_another_namespace_matches_no_service():
 
     body = json.dumps({"resourceLogs": [logs("store"), logs("qa")]}).encode()
 
-    batch = otlp.read(otlp.Signal.LOGS, body, json=True, names=fleet())
+    batch = otlp.read(otlp.OtlpSignal.LOGS, body, json=True, names=fleet())
 
     assert [fleet().match(it.service) for it in batch.records] == ["billing", None]

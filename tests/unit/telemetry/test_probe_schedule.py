@@ -5,14 +5,14 @@ from random import Random
 import pytest
 
 from engine.telemetry.probe_schedule import FOLLOW_UPS, address_of
-from engine.telemetry.samples import HealthAnswer
+from engine.telemetry.samples import HealthCheckResult
 from tests.unit.telemetry.virtual_visits import PAGE, Site, Swarm, well
 
 WELL, UNWELL, REFUSED, SILENT = (
-    HealthAnswer.WELL,
-    HealthAnswer.UNWELL,
-    HealthAnswer.REFUSED,
-    HealthAnswer.SILENT,
+    HealthCheckResult.WELL,
+    HealthCheckResult.UNWELL,
+    HealthCheckResult.REFUSED,
+    HealthCheckResult.SILENT,
 )
 NEVER = 1 << 40
 BEFORE_S = 40
@@ -20,11 +20,13 @@ BEFORE_S = 40
 SEEDS = range(6)
 
 
-def breaks(seed: int, answer: HealthAnswer, after_ms: int, for_ms: int = NEVER) -> tuple[Site, int]:
+def breaks(
+    seed: int, answer: HealthCheckResult, after_ms: int, for_ms: int = NEVER
+) -> tuple[Site, int]:
     """A site that is ill from some moment on, and that moment."""
     since_ms = 1_000 * BEFORE_S + Random(seed).randrange(30_000)
 
-    def site(at_ms: int, place: int) -> tuple[HealthAnswer, int]:
+    def site(at_ms: int, place: int) -> tuple[HealthCheckResult, int]:
         is_ill = since_ms <= at_ms < since_ms + for_ms
         return (answer, after_ms) if is_ill else well(at_ms, place)
 
@@ -70,7 +72,7 @@ def test_who_shows_whether_users_are_served_asks_soon_once_that_is_in_question(
     ("answer", "after_ms", "within_s"), [(UNWELL, 60, 15), (REFUSED, 1, 15), (SILENT, NEVER, 20)]
 )
 def test_two_agents_see_soon_that_every_page_is_bad(
-    answer: HealthAnswer, after_ms: int, within_s: int, seed: int
+    answer: HealthCheckResult, after_ms: int, within_s: int, seed: int
 ) -> None:
     site, since_ms = breaks(seed, answer, after_ms)
     swarm = Swarm(seed, site).run(BEFORE_S + 90)
@@ -113,7 +115,7 @@ def test_one_who_is_started_again_does_not_crowd_the_site(seed: int) -> None:
     ],
 )
 def test_what_passes_or_is_only_slow_is_claimed_by_nobody(
-    answer: HealthAnswer, after_ms: int, for_ms: int, seed: int
+    answer: HealthCheckResult, after_ms: int, for_ms: int, seed: int
 ) -> None:
     site, _ = breaks(seed, answer, after_ms, for_ms)
     swarm = Swarm(seed, site).run(BEFORE_S + 60)
@@ -124,7 +126,7 @@ def test_what_passes_or_is_only_slow_is_claimed_by_nobody(
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_stall_of_one_agent_is_no_incident(seed: int) -> None:
-    def site(at_ms: int, place: int) -> tuple[HealthAnswer, int]:
+    def site(at_ms: int, place: int) -> tuple[HealthCheckResult, int]:
         is_cut_off = place == seed and at_ms >= 1_000 * BEFORE_S
         return (SILENT, NEVER) if is_cut_off else well(at_ms, place)
 
@@ -136,7 +138,7 @@ def test_a_machine_that_stands_still_has_not_waited(seed: int) -> None:
     """Pages that were asked for before come when it goes on."""
     stops_ms, goes_on_ms = 1_000 * BEFORE_S + 300 * seed, 1_000 * BEFORE_S + 12_000
 
-    def site(at_ms: int, _place: int) -> tuple[HealthAnswer, int]:
+    def site(at_ms: int, _place: int) -> tuple[HealthCheckResult, int]:
         is_late = stops_ms - 4_000 <= at_ms < stops_ms
         return WELL, goes_on_ms + 200 - at_ms if is_late else 60
 

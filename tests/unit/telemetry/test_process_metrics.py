@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 
 from engine.core.types import SignalKind
-from engine.telemetry.process_metrics import EVERY_MS, ProcessNumbers
+from engine.telemetry.process_metrics import EVERY_MS, ProcessSampler
 
 NOW_MS = 1_800_000_000_000
 
 
 def test_this_very_process_has_its_numbers() -> None:
-    numbers = ProcessNumbers()
+    numbers = ProcessSampler()
 
     points, levels = numbers.look({"orders": os.getpid(), "gone": 2**30}, NOW_MS)
 
@@ -41,7 +41,7 @@ def test_memory_is_that_of_the_control_group_unless_services_share_it(tmp_path: 
         (folder / "cgroup").write_text("0::/shop/orders\n")
 
     def shares(processes: dict[str, int]) -> list[float]:
-        numbers = ProcessNumbers(tmp_path / "proc", tmp_path / "groups")
+        numbers = ProcessSampler(tmp_path / "proc", tmp_path / "groups")
         _, levels = numbers.look(processes, NOW_MS)
         return [level.share for level in levels if level.kind is SignalKind.MEMORY]
 
@@ -62,7 +62,7 @@ def test_the_first_of_a_container_stands_for_all_in_it(tmp_path: Path) -> None:
         (folder / "memory.current").write_text("900000000\n")
         (folder / "cpu.stat").write_text("usage_usec 3000000\n")
 
-    points, _ = ProcessNumbers(tmp_path / "proc", tmp_path / "groups").look(
+    points, _ = ProcessSampler(tmp_path / "proc", tmp_path / "groups").look(
         {"orders": 5, "web": 6}, NOW_MS
     )
 

@@ -4,12 +4,12 @@ from collections.abc import Iterable, Sequence
 
 import pytest
 
-from engine.agents.detecting_window import window_of
-from engine.analysis.detection.detector import Detector
-from engine.telemetry.active_anomalies import StandingSign
+from engine.agents.detecting_window import create_window
+from engine.analysis.detection.detector import AnomalyDetector
+from engine.telemetry.active_anomalies import ActiveAnomaly
 from engine.telemetry.history import History
-from engine.telemetry.records import LogRecord, Point, Span
-from engine.telemetry.samples import LogSeen
+from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
+from engine.telemetry.samples import LogObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.little_system import CALLS, END_S, SERVICES, STEP_S, Trouble, records
 from tests.lived_run import FLEET
@@ -20,7 +20,10 @@ def test_a_detector_that_reads_along_finds_what_one_finds_that_reads_for_itself(
     trouble: Trouble,
 ) -> None:
     history = History(SERVICES, CALLS)
-    along, alone = Detector(SERVICES, CALLS, STEP_S), Detector(SERVICES, CALLS, STEP_S)
+    along, alone = (
+        AnomalyDetector(SERVICES, CALLS, STEP_S),
+        AnomalyDetector(SERVICES, CALLS, STEP_S),
+    )
     along.read_along(history)
 
     for record in records(trouble):
@@ -33,10 +36,10 @@ def test_a_detector_that_reads_along_finds_what_one_finds_that_reads_for_itself(
 
 
 def test_a_template_is_not_masked_a_second_time() -> None:
-    window = window_of(FLEET, awaits_all=False)
+    window = create_window(FLEET, awaits_all=False)
     template = "TOO_MANY_REQUESTS/<number>/disk usage exceeded"
 
-    window.add(LogSeen(1_000, "pay", "error", template, 3))
+    window.add(LogObservation(1_000, "pay", "error", template, 3))
 
     (key,) = window.history.logs
     assert window.history.templates.text(key.template) == template
@@ -46,22 +49,22 @@ class Foreign:
     """Another program's detector, written for a release."""
 
     def __init__(self) -> None:
-        self.taken: list[tuple[Point | LogRecord | Span, int]] = []
+        self.taken: list[tuple[MetricPoint | LogRecord | TraceSpan, int]] = []
 
-    def take(self, record: Point | LogRecord | Span, times: int = 1) -> None:
+    def take(self, record: MetricPoint | LogRecord | TraceSpan, times: int = 1) -> None:
         self.taken.append((record, times))
 
     def follow(self, services: Sequence[str], calls: Iterable[tuple[str, str]]) -> None: ...
 
-    def standing(self, now_s: float) -> Sequence[StandingSign]:
+    def standing(self, now_s: float) -> Sequence[ActiveAnomaly]:
         return ()
 
 
 def test_a_detector_that_does_not_read_along_is_handed_records() -> None:
-    foreign, point = Foreign(), Point(1.0, "pay", "cpu_pct", 20.0)
+    foreign, point = Foreign(), MetricPoint(1.0, "pay", "cpu_pct", 20.0)
     window = SlidingWindow(FLEET, watch=foreign)
 
-    window.add(LogSeen(1_000, "pay", "error", "no disk", 3))
+    window.add(LogObservation(1_000, "pay", "error", "no disk", 3))
     window.remember(point)
 
     assert foreign.taken == [(LogRecord(1.0, "pay", "error", "no disk"), 3), (point, 1)]

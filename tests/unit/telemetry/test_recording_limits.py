@@ -13,7 +13,13 @@ import pytest
 
 from engine.core.codec import Malformed
 from engine.telemetry import recording
-from engine.telemetry.buffer import MAX_PER_SECOND, MAX_PIECE_BYTES, Piece, Tape, pieces
+from engine.telemetry.buffer import (
+    MAX_PER_SECOND,
+    MAX_PIECE_BYTES,
+    BufferedSecond,
+    TelemetryBuffer,
+    read_buffer,
+)
 from engine.telemetry.recording import (
     HEADER,
     LOGS,
@@ -23,7 +29,7 @@ from engine.telemetry.recording import (
     SPANS,
     read,
 )
-from engine.telemetry.records import Point
+from engine.telemetry.records import MetricPoint
 from tests.parser_limits import assert_held_at_its_limit
 
 ZEROS = gzip.compress(b" " * (1 << 20))
@@ -92,7 +98,7 @@ def test_names_that_never_come_again_are_forgotten(
 def test_more_spans_under_way_than_fit_are_refused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(recording, "MAX_UNDER_WAY_BYTES", 20_000)
+    monkeypatch.setattr(recording, "MAX_IN_FLIGHT_BYTES", 20_000)
     span = {"service": "a", "name": "n", "trace_id": "t", "span_id": "s"}
     folder = recorded(tmp_path)
 
@@ -113,22 +119,22 @@ def test_the_fullest_second_of_a_tape_is_read_in_time(tmp_path: Path) -> None:
     def build(share: float) -> Path:
         path, count = tmp_path / f"{share}.sqlite", int(MAX_PER_SECOND * share)
         body = "x" * (MAX_PIECE_BYTES // MAX_PER_SECOND - 60)
-        tape = Tape(path)
-        tape.take([Point(1.0, "a", body, it) for it in range(count)], 1_000)
+        tape = TelemetryBuffer(path)
+        tape.take([MetricPoint(1.0, "a", body, it) for it in range(count)], 1_000)
         tape.close()
         return path
 
-    def heard(path: Path) -> Iterator[Piece]:
-        return deque(pieces(path, 0, 10), maxlen=1).pop()
+    def heard(path: Path) -> Iterator[BufferedSecond]:
+        return deque(read_buffer(path, 0, 10), maxlen=1).pop()
 
     assert_held_at_its_limit(heard, build)
 
 
 def test_a_second_that_unpacks_without_end_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "tape.sqlite"
-    Tape(path).close()
+    TelemetryBuffer(path).close()
     with closing(sqlite3.connect(path)) as database, database:
         database.execute("INSERT INTO tape VALUES (1, 1, ?)", (zlib.compress(bytes(64 << 20)),))
 
     with pytest.raises(Malformed, match=r"tape\.sqlite.*over 16777216 bytes"):
-        list(pieces(path, 0, 10))
+        list(read_buffer(path, 0, 10))

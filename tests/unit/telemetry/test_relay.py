@@ -3,38 +3,44 @@
 import asyncio
 from pathlib import Path
 
-from engine.telemetry.adapters.raw_request import SentRequest, read
-from engine.telemetry.provenance import DIRECT_LASTS_MS, SentDirectly
-from engine.telemetry.records import Alert, LogRecord, Span
-from engine.telemetry.relay import MAX_ALERTS, MAX_WAITING_BYTES, Relay, Waiting, relayed
+from engine.telemetry.adapters.raw_request import RawIngestRequest, read
+from engine.telemetry.provenance import DIRECT_TTL_MS, DirectSenders
+from engine.telemetry.records import AlertRecord, LogRecord, TraceSpan
+from engine.telemetry.relay import (
+    MAX_ALERTS,
+    MAX_WAITING_BYTES,
+    IngestRelay,
+    RelayQueue,
+    receive_relayed,
+)
 from engine.telemetry.shedding import Budget
 from tests.until import until
 
-ALERT = SentRequest("/alertmanager", True, "identity", b'{"version":"4","alerts":[]}')
-TRACES = SentRequest("/v1/traces", False, "gzip", b"packed")
-SPAN = Span(1.0, "orders", "GET", "t", "1", "", 5.0, False)
+ALERT = RawIngestRequest("/alertmanager", True, "identity", b'{"version":"4","alerts":[]}')
+TRACES = RawIngestRequest("/v1/traces", False, "gzip", b"packed")
+SPAN = TraceSpan(1.0, "orders", "GET", "t", "1", "", 5.0, False)
 LINE = LogRecord(1.0, "orders", "error", "disk is full")
-PAGE = Alert(1.0, "orders", "Slow", True, "1")
+PAGE = AlertRecord(1.0, "orders", "Slow", True, "1")
 
 
 async def test_every_agent_gets_a_copy_and_one_that_starts_later_gets_what_waited(
     tmp_path: Path,
 ) -> None:
-    heard: dict[str, list[SentRequest]] = {"a": [], "b": []}
+    heard: dict[str, list[RawIngestRequest]] = {"a": [], "b": []}
 
-    async def take_a(sent: SentRequest) -> None:
+    async def take_a(sent: RawIngestRequest) -> None:
         heard["a"].append(sent)
 
-    async def take_b(sent: SentRequest) -> None:
+    async def take_b(sent: RawIngestRequest) -> None:
         heard["b"].append(sent)
 
-    relay = Relay([tmp_path / "a", tmp_path / "b"])
+    relay = IngestRelay([tmp_path / "a", tmp_path / "b"])
     running = asyncio.create_task(relay.run())
-    async with relayed(tmp_path / "a", take_a):
+    async with receive_relayed(tmp_path / "a", take_a):
         relay.copy(TRACES)
         relay.copy(ALERT)
         await until(lambda: len(heard["a"]) == 2)
-        async with relayed(tmp_path / "b", take_b):
+        async with receive_relayed(tmp_path / "b", take_b):
             await until(lambda: len(heard["b"]) == 2)
     running.cancel()
     await asyncio.wait([running])
@@ -45,7 +51,7 @@ async def test_every_agent_gets_a_copy_and_one_that_starts_later_gets_what_waite
 
 
 def test_what_waits_too_long_is_shed_by_rule_and_counted_and_alerts_stay() -> None:
-    waiting, piece = Waiting(), bytes(MAX_WAITING_BYTES // 16)
+    waiting, piece = RelayQueue(), bytes(MAX_WAITING_BYTES // 16)
     for _ in range(16):
         for path in ("/v1/traces", "/v1/metrics", "/v1/logs", "/alertmanager"):
             waiting.put(path, piece if path != "/alertmanager" else b"alert")
@@ -60,7 +66,7 @@ def test_what_waits_too_long_is_shed_by_rule_and_counted_and_alerts_stay() -> No
 
 
 def test_even_alerts_are_bounded() -> None:
-    waiting = Waiting()
+    waiting = RelayQueue()
     for number in range(MAX_ALERTS + 1):
         waiting.put("/alertmanager", str(number).encode())
 
@@ -104,8 +110,8 @@ def test_a_busy_machine_takes_less_and_recovers() -> None:
 
 
 def test_who_sends_to_an_agent_itself_is_not_counted_twice() -> None:
-    direct = SentDirectly()
+    direct = DirectSenders()
     direct.note([SPAN], 1_000)
 
     assert direct.without([SPAN, LINE, PAGE], 2_000) == (LINE, PAGE)
-    assert direct.without([SPAN], 1_001 + DIRECT_LASTS_MS) == (SPAN,)
+    assert direct.without([SPAN], 1_001 + DIRECT_TTL_MS) == (SPAN,)

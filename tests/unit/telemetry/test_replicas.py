@@ -1,14 +1,14 @@
 """Replicas that count the same metric make one series that rises as all of them together."""
 
-from engine.telemetry.records import Kind, Point
+from engine.telemetry.records import MetricKind, MetricPoint
 from engine.telemetry.replicas import ReplicaSums
 
 
-def counter(at_s: float, value: float, source: str, metric: str = "errors") -> Point:
-    return Point(at_s, "orders", metric, value, Kind.COUNTER, source)
+def counter(at_s: float, value: float, source: str, metric: str = "errors") -> MetricPoint:
+    return MetricPoint(at_s, "orders", metric, value, MetricKind.COUNTER, source)
 
 
-def values(points: list[Point]) -> list[float]:
+def values(points: list[MetricPoint]) -> list[float]:
     return [point.value for point in points]
 
 
@@ -37,14 +37,14 @@ def test_a_restart_and_the_first_failure_of_a_known_process_count_from_0() -> No
 
 
 def test_gauges_stay_as_they_are() -> None:
-    told = [Point(1.0, "orders", "queue", 5.0, Kind.GAUGE, "a")]
+    told = [MetricPoint(1.0, "orders", "queue", 5.0, MetricKind.GAUGE, "a")]
 
     assert ReplicaSums().summed(told) == told
 
 
 def test_increases_of_all_processes_become_one_total() -> None:
     told = [
-        Point(float(t), "orders", "served", 5.0, Kind.DELTA, source)
+        MetricPoint(float(t), "orders", "served", 5.0, MetricKind.DELTA, source)
         for t in range(2)
         for source in ("a", "b")
     ]
@@ -52,4 +52,4 @@ def test_increases_of_all_processes_become_one_total() -> None:
     found = ReplicaSums().summed(told)
 
     assert values(found) == [5.0, 10.0, 15.0, 20.0]
-    assert {point.kind for point in found} == {Kind.COUNTER}
+    assert {point.kind for point in found} == {MetricKind.COUNTER}

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.telemetry.sender_token import sender_token
 
 TOKEN = "s" * 40
@@ -13,7 +13,7 @@ TOKEN = "s" * 40
 
 def test_a_file_is_made_once_and_serves_every_run(tmp_path: Path) -> None:
     file = tmp_path / "senders.token"
-    runs = [RunPaths(tmp_path / name).make() for name in ("first", "second")]
+    runs = [DataPaths(tmp_path / name).make() for name in ("first", "second")]
 
     shown = {sender_token(paths, str(file)) for paths in runs}
 
@@ -26,7 +26,7 @@ def test_a_file_is_made_once_and_serves_every_run(tmp_path: Path) -> None:
 def test_a_variable_of_the_environment_holds_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    paths = RunPaths(tmp_path / "run").make()
+    paths = DataPaths(tmp_path / "run").make()
     monkeypatch.setenv("SENDERS", f"{TOKEN}\n")
 
     assert sender_token(paths, variable="SENDERS") == TOKEN
@@ -39,7 +39,7 @@ def test_a_variable_without_a_token_says_what_to_do_and_shows_nothing(
     monkeypatch.setenv("SENDERS", value)
 
     with pytest.raises(Malformed, match=why) as error:
-        sender_token(RunPaths(tmp_path), variable="SENDERS")
+        sender_token(DataPaths(tmp_path), variable="SENDERS")
 
     assert "run: export SENDERS=" in str(error.value)
     assert not value or value not in str(error.value)

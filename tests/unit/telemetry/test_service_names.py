@@ -6,7 +6,7 @@ from engine.consensus.cluster.fleet_manifest import Manifest, Objective, Service
 from engine.core.types import ServiceName
 from engine.telemetry.ingest import Ingest, Sinks
 from engine.telemetry.records import LogRecord
-from engine.telemetry.samples import LogSeen, Observation
+from engine.telemetry.samples import LogObservation, Observation
 from engine.telemetry.service_names import MAX_CACHED, ServiceNames
 
 NAMES = ServiceNames(["order-service", "payments", "shop-tax", "shoptax", "10001"])
@@ -160,4 +160,4 @@ def test_what_a_service_sends_by_an_alias_is_heard_as_its_own() -> None:
 
     Ingest({}, fleet, Sinks(seen.append)).hear([LogRecord(1.0, "Bookings.Api", "error", "no")], 1)
 
-    assert [it.service for it in seen if isinstance(it, LogSeen)] == ["api"]
+    assert [it.service for it in seen if isinstance(it, LogObservation)] == ["api"]

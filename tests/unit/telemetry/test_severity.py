@@ -2,35 +2,42 @@
 
 import pytest
 
-from engine.telemetry.severity import LOUD, QUIET, UNEASY, has_form_of_failure, is_frame, of_level
-from engine.telemetry.templates import TemplateMiner, typed
+from engine.telemetry.severity import (
+    HIGH_SEVERITY,
+    LOW_SEVERITY,
+    WARNING_SEVERITY,
+    is_frame,
+    looks_like_failure,
+    severity_rank,
+)
+from engine.telemetry.templates import TemplateMiner, mask_variables
 
 
 @pytest.mark.parametrize(
     ("word", "loudness"),
     [
-        ("ERROR", LOUD),
-        ("[error]", LOUD),
-        ("E", LOUD),
-        ("SEVERE", LOUD),
-        ("Fehler", LOUD),
-        ("ОШИБКА", LOUD),
-        ("错误", LOUD),
-        ("17", LOUD),
-        ("50", LOUD),
-        ("WARN", UNEASY),
-        ("Warnung", UNEASY),
-        ("13", UNEASY),
-        ("40", UNEASY),
-        ("30", QUIET),
-        ("INFO", QUIET),
-        ("9", QUIET),
-        ("", QUIET),
-        ("error" * 100, QUIET),
+        ("ERROR", HIGH_SEVERITY),
+        ("[error]", HIGH_SEVERITY),
+        ("E", HIGH_SEVERITY),
+        ("SEVERE", HIGH_SEVERITY),
+        ("Fehler", HIGH_SEVERITY),
+        ("ОШИБКА", HIGH_SEVERITY),
+        ("错误", HIGH_SEVERITY),
+        ("17", HIGH_SEVERITY),
+        ("50", HIGH_SEVERITY),
+        ("WARN", WARNING_SEVERITY),
+        ("Warnung", WARNING_SEVERITY),
+        ("13", WARNING_SEVERITY),
+        ("40", WARNING_SEVERITY),
+        ("30", LOW_SEVERITY),
+        ("INFO", LOW_SEVERITY),
+        ("9", LOW_SEVERITY),
+        ("", LOW_SEVERITY),
+        ("error" * 100, LOW_SEVERITY),
     ],
 )
 def test_words_and_numbers_for_levels(word: str, loudness: int) -> None:
-    assert of_level(word) == loudness
+    assert severity_rank(word) == loudness
 
 
 @pytest.mark.parametrize(
@@ -52,7 +59,7 @@ def test_words_and_numbers_for_levels(word: str, loudness: int) -> None:
     ],
 )
 def test_lines_that_have_the_form_of_a_failure(line: str) -> None:
-    assert has_form_of_failure(typed(line))
+    assert looks_like_failure(mask_variables(line))
 
 
 @pytest.mark.parametrize(
@@ -69,7 +76,7 @@ def test_lines_that_have_the_form_of_a_failure(line: str) -> None:
     ],
 )
 def test_lines_that_do_not(line: str) -> None:
-    assert not has_form_of_failure(typed(line))
+    assert not looks_like_failure(mask_variables(line))
 
 
 @pytest.mark.parametrize(
@@ -88,8 +95,8 @@ def test_lines_that_do_not(line: str) -> None:
 )
 def test_a_frame_alone_is_no_failure(line: str) -> None:
     assert is_frame(line)
-    assert is_frame(typed(line))
-    assert not has_form_of_failure(typed(line))
+    assert is_frame(mask_variables(line))
+    assert not looks_like_failure(mask_variables(line))
 
 
 @pytest.mark.parametrize(

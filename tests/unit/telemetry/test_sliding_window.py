@@ -4,23 +4,23 @@ import msgspec
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.core.types import (
-    Generation,
+    InstanceId,
     ServiceName,
 )
 from engine.telemetry.prometheus import TextReader
 from engine.telemetry.samples import (
     LINK_METRICS,
     SERVICE_METRICS,
-    HealthAnswer,
-    HealthSeen,
-    LinkSeen,
-    LogSeen,
-    Missed,
-    ServiceSeen,
-    StatusSeen,
+    HealthCheckResult,
+    HealthObservation,
+    LinkObservation,
+    LogObservation,
+    MissedScrape,
+    ServiceMetricsObservation,
+    StatusObservation,
 )
 from engine.telemetry.scrapes import links_in, service_in, status_in
-from engine.telemetry.series import SPAN_MS, LinkSeries
+from engine.telemetry.series import RETENTION_MS, LinkSeries
 from engine.telemetry.sliding_window import (
     MAX_ANSWERS,
     MAX_LOG_ROWS,
@@ -29,13 +29,13 @@ from engine.telemetry.sliding_window import (
     USERS,
     SlidingWindow,
 )
-from tests.shop_stream import SHOP, START_MS, ShopStream
+from tests.shop_stream import SHOP, START_MS, SimulatedShop
 
 LINK = ("orders", ServiceName("payments"))
 
 
-def link(second: float, requests: int, errors: int = 0) -> LinkSeen:
-    return LinkSeen(START_MS + int(1_000 * second), *LINK, requests=requests, errors=errors)
+def link(second: float, requests: int, errors: int = 0) -> LinkObservation:
+    return LinkObservation(START_MS + int(1_000 * second), *LINK, requests=requests, errors=errors)
 
 
 def test_counts_only_what_lies_wholly_inside() -> None:
@@ -81,7 +81,7 @@ def test_readings_older_than_the_span_are_forgotten() -> None:
         series.add(link(second, second))
 
     assert series.first_ms is not None
-    assert series.first_ms >= START_MS + 299_000 - SPAN_MS
+    assert series.first_ms >= START_MS + 299_000 - RETENTION_MS
 
 
 def test_a_minute_of_failure_does_not_become_habit() -> None:
@@ -106,17 +106,17 @@ def test_habit_follows_a_change_that_stays() -> None:
 def test_what_the_manifest_does_not_name_is_dropped_and_counted() -> None:
     window = SlidingWindow(SHOP)
 
-    window.add(LinkSeen(START_MS, "orders", "payments; rm -rf /", requests=1))
-    window.add(LinkSeen(START_MS, "payments", "orders", requests=1))
-    window.add(HealthSeen(START_MS, "evil", HealthAnswer.REFUSED))
-    window.add(LogSeen(START_MS, "evil", "error", "x", 1))
+    window.add(LinkObservation(START_MS, "orders", "payments; rm -rf /", requests=1))
+    window.add(LinkObservation(START_MS, "payments", "orders", requests=1))
+    window.add(HealthObservation(START_MS, "evil", HealthCheckResult.REFUSED))
+    window.add(LogObservation(START_MS, "evil", "error", "x", 1))
 
     assert window.unknown_dropped == 4
     assert window.size == 0
 
 
 def test_is_stale_without_links_or_without_status() -> None:
-    stream, window = ShopStream(), SlidingWindow(SHOP)
+    stream, window = SimulatedShop(), SlidingWindow(SHOP)
     assert window.is_stale(stream.now_ms)
     stream.live(3, window)
 
@@ -127,7 +127,7 @@ def test_is_stale_without_links_or_without_status() -> None:
 
 
 def test_begun_anew_it_takes_what_is_older_than_all_that_it_had_seen() -> None:
-    window, stream = SlidingWindow(SHOP), ShopStream(seed=1)
+    window, stream = SlidingWindow(SHOP), SimulatedShop(seed=1)
     stream.live(5, window)
     stream.now_ms -= 3_600_000
     stream.live(1, window)
@@ -141,7 +141,7 @@ def test_begun_anew_it_takes_what_is_older_than_all_that_it_had_seen() -> None:
 
 
 def test_knows_for_how_long_a_service_has_been_gone() -> None:
-    stream, window = ShopStream(), SlidingWindow(SHOP)
+    stream, window = SimulatedShop(), SlidingWindow(SHOP)
     stream.live(3, window)
     stream.kill("redis")
     stream.live(3, window)
@@ -156,9 +156,9 @@ def test_knows_for_how_long_a_service_has_been_gone() -> None:
 def test_a_run_that_was_replaced_between_two_looks_was_gone() -> None:
     window = SlidingWindow(SHOP)
     for second, started_ms in enumerate([1, 1, 9_000]):
-        run = Generation(second, started_ms, "1.0.0")
+        run = InstanceId(second, started_ms, "1.0.0")
         status = FleetStatus((ServiceStatus(ServiceName("cart"), alive=True, generation=run),))
-        window.add(StatusSeen(START_MS + 1_000 * second, status))
+        window.add(StatusObservation(START_MS + 1_000 * second, status))
 
     now_ms = START_MS + 2_500
     assert window.dead_for("cart", now_ms) == (0, 0)
@@ -170,7 +170,7 @@ def test_a_fleet_that_only_answers_health_questions_is_watched_from_the_first_on
     own, rehearsal = SlidingWindow(SHOP, awaits_all=False), SlidingWindow(SHOP)
     for window in (own, rehearsal):
         for second in range(3):
-            window.add(HealthSeen(START_MS + 1_000 * second, "cart", HealthAnswer.WELL))
+            window.add(HealthObservation(START_MS + 1_000 * second, "cart", HealthCheckResult.WELL))
 
     assert own.watched_ms(START_MS + 10_000) == 10_000
     assert rehearsal.watched_ms(START_MS + 10_000) == 0
@@ -179,12 +179,12 @@ def test_a_fleet_that_only_answers_health_questions_is_watched_from_the_first_on
 def test_never_grows_beyond_its_rings() -> None:
     window = SlidingWindow(SHOP)
     services, links = len(SHOP.service), len(SHOP.call)
-    most = links * (SPAN_MS // 900) + services * (2 * MAX_ANSWERS + MAX_LOG_ROWS) + MAX_MISSES
-    stream = ShopStream(per_second=5)
+    most = links * (RETENTION_MS // 900) + services * (2 * MAX_ANSWERS + MAX_LOG_ROWS) + MAX_MISSES
+    stream = SimulatedShop(per_second=5)
     stream.live(200, window)
     for number in range(5_000):
-        window.add(LogSeen(stream.now_ms, "orders", "error", f"template {number}", 1))
-        window.add(Missed(stream.now_ms, "links"))
+        window.add(LogObservation(stream.now_ms, "orders", "error", f"template {number}", 1))
+        window.add(MissedScrape(stream.now_ms, "links"))
 
     assert window.size <= most
 
@@ -204,8 +204,8 @@ link_connect_failures_total{caller="cart",callee="redis"} 1
     seen = links_in(TextReader(LINK_METRICS).read(page), START_MS, 1_000)
 
     assert seen == [
-        LinkSeen(START_MS, *LINK, requests=10, errors=2, late=3, busy_ms=5_250),
-        LinkSeen(START_MS, "cart", "redis", connections=4, connect_failures=1),
+        LinkObservation(START_MS, *LINK, requests=10, errors=2, late=3, busy_ms=5_250),
+        LinkObservation(START_MS, "cart", "redis", connections=4, connect_failures=1),
     ]
 
 
@@ -238,7 +238,7 @@ def test_a_service_tells_how_long_its_requests_take() -> None:
     window = SlidingWindow(SHOP)
     for second, served, busy_ms in ((0, 100, 5_000), (1, 120, 5_400), (2, 140, 5_800)):
         at_ms = START_MS + 1_000 * second
-        window.add(ServiceSeen(at_ms, "orders", served, 0, "1", START_MS, busy_ms))
+        window.add(ServiceMetricsObservation(at_ms, "orders", served, 0, "1", START_MS, busy_ms))
 
     assert window.busy_ms("orders", START_MS) == 20.0
     assert window.busy_ms("payments", START_MS) is None
@@ -253,27 +253,27 @@ def test_a_status_that_is_none_is_none() -> None:
 
 def test_a_status_of_unknown_services_is_dropped_and_counted() -> None:
     window = SlidingWindow(SHOP)
-    stream = ShopStream()
+    stream = SimulatedShop()
     status = FleetStatus(
         tuple(
             type(s)(ServiceName("x" + s.name), s.alive, s.generation)
             for s in stream.status.values()
         )
     )
-    window.add(StatusSeen(START_MS, status))
+    window.add(StatusObservation(START_MS, status))
 
     assert window.unknown_dropped == len(stream.status)
     assert window.status("xorders") is None
 
 
 def running(name: str) -> ServiceStatus:
-    return ServiceStatus(ServiceName(name), alive=True, generation=Generation(1, START_MS, "1"))
+    return ServiceStatus(ServiceName(name), alive=True, generation=InstanceId(1, START_MS, "1"))
 
 
 def test_another_fleet_keeps_what_was_seen_of_the_services_that_stay() -> None:
     window = SlidingWindow(SHOP)
     statuses = tuple(running(spec.name) for spec in SHOP.service)
-    window.add(StatusSeen(START_MS, FleetStatus(statuses)))
+    window.add(StatusObservation(START_MS, FleetStatus(statuses)))
     window.add(link(0, 10))
     mailer = msgspec.structs.replace(SHOP.service[0], name=ServiceName("mailer"))
     gone = SHOP.service[-1].name
@@ -292,12 +292,12 @@ def test_a_service_that_only_its_orchestrator_names_is_a_newcomer_until_it_is_go
     window = SlidingWindow(SHOP)
     alive = running("mailer")
 
-    window.add(StatusSeen(START_MS, FleetStatus((alive,))))
-    window.add(StatusSeen(START_MS + 1_000, FleetStatus((alive,))))
+    window.add(StatusObservation(START_MS, FleetStatus((alive,))))
+    window.add(StatusObservation(START_MS + 1_000, FleetStatus((alive,))))
     assert [(it.status.name, it.since_ms) for it in window.newcomers] == [("mailer", START_MS)]
 
     gone = msgspec.structs.replace(alive, alive=False)
-    window.add(StatusSeen(START_MS + 2_000, FleetStatus((gone,))))
+    window.add(StatusObservation(START_MS + 2_000, FleetStatus((gone,))))
     assert window.newcomers == []
 
 
@@ -311,7 +311,7 @@ def test_a_log_is_quoted_with_what_was_thrown_and_not_with_what_leads_to_it() ->
         "slow": 6,
     }
     for line, count in lines.items():
-        window.add(LogSeen(START_MS, ServiceName("orders"), "error", line, count))
+        window.add(LogObservation(START_MS, ServiceName("orders"), "error", line, count))
 
     told = [it.template for it in window.logs("orders", START_MS, START_MS)]
 
@@ -325,8 +325,8 @@ def test_a_log_is_quoted_with_what_was_thrown_and_not_with_what_leads_to_it() ->
 
 def test_what_users_get_is_known_after_a_change_of_the_fleet() -> None:
     window = SlidingWindow(SHOP, awaits_all=False)
-    window.add(LinkSeen(1_000, USERS, "gateway", requests=1))
-    window.add(LinkSeen(2_000, USERS, "gateway", requests=2, errors=1))
+    window.add(LinkObservation(1_000, USERS, "gateway", requests=1))
+    window.add(LinkObservation(2_000, USERS, "gateway", requests=2, errors=1))
 
     window.follow(msgspec.structs.replace(SHOP, service=SHOP.service[:2], call=()))
 

@@ -4,19 +4,19 @@ from pathlib import Path
 
 from engine.incidents.views.coverage import silent_sources, source_rows
 from engine.stream.state import Health
-from engine.telemetry.adapters.log_lines import Format
+from engine.telemetry.adapters.log_lines import LogFormat
 from engine.telemetry.followed_logs import FollowedLog, FollowedLogs
 from engine.telemetry.logs import Tail
-from engine.telemetry.records import Batch, LogRecord, Point
+from engine.telemetry.records import Batch, LogRecord, MetricPoint
 from engine.telemetry.service_names import ServiceNames
-from engine.telemetry.source_register import NEWS_MS, SourceRegister
+from engine.telemetry.source_register import RECENT_DROP_MS, SourceRegister
 
 NOW_MS = 1_800_000_000_000
 NAMES = ServiceNames(["orders", "payments"])
 
 
 def points(*services: str) -> Batch:
-    return Batch(tuple(Point(1.0, service, "cpu", 1.0) for service in services))
+    return Batch(tuple(MetricPoint(1.0, service, "cpu", 1.0) for service in services))
 
 
 def test_a_source_that_speaks_in_periods_is_missed_after_three_of_them() -> None:
@@ -61,15 +61,15 @@ def test_who_names_no_service_of_the_fleet_is_told_of_by_name() -> None:
     assert (row.health, row.left_out) == (Health.WARN, 1)
     assert row.why == "'basket' is no service of the manifest, which has orders, payments"
 
-    source.took(points("basket", "Orders"), NOW_MS + NEWS_MS, NAMES)
-    row = source_rows(register, NOW_MS + NEWS_MS)["door /v1/metrics"]
+    source.took(points("basket", "Orders"), NOW_MS + RECENT_DROP_MS, NAMES)
+    row = source_rows(register, NOW_MS + RECENT_DROP_MS)["door /v1/metrics"]
     assert (row.health, row.left_out) == (Health.OK, 2), "counted, and no reason to worry"
 
 
 def test_a_long_line_of_a_container_is_put_together(tmp_path: Path) -> None:
     path = tmp_path / "0.log"
     path.write_text("")
-    log = FollowedLog("L", "orders", Format.JSON, Tail(path))
+    log = FollowedLog("L", "orders", LogFormat.JSON, Tail(path))
     logs = FollowedLogs([log], SourceRegister())
     assert list(logs.poll(NOW_MS)) == []
     words = "x" * 16_000
@@ -87,7 +87,7 @@ def test_a_long_line_of_a_container_is_put_together(tmp_path: Path) -> None:
 
 def test_a_log_says_why_nothing_comes_of_it(tmp_path: Path) -> None:
     path, register = tmp_path / "orders.log", SourceRegister()
-    logs = FollowedLogs([FollowedLog("L", "orders", Format.JOURNALD, Tail(path))], register)
+    logs = FollowedLogs([FollowedLog("L", "orders", LogFormat.JOURNALD, Tail(path))], register)
 
     assert list(logs.poll(NOW_MS)) == []
     assert "is the path right" in source_rows(register, NOW_MS)["log L"].why

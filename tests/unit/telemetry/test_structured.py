@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.telemetry.structured import opened
-from engine.telemetry.templates import typed
+from engine.telemetry.structured import structured_message
+from engine.telemetry.templates import mask_variables
 
 LINES = {
     '{"severity":"error","message":"cannot convert","order":7}': "ERROR: cannot convert",
@@ -39,12 +39,12 @@ LINES = {
 
 @pytest.mark.parametrize("line", LINES)
 def test_a_line_says_what_its_logger_was_told(line: str) -> None:
-    assert opened(line) == LINES[line]
+    assert structured_message(line) == LINES[line]
 
 
 def test_lines_of_one_kind_have_one_form_and_other_kinds_another() -> None:
     forms = {
-        typed(json.dumps({"time": at, "severity": "info", "message": said, "order": at}))
+        mask_variables(json.dumps({"time": at, "severity": "info", "message": said, "order": at}))
         for at in range(5)
         for said in ("booked", f"refused order {at}")
     }
@@ -54,13 +54,13 @@ def test_lines_of_one_kind_have_one_form_and_other_kinds_another() -> None:
 
 @given(st.text(max_size=200), st.sampled_from(["{", "level=", '{"msg":', "msg="]))
 def test_any_text_is_opened_to_a_text(rest: str, start: str) -> None:
-    assert isinstance(opened(start + rest), str)
+    assert isinstance(structured_message(start + rest), str)
 
 
 @given(st.text(max_size=80), st.text(max_size=80))
 def test_no_field_but_the_loggers_own_changes_what_is_read(noise: str, other: str) -> None:
     said = {"level": "info", "msg": "saved"}
 
-    assert opened(json.dumps({**said, "note": noise})) == opened(
+    assert structured_message(json.dumps({**said, "note": noise})) == structured_message(
         json.dumps({**said, "note": other})
     )

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.telemetry.templates import MAX_TEMPLATES, TemplateMiner, typed
+from engine.telemetry.templates import MAX_TEMPLATES, TemplateMiner, mask_variables
 
 
 def test_lines_of_one_kind_share_a_template() -> None:
@@ -49,7 +49,7 @@ def test_variable_parts_are_typed_whichever_line_came_first() -> None:
     ],
 )
 def test_a_port_on_which_a_program_listens_is_kept(line: str, kept: str) -> None:
-    assert kept in typed(line)
+    assert kept in mask_variables(line)
 
 
 @pytest.mark.parametrize(
@@ -63,7 +63,7 @@ def test_a_port_on_which_a_program_listens_is_kept(line: str, kept: str) -> None
     ],
 )
 def test_the_port_of_a_client_makes_no_template_of_its_own(line: str) -> None:
-    assert len({typed(line.format(port)) for port in (40_001, 51_234, 60_999)}) == 1
+    assert len({mask_variables(line.format(port)) for port in (40_001, 51_234, 60_999)}) == 1
 
 
 def test_names_with_digits_in_them_stay_whole() -> None:

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.core.truncate import in_the_middle, line_within
+from engine.core.truncate import truncate_log_line, truncate_middle
 from engine.telemetry.logs import MAX_TEMPLATE_CHARACTERS, mask_failure
 
 NGINX = "2026/12/22 03:00:11 [error] 123#123: *45 "
@@ -76,14 +76,14 @@ def test_a_page_that_a_visitor_asked_for_names_no_file() -> None:
 
 @given(st.text(max_size=600), st.integers(1, 200))
 def test_nothing_gets_longer_than_it_may(text: str, most: int) -> None:
-    assert len(line_within(text, most)) <= most or most < 10
-    assert len(in_the_middle(text, most)) <= most
+    assert len(truncate_log_line(text, most)) <= most or most < 10
+    assert len(truncate_middle(text, most)) <= most
 
 
 def test_of_a_long_reason_both_ends_stay() -> None:
     reason = f"supervisorctl restart orders: {'x' * 500} ERROR (spawn error)"
 
-    short = in_the_middle(reason, 120)
+    short = truncate_middle(reason, 120)
 
     assert short.startswith("supervisorctl restart orders: ")
     assert short.endswith("ERROR (spawn error)")

@@ -5,13 +5,21 @@ import pytest
 
 from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
 from engine.core.types import ServiceName
-from engine.incidents.views.questions import MOST_ASKED, Questions
+from engine.incidents.views.questions import MAX_OPEN_QUESTIONS, UnknownNameQuestions
 from engine.stream.state import QuestionRow
-from engine.telemetry.adapters.raw_request import SentRequest, read
-from engine.telemetry.records import Alert, Batch, LogRecord, Point, Record, Span, SpanKind
+from engine.telemetry.adapters.raw_request import RawIngestRequest, read
+from engine.telemetry.records import (
+    AlertRecord,
+    Batch,
+    LogRecord,
+    MetricPoint,
+    Record,
+    SpanKind,
+    TraceSpan,
+)
 from engine.telemetry.service_names import ServiceNames
 from engine.telemetry.source_register import SourceRegister
-from engine.telemetry.unknown_services import MAX_CHARACTERS, MAX_STRANGERS
+from engine.telemetry.unknown_services import MAX_CHARACTERS, MAX_UNKNOWN_SERVICES
 
 PAGES = {"api": "http://127.0.0.1:8001/healthz", "web": "http://127.0.0.1:8002/"}
 
@@ -29,7 +37,7 @@ SHOP = fleet("api", "web")
 
 
 def spans(name: str, count: int = 60, **more: object) -> list[Record]:
-    one = Span(1.0, name, "GET /", "a", "b", "", 5.0, False, kind=SpanKind.SERVER)
+    one = TraceSpan(1.0, name, "GET /", "a", "b", "", 5.0, False, kind=SpanKind.SERVER)
     return [msgspec.structs.replace(one, **more)] * count
 
 
@@ -39,7 +47,7 @@ def asked(
     register = SourceRegister()
     names = ServiceNames.of(of.service)
     register.add("door").took(Batch(tuple(records)), 1_000, names)
-    questions = Questions(register.strangers)
+    questions = UnknownNameQuestions(register.strangers)
     questions.pages, questions.others = PAGES, others
     return questions.rows(of, 1_000)
 
@@ -69,8 +77,8 @@ def test_who_calls_whom_tells_two_services_apart() -> None:
 
 
 def test_all_that_comes_under_one_name_is_one_question() -> None:
-    points = [Point(1.0, "shop-web", "cpu", 1.0)] * 2
-    alert = Alert(1.0, "shop-web", "Down", True, "f")
+    points = [MetricPoint(1.0, "shop-web", "cpu", 1.0)] * 2
+    alert = AlertRecord(1.0, "shop-web", "Down", True, "f")
 
     (row,) = asked(*spans("shop-web", 1), *points, LogRecord(1.0, "shop-web", "info", "x"), alert)
 
@@ -88,7 +96,7 @@ def test_little_is_not_asked_about_nor_what_is_known_or_disowned() -> None:
     # Once an order has made it that service's name, the question is gone.
     register = SourceRegister()
     register.add("door").took(Batch(tuple(spans("zeus"))), 1_000, ServiceNames(["api"]))
-    questions = Questions(register.strangers)
+    questions = UnknownNameQuestions(register.strangers)
     assert questions.rows(fleet("api"), 1_000)
     assert not questions.rows(fleet("api", aliases="zeus"), 1_001)
 
@@ -108,8 +116,8 @@ def test_a_name_with_other_signs_stands_in_quotes() -> None:
 def test_a_whole_cluster_is_not_asked_about_name_by_name_and_cannot_hide_one_that_is_likely() -> (
     None
 ):
-    flood = [it for n in range(2 * MAX_STRANGERS) for it in spans(f"zeus{n}", 1)]
-    many = [it for n in range(MOST_ASKED + 1) for it in spans(f"zeus{n}")]
+    flood = [it for n in range(2 * MAX_UNKNOWN_SERVICES) for it in spans(f"zeus{n}", 1)]
+    many = [it for n in range(MAX_OPEN_QUESTIONS + 1) for it in spans(f"zeus{n}")]
 
     assert list(asked(*spans("bookings-api"), *flood, *many)) == ["bookings-api"]
 
@@ -123,9 +131,9 @@ def test_log_lines_and_alerts_that_are_left_out_at_the_door_are_asked_about_too(
         "labels": {"alertname": "Slow", "service": "shop-web"}}]}"""
     register = SourceRegister()
     for path, body in (("/v1/logs", log), ("/alertmanager", alert)):
-        batch = read(SentRequest(path, True, "identity", body), names)
+        batch = read(RawIngestRequest(path, True, "identity", body), names)
         register.add(path).took(batch, 1_000, names)
 
-    (row,) = Questions(register.strangers).rows(SHOP, 1_000).values()
+    (row,) = UnknownNameQuestions(register.strangers).rows(SHOP, 1_000).values()
 
     assert row.text == "1 log line and 1 alert of shop-web: is that web?"

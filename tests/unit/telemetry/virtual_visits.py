@@ -5,8 +5,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from random import Random
 
-from engine.telemetry.probe_schedule import Ask, Drop, Place, Told, Visits
-from engine.telemetry.samples import HealthAnswer
+from engine.telemetry.probe_schedule import (
+    CancelCheckRequest,
+    CheckCompletion,
+    CheckScheduler,
+    RotationSlot,
+    SendCheckRequest,
+)
+from engine.telemetry.samples import HealthCheckResult
 
 LOOK_MS = 250
 TICK_MS = 50
@@ -15,12 +21,12 @@ LOG_MS = 400
 START_MS = 1_800_000_000_000
 PAGE = "http://127.0.0.1:8080/"
 
-Site = Callable[[int, int], tuple[HealthAnswer, int]]
+Site = Callable[[int, int], tuple[HealthCheckResult, int]]
 """What the site answers to a place at a time, and after how many milliseconds."""
 
 
-def well(_at_ms: int, _place: int) -> tuple[HealthAnswer, int]:
-    return HealthAnswer.WELL, 60
+def well(_at_ms: int, _place: int) -> tuple[HealthCheckResult, int]:
+    return HealthCheckResult.WELL, 60
 
 
 @dataclass
@@ -28,7 +34,7 @@ class Process:
     """One agent, or the engine, which only looks on."""
 
     place: int
-    visits: Visits
+    visits: CheckScheduler
     clock_ms: int
     """By how much its time of day is ahead."""
     looks_ms: int
@@ -37,7 +43,7 @@ class Process:
     bad: int = 0
     """Answers on end that were not good, up to now."""
     well_ms: int = -1
-    waiting: dict[int, tuple[int, HealthAnswer]] = field(default_factory=dict)
+    waiting: dict[int, tuple[int, HealthCheckResult]] = field(default_factory=dict)
 
 
 class Swarm:
@@ -55,7 +61,9 @@ class Swarm:
         self.claims = 0
 
     def process(self, place: int) -> Process:
-        visits = Visits("127.0.0.1:8080", self.questions, Place(place, 5), of_users=True)
+        visits = CheckScheduler(
+            "127.0.0.1:8080", self.questions, RotationSlot(place, 5), of_users=True
+        )
         return Process(
             place, visits, self.rng.randint(-200, 200), self.rng.randrange(0, LOOK_MS, TICK_MS)
         )
@@ -86,15 +94,15 @@ class Swarm:
         effects += process.visits.step(wall_ms, self.now_ms, [PAGE] if is_heard else [])
         for effect in effects:
             match effect:
-                case Ask(number, question):
+                case SendCheckRequest(number, question):
                     answer, after_ms = self.site(self.now_ms, process.place)
                     process.waiting[number] = (self.now_ms + after_ms, answer)
                     self.asked.append((self.now_ms, process.place, question))
-                case Drop(number):
+                case CancelCheckRequest(number):
                     process.waiting.pop(number, None)
-                case Told(_, heard):
+                case CheckCompletion(_, heard):
                     for it in heard:
-                        is_well = it.answer is HealthAnswer.WELL
+                        is_well = it.answer is HealthCheckResult.WELL
                         process.bad = 0 if is_well else process.bad + 1
                         process.well_ms = self.now_ms if is_well else process.well_ms
 

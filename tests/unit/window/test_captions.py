@@ -2,8 +2,17 @@
 
 import itertools
 
-from controlroom.window.captions import DWELL_S, HELD, LONGEST_S, Cue, Presenter, Said, cues, pace
-from controlroom.window.timeline import Mark, Timeline
+from controlroom.window.captions import (
+    DWELL_S,
+    MAX_CAPTION_S,
+    SLOWEST_SPEED,
+    CaptionStatus,
+    Cue,
+    Presenter,
+    cues,
+    pace,
+)
+from controlroom.window.timeline import Timeline, TimelineMark
 from engine.stream.state import ScreenState, TimelineEntry
 from tests.story import START_MS, calm, story
 
@@ -69,7 +78,7 @@ def test_a_sentence_that_nothing_follows_leaves() -> None:
     presenter = Presenter()
     presenter.step(0.0, timeline.last_s, found, story()[-1])
 
-    later = presenter.step(LONGEST_S + 1.0, timeline.last_s, found, story()[-1])
+    later = presenter.step(MAX_CAPTION_S + 1.0, timeline.last_s, found, story()[-1])
 
     assert later.caption.title == "All is well"
 
@@ -81,7 +90,7 @@ def test_a_recording_is_slowed_down_while_sentences_wait() -> None:
     said = presenter.step(0.1, found[4].at_s, found, story()[8])
 
     assert said.waiting == 4
-    assert pace(said, story()[8]) == HELD
+    assert pace(said, story()[8]) == SLOWEST_SPEED
 
 
 def test_what_is_said_is_what_is_on_screen() -> None:
@@ -102,17 +111,17 @@ def test_what_is_said_is_what_is_on_screen() -> None:
 
 def test_a_live_presentation_comes_back_to_the_present() -> None:
     _, found = told()
-    reading = Said(found[0].caption, 0, 2.0)
+    reading = CaptionStatus(found[0].caption, 0, 2.0)
 
-    assert pace(Said(found[0].caption, 3, 2.0), story()[8], live=True) == HELD
+    assert pace(CaptionStatus(found[0].caption, 3, 2.0), story()[8], live=True) == SLOWEST_SPEED
     assert pace(reading, story()[8], live=True) == 1.0
-    assert pace(Said(found[-1].caption, 0), calm(), live=True) > 1.0
+    assert pace(CaptionStatus(found[-1].caption, 0), calm(), live=True) > 1.0
 
 
 def test_an_action_that_was_not_done_is_not_told_as_done() -> None:
     def told_of(outcome: str) -> str:
         entry = TimelineEntry(0, 1, "acted", "actuator", "step 1", outcome)
-        return cues([Mark(1.0, entry, "shop/checkout#1")])[0].caption.title
+        return cues([TimelineMark(1.0, entry, "shop/checkout#1")])[0].caption.title
 
     assert "carries it out" in told_of("done")
     assert "could not" in told_of("not-done")
@@ -120,8 +129,8 @@ def test_an_action_that_was_not_done_is_not_told_as_done() -> None:
 
 
 def test_a_conviction_is_told_and_strange_kinds_are_not() -> None:
-    def mark(kind: str, text: str) -> Mark:
-        return Mark(1.0, TimelineEntry(0, 1, kind, "council", text), "shop/checkout#1")
+    def mark(kind: str, text: str) -> TimelineMark:
+        return TimelineMark(1.0, TimelineEntry(0, 1, kind, "council", text), "shop/checkout#1")
 
     (cue,) = cues([mark("noted", "hello"), mark("convicted", "detection-1: two PREPAREs")])
 

@@ -8,22 +8,22 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from controlroom.window.orbit import (
-    FARTHEST,
     FLIGHT_S,
-    HIGHEST,
-    LOWEST,
+    MAX_DISTANCE,
+    MAX_ELEVATION_RAD,
     MAX_REACH,
-    NEAREST,
+    MIN_DISTANCE,
+    MIN_ELEVATION_RAD,
     Orbit,
     pose_of,
 )
-from controlroom.window.scene.camera import look
+from controlroom.window.scene.camera import camera_looking_at
 
 pixels = st.floats(-4_000, 4_000)
 
 
 def test_a_pose_and_the_eye_that_sees_it_are_the_same() -> None:
-    eye = look((3.0, -4.0, 5.0), (0.5, 0.25, 1.0), 800, 600)
+    eye = camera_looking_at((3.0, -4.0, 5.0), (0.5, 0.25, 1.0), 800, 600)
 
     assert pose_of(eye).place == pytest.approx((3.0, -4.0, 5.0))
 
@@ -41,8 +41,8 @@ def test_no_hand_can_lose_the_scene(deeds: list[tuple[str, float, float]]) -> No
                 orbit.zoom(x / 100, 0.0)
     pose = orbit.pose(0.0)
 
-    assert LOWEST <= pose.elevation <= HIGHEST
-    assert NEAREST <= pose.distance <= FARTHEST
+    assert MIN_ELEVATION_RAD <= pose.elevation <= MAX_ELEVATION_RAD
+    assert MIN_DISTANCE <= pose.distance <= MAX_DISTANCE
     assert max(map(abs, pose.goal)) <= MAX_REACH
     assert np.isfinite(orbit.eye(800, 600, 0.0).view_projection).all()
 

@@ -2,17 +2,17 @@
 
 import pytest
 
-from controlroom.window.cards import Card, council_card, incident_card, legend_card, words_of
+from controlroom.window.cards import Card, agents_card, card_text, incident_card, legend_card
 from controlroom.window.detail_cards import details
-from controlroom.window.scene.model import Frame
-from controlroom.window.scene.picking import Picked
+from controlroom.window.scene.model import SceneFrame
+from controlroom.window.scene.picking import PickedObject
 from controlroom.window.session import LATE_S, Session
 from controlroom.window.transport import BEHIND_S
 from engine.stream import recording as recorded
-from engine.stream.connection import Connected, Happened, Received, Waiting
-from engine.stream.recording import Recording
+from engine.stream.connection import Connected, EventsReceived, ReconnectPending, StateReceived
+from engine.stream.recording import StreamRecording
 from engine.stream.state import ScreenState
-from engine.stream.wire import Event, Lane, Snapshot
+from engine.stream.wire import Lane, LaneEvent, StateSnapshot
 from tests import story
 from tests.window.rounds import FIVE, Writer
 
@@ -20,24 +20,24 @@ START_S = 500.0
 ROUND_S = START_S + 1.0
 
 
-def recording(*, lying: bool = False) -> Recording:
+def recording(*, lying: bool = False) -> StreamRecording:
     writer = Writer()
     if lying:
         writer.lie(ROUND_S, 113, FIVE[3])
     else:
         writer.round(ROUND_S, 113, FIVE[3], view=3)
     frames = story.story()
-    return Recording(
+    return StreamRecording(
         "ledger.sqlite",
         tuple(
-            recorded.Frame(int((START_S + (it.at_ms - story.START_MS) / 1000) * 1e9), it)
+            recorded.RecordedState(int((START_S + (it.at_ms - story.START_MS) / 1000) * 1e9), it)
             for it in frames
         ),
         tuple(sent.event for sent in writer.records),
     )
 
 
-def shown(session: Session, seconds: float) -> Frame:
+def shown(session: Session, seconds: float) -> SceneFrame:
     """The frame of a recording at so many seconds."""
     session.transport.position(0.0)
     session.transport.pause(0.0)
@@ -48,7 +48,7 @@ def shown(session: Session, seconds: float) -> Frame:
 
 def words(card: Card | None) -> str:
     assert card is not None
-    return words_of(card)
+    return card_text(card)
 
 
 def test_a_recording_shows_the_state_of_its_time() -> None:
@@ -72,11 +72,13 @@ def test_messages_of_a_recording_are_in_the_frame() -> None:
 
 def test_a_live_window_shows_what_came_a_little_later() -> None:
     session = Session()
-    session.take([Received(Snapshot(1, 1, story.calm()), int(100e9))], [Connected("ws://")], 100.0)
+    session.take(
+        [StateReceived(StateSnapshot(1, 1, story.calm()), int(100e9))], [Connected("ws://")], 100.0
+    )
     writer = Writer()
     writer.round(40.0, 112, FIVE[0])
-    events = tuple(Event(Lane.TRACE, trace=it.event) for it in writer.records)
-    session.take([], [Happened(events, 7)], 100.2)
+    events = tuple(LaneEvent(Lane.TRACE, trace=it.event) for it in writer.records)
+    session.take([], [EventsReceived(events, 7)], 100.2)
 
     frame, _ = session.frame(100.2 + BEHIND_S, 800, 600)
 
@@ -90,8 +92,10 @@ def test_a_live_window_shows_what_came_a_little_later() -> None:
 def test_another_engine_does_not_confuse_the_clock() -> None:
     session = Session()
     for epoch in (1, 2):
-        received = Received(Snapshot(epoch, 1, story.calm()), int(epoch * 100e9))
-        session.take([received], [Waiting("gone", 0, 1), Connected("ws://")], epoch * 100.0)
+        received = StateReceived(StateSnapshot(epoch, 1, story.calm()), int(epoch * 100e9))
+        session.take(
+            [received], [ReconnectPending("gone", 0, 1), Connected("ws://")], epoch * 100.0
+        )
 
     assert session.store.epoch == 2
     assert session.timeline.last_s == 200.0
@@ -119,7 +123,7 @@ def test_agents_are_visited_in_turn() -> None:
         thing = session.next_agent(1)
         place = session.place_of(thing)
         assert place is not None
-        session.visit(Picked(thing, place), 1.0)
+        session.visit(PickedObject(thing, place), 1.0)
         seen.append(thing)
 
     assert seen[0] == seen[5] == "agent:detection-1"
@@ -175,7 +179,7 @@ def test_panels_say_what_holds() -> None:
     assert "No incident" in words(quiet)
     deciding = shown(session, 6.0)
     assert "restart payments" in words(incident_card(deciding.state))
-    assert "quorum 4" in words(council_card(deciding))
+    assert "quorum 4" in words(agents_card(deciding))
     assert "pre-prepare" in words(legend_card(deciding))
     assert "no data" in words(incident_card(ScreenState()))
 

@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from controlroom.window.timeline import LONGEST_FLIGHT_S, Timeline
+from controlroom.window.timeline import MAX_FLIGHT_S, Timeline
 from engine.core.types import AgentId, AuthorId, TraceEvent
 from engine.stream.state import ScreenState
 from tests.story import story
@@ -72,7 +72,7 @@ def test_another_engine_brings_another_clock() -> None:
     assert [sent.received_s for sent in timeline.messages(0, 2000)] == pytest.approx([900.0, 910.0])
 
 
-@pytest.mark.parametrize("sent_ms", [0, 3_000, 2_000 - int(LONGEST_FLIGHT_S * 1000) - 1])
+@pytest.mark.parametrize("sent_ms", [0, 3_000, 2_000 - int(MAX_FLIGHT_S * 1000) - 1])
 def test_a_sender_whose_stamp_cannot_be_believed_says_nothing_of_the_flight(sent_ms: int) -> None:
     timeline = Timeline()
     timeline.hear([message(sent_ms, 2_000)])

@@ -8,31 +8,31 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from engine.consensus.cluster import genesis as constitution
-from engine.consensus.cluster.genesis import Genesis, Member
+from engine.consensus.cluster.genesis import AgentMember, Genesis
 from engine.core.codec import NO_DIGEST, decode
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import Domain, Ed25519Signer, Ed25519Verifier
 from engine.core.types import (
     AgentId,
+    AgentRole,
     AuthorId,
     Operation,
-    Role,
     Signed,
     Submission,
     TraceEvent,
 )
-from engine.stream.direct_commands import OrderIntake
+from engine.stream.direct_commands import DirectCommandVerifier
 from engine.stream.hub import Hub, open_hub
-from engine.stream.local_instances import Place
-from engine.stream.remote import Afar
-from engine.stream.saved_engines import Known
+from engine.stream.local_instances import EngineLocator
+from engine.stream.remote import RemoteEngine
+from engine.stream.saved_engines import SavedEngine
 from engine.stream.state import ScreenState
-from engine.stream.wire import Command, Event, Lane, Reply
+from engine.stream.wire import CommandReply, Lane, LaneEvent, SignedCommand
 from tests import story
 
 if TYPE_CHECKING:
-    from engine.stream.deploy_commands import DeployOrder
-    from engine.stream.drill_commands import DrillOrder
+    from engine.stream.deploy_commands import DeployCommand
+    from engine.stream.drill_commands import DrillCommand
 
 WITHIN_S = 10.0
 
@@ -41,10 +41,10 @@ class LiveEngine:
     """Publishes what a test tells it to, and takes what an operator signed."""
 
     def __init__(self, folder: Path) -> None:
-        self.paths = RunPaths(folder / "run").make()
+        self.paths = DataPaths(folder / "run").make()
         self.key = Ed25519Signer.load_or_create(self.paths.operator_key)
         members = tuple(
-            Member(AgentId(AuthorId(name)), Role(role), bytes([place]) * 32)
+            AgentMember(AgentId(AuthorId(name)), AgentRole(role), bytes([place]) * 32)
             for place, (name, role) in enumerate(story.AGENTS.items())
         )
         operators = {AuthorId("anna"): self.key.public_key}
@@ -52,29 +52,29 @@ class LiveEngine:
         genesis = Genesis("shop", b"n" * 32, 1, 5, 1, members, operators, b"a" * 32, b"", *digests)
         constitution.write(genesis, self.paths.genesis)
         self.genesis = genesis
-        self.place = Place(root=self.paths.root)
+        self.place = EngineLocator(root=self.paths.root)
         self.commands: list[Operation] = []
-        self.orders: list[DeployOrder | DrillOrder] = []
-        self._desk = OrderIntake(genesis, Ed25519Verifier())
+        self.orders: list[DeployCommand | DrillCommand] = []
+        self._desk = DirectCommandVerifier(genesis, Ed25519Verifier())
         self._loop = asyncio.new_event_loop()
         self._hub: Hub | None = None
         self._over = asyncio.Event()
         self._thread: threading.Thread | None = None
 
-    async def _take(self, command: Command) -> Reply:
+    async def _take(self, command: SignedCommand) -> CommandReply:
         now_ms = time.time_ns() // 1_000_000
         if command.about == "drill":
             self.orders.append(self._desk.take_drill(command.payload, now_ms))
-            return Reply(command.id, accepted=True)
+            return CommandReply(command.id, accepted=True)
         if command.about == "deploy":
             self.orders.append(self._desk.take(command.payload, command.seen, now_ms))
-            return Reply(command.id, accepted=True)
+            return CommandReply(command.id, accepted=True)
         signed = decode(command.payload, Signed)
         assert Ed25519Verifier().verify(
             self.key.public_key, Domain.SUBMISSION, signed.payload, signed.signature
         )
         self.commands += decode(signed.payload, Submission).operations
-        return Reply(command.id, accepted=True)
+        return CommandReply(command.id, accepted=True)
 
     def start(self) -> None:
         """Serve, in a thread."""
@@ -94,11 +94,11 @@ class LiveEngine:
         self._thread.start()
         assert serving.wait(WITHIN_S)
 
-    def from_afar(self) -> Afar:
+    def from_afar(self) -> RemoteEngine:
         """The same engine, as somebody with a key of her own finds it from another machine."""
         assert self._hub is not None
-        known = Known(self._hub.address, AuthorId("anna"), self.genesis.cluster)
-        return Afar(known, self.key)
+        known = SavedEngine(self._hub.address, AuthorId("anna"), self.genesis.cluster)
+        return RemoteEngine(known, self.key)
 
     def stop(self) -> None:
         """End the thread."""
@@ -118,5 +118,5 @@ class LiveEngine:
 
     def trace(self, *events: TraceEvent) -> None:
         """Tell messages."""
-        told = [Event(Lane.TRACE, trace=event) for event in events]
+        told = [LaneEvent(Lane.TRACE, trace=event) for event in events]
         self._within(lambda hub: hub.tell(told))

@@ -7,7 +7,7 @@ from PySide6.QtCore import Qt
 from PySide6.QtTest import QTest
 from pytestqt.qtbot import QtBot
 
-from controlroom.shared.fleet_poller import Fleet, FleetPoller
+from controlroom.shared.fleet_poller import FleetEndpoint, FleetPoller
 from controlroom.window.qt.fleets import FleetsWindow
 from tests import story
 from tests.console.test_console import waiting_plan
@@ -19,7 +19,7 @@ WITHIN_MS = 15_000
 
 def test_the_worst_fleet_stands_first_and_opens(qtbot: QtBot, tmp_path: Path) -> None:
     engines = {name: LiveEngine(tmp_path / name) for name in ("books", "shop")}
-    known = [Fleet(name, name, engine.place) for name, engine in engines.items()]
+    known = [FleetEndpoint(name, name, engine.place) for name, engine in engines.items()]
     opened: list[str] = []
     window = FleetsWindow(
         FleetPoller(lambda: known, lambda: story.START_MS), lambda it: opened.append(it.name)

@@ -9,7 +9,7 @@ from pytestqt.qtbot import QtBot
 
 from controlroom.shared.keymap import BadKeymap, read_keymap
 from controlroom.window.actions import ACTIONS, action_ids
-from controlroom.window.qt.run import Wanted, check_keys, open_window
+from controlroom.window.qt.run import WindowOptions, check_keys, open_window
 from controlroom.window.transport import Mode
 from tests.window.real.test_window import WITHIN_MS, recording
 
@@ -32,7 +32,7 @@ def test_the_viewers_own_key_does_what_he_says(qtbot: QtBot, tmp_path: Path) -> 
     file = tmp_path / "keys.toml"
     file.write_text('[keys]\npause = "p"\n[window]\npause = "Ctrl+P"\n')
     keys = read_keymap(file, action_ids(), "window")
-    window = open_window(Wanted(recording=recording(), keys=keys))
+    window = open_window(WindowOptions(recording=recording(), keys=keys))
     window.resize(480, 360)
     window.begin()
     qtbot.waitUntil(lambda: window.view.frames > 0, timeout=WITHIN_MS)

@@ -15,9 +15,9 @@ from pytestqt.qtbot import QtBot
 from controlroom.window.captions import Caption
 from controlroom.window.cards import Card, text
 from controlroom.window.qt.notes import CaptionStrip
-from controlroom.window.qt.overlay import Panel
+from controlroom.window.qt.overlay import CardPanel
 from controlroom.window.qt.painting import LabelPainter
-from controlroom.window.scene.label_layout import Label, Side
+from controlroom.window.scene.label_layout import Label, LabelSide
 from controlroom.window.scene.palette import INK
 
 if TYPE_CHECKING:
@@ -61,11 +61,11 @@ def test_calls_that_a_frame_makes_lose_no_reference_to_none(qtbot: QtBot) -> Non
 def test_panels_and_labels_that_are_painted_anew_take_no_references_to_none(qtbot: QtBot) -> None:
     ground, picture = QWidget(), QPixmap(300, 140)
     qtbot.addWidget(ground)
-    panel, labels, strip = Panel(ground, 300), LabelPainter(), CaptionStrip(ground)
+    panel, labels, strip = CardPanel(ground, 300), LabelPainter(), CaptionStrip(ground)
 
     def paint(number: int) -> None:
         panel.show_card(Card("COUNCIL", (text(f"round {number}"),)))
-        labels.measure(Label("a", (0.0, 0.0, 0.0), "a", f"{number}/s", INK, 1, (Side.ABOVE,)))
+        labels.measure(Label("a", (0.0, 0.0, 0.0), "a", f"{number}/s", INK, 1, (LabelSide.ABOVE,)))
         strip.say(Caption("NOW", f"sentence {number}", "", INK))
         strip.render(picture)
 

@@ -11,17 +11,17 @@ from PySide6.QtGui import QImage
 from PySide6.QtTest import QTest
 from pytestqt.qtbot import QtBot
 
-from controlroom.window.qt.canvas import CardCanvas, PaintedCanvas
-from controlroom.window.qt.dialogs import Box
+from controlroom.window.qt.canvas import GpuCanvas, SoftwareCanvas
+from controlroom.window.qt.dialogs import OverlayDialog
 from controlroom.window.qt.fonts import load_fonts
-from controlroom.window.qt.graphics import MOST_PIXELS
-from controlroom.window.qt.run import Wanted, open_window
+from controlroom.window.qt.graphics import MAX_SOFTWARE_PIXELS
+from controlroom.window.qt.run import WindowOptions, open_window
 from controlroom.window.qt.window import ControlRoomWindow
 from controlroom.window.transport import Mode
-from engine.core.types import Approved, Frozen, Noted
-from engine.stream.deploy_commands import DeployOrder, DeployVerb
-from engine.stream.drill_commands import DrillOrder
-from engine.stream.recording import Frame, Recording
+from engine.core.types import AutomationFrozen, NoteAdded, PlanApproved
+from engine.stream.deploy_commands import DeployCommand, DeployVerb
+from engine.stream.drill_commands import DrillCommand
+from engine.stream.recording import RecordedState, StreamRecording
 from engine.stream.state import DrillRow, ScreenState
 from tests import story
 from tests.console.test_deploy_mode import PLAN, row
@@ -34,20 +34,20 @@ WITHIN_MS = 15_000
 START_S = 1_000.0
 
 
-def recording() -> Recording:
+def recording() -> StreamRecording:
     """The whole story, with a round of messages before and after the incident."""
     writer = Writer()
     writer.round(START_S + 0.5, 112, FIVE[3], view=3)
     frames = story.story()
     first = frames[0].at_ms
-    return Recording(
+    return StreamRecording(
         "ledger.sqlite",
-        tuple(Frame(int((START_S + (it.at_ms - first) / 1000) * 1e9), it) for it in frames),
+        tuple(RecordedState(int((START_S + (it.at_ms - first) / 1000) * 1e9), it) for it in frames),
         tuple(sent.event for sent in writer.records),
     )
 
 
-Opens = Callable[[Wanted], ControlRoomWindow]
+Opens = Callable[[WindowOptions], ControlRoomWindow]
 
 
 @pytest.fixture
@@ -56,7 +56,7 @@ def opened(qtbot: QtBot) -> Generator[Opens]:
     windows: list[ControlRoomWindow] = []
     load_fonts()
 
-    def open_one(wanted: Wanted) -> ControlRoomWindow:
+    def open_one(wanted: WindowOptions) -> ControlRoomWindow:
         window = open_window(wanted)
         windows.append(window)
         window.resize(960, 600)
@@ -76,7 +76,7 @@ def opened(qtbot: QtBot) -> Generator[Opens]:
 
 @pytest.fixture
 def replay(opened: Opens) -> ControlRoomWindow:
-    window = opened(Wanted(recording=recording()))
+    window = opened(WindowOptions(recording=recording()))
     at(window, 3.0)
     return window
 
@@ -100,7 +100,7 @@ def answer(window: ControlRoomWindow, key: Qt.Key) -> None:
     assert box.isHidden()
 
 
-def box_of(window: ControlRoomWindow) -> Box | None:
+def box_of(window: ControlRoomWindow) -> OverlayDialog | None:
     return window.box
 
 
@@ -294,9 +294,9 @@ def test_vtk_renders_once_for_each_frame_that_is_shown(
 
 
 def test_a_graphics_card_draws_into_the_window_itself(qtbot: QtBot, opened: Opens) -> None:
-    window = opened(Wanted(recording=recording(), renderer="some graphics card"))
+    window = opened(WindowOptions(recording=recording(), renderer="some graphics card"))
     at(window, 3.0)
-    assert isinstance(window.view.canvas, CardCanvas)
+    assert isinstance(window.view.canvas, GpuCanvas)
     renders = 0
 
     def rendered(*_: object) -> None:
@@ -317,16 +317,16 @@ def test_a_graphics_card_draws_into_the_window_itself(qtbot: QtBot, opened: Open
 def test_a_processor_draws_a_large_window_small_and_keeps_its_shape(
     qtbot: QtBot, opened: Opens
 ) -> None:
-    window = opened(Wanted(recording=recording(), quality="low", renderer="llvmpipe"))
+    window = opened(WindowOptions(recording=recording(), quality="low", renderer="llvmpipe"))
     window.resize(1600, 1000)
     canvas = window.view.canvas
-    assert isinstance(canvas, PaintedCanvas)
+    assert isinstance(canvas, SoftwareCanvas)
 
     def drawn() -> QSize:
         return canvas.picture.size()
 
     qtbot.waitUntil(lambda: drawn().width() > 1_000, timeout=WITHIN_MS)
-    assert drawn().width() * drawn().height() <= MOST_PIXELS
+    assert drawn().width() * drawn().height() <= MAX_SOFTWARE_PIXELS
     shape = window.view.width() / window.view.height()
     assert drawn().width() / drawn().height() == pytest.approx(shape, abs=0.01)
 
@@ -363,7 +363,7 @@ def waiting_plan() -> ScreenState:
 def test_without_an_engine_it_waits_visibly_and_then_connects(
     qtbot: QtBot, engine: LiveEngine, opened: Opens
 ) -> None:
-    window = opened(Wanted(place=engine.place))
+    window = opened(WindowOptions(place=engine.place))
     qtbot.waitUntil(lambda: window.panels.notices.card is not None, timeout=WITHIN_MS)
     card = window.panels.notices.card
     assert card is not None
@@ -378,7 +378,7 @@ def test_without_an_engine_it_waits_visibly_and_then_connects(
 def test_messages_of_the_trace_are_drawn(qtbot: QtBot, engine: LiveEngine, opened: Opens) -> None:
     engine.start()
     engine.publish(story.calm())
-    window = opened(Wanted(place=engine.place))
+    window = opened(WindowOptions(place=engine.place))
     qtbot.waitUntil(lambda: not window.session.store.is_empty, timeout=WITHIN_MS)
 
     writer = Writer()
@@ -400,7 +400,7 @@ def test_a_plan_is_approved_by_key_after_one_question(
 ) -> None:
     engine.start()
     engine.publish(waiting_plan())
-    window = opened(Wanted(place=engine.from_afar() if from_afar else engine.place))
+    window = opened(WindowOptions(place=engine.from_afar() if from_afar else engine.place))
     qtbot.waitUntil(lambda: window.session.shown.incident is not None, timeout=WITHIN_MS)
 
     press(window, Qt.Key.Key_A)
@@ -408,7 +408,7 @@ def test_a_plan_is_approved_by_key_after_one_question(
 
     qtbot.waitUntil(lambda: len(engine.commands) == 1, timeout=WITHIN_MS)
     (approved,) = engine.commands
-    assert isinstance(approved, Approved)
+    assert isinstance(approved, PlanApproved)
     assert approved.plan.hex() == story.PLAN
     qtbot.waitUntil(lambda: "on its way" in window.toast.text(), timeout=WITHIN_MS)
 
@@ -416,7 +416,7 @@ def test_a_plan_is_approved_by_key_after_one_question(
 def test_enter_is_the_safe_answer(qtbot: QtBot, engine: LiveEngine, opened: Opens) -> None:
     engine.start()
     engine.publish(story.calm())
-    window = opened(Wanted(place=engine.place))
+    window = opened(WindowOptions(place=engine.place))
     qtbot.waitUntil(lambda: window.session.store.live.swarm is not None, timeout=WITHIN_MS)
 
     press(window, Qt.Key.Key_Space)
@@ -429,7 +429,7 @@ def test_enter_is_the_safe_answer(qtbot: QtBot, engine: LiveEngine, opened: Open
     QTest.mouseClick(window.panels.drawer.button("freeze"), LEFT)
     answer(window, Qt.Key.Key_Y)
     qtbot.waitUntil(lambda: len(engine.commands) == 1, timeout=WITHIN_MS)
-    assert isinstance(engine.commands[0], Frozen)
+    assert isinstance(engine.commands[0], AutomationFrozen)
 
 
 def test_a_question_about_a_plan_that_moved_on_is_void(
@@ -438,7 +438,7 @@ def test_a_question_about_a_plan_that_moved_on_is_void(
     engine.start()
     state = waiting_plan()
     engine.publish(state)
-    window = opened(Wanted(place=engine.place))
+    window = opened(WindowOptions(place=engine.place))
     qtbot.waitUntil(lambda: window.session.shown.incident is not None, timeout=WITHIN_MS)
     press(window, Qt.Key.Key_A)
     question = window.commanding.question
@@ -457,7 +457,7 @@ def test_a_question_about_a_plan_that_moved_on_is_void(
 def test_a_note_is_written_into_the_record(qtbot: QtBot, engine: LiveEngine, opened: Opens) -> None:
     engine.start()
     engine.publish(waiting_plan())
-    window = opened(Wanted(place=engine.place))
+    window = opened(WindowOptions(place=engine.place))
     qtbot.waitUntil(lambda: window.session.store.live.incident is not None, timeout=WITHIN_MS)
 
     press(window, Qt.Key.Key_N)
@@ -468,7 +468,7 @@ def test_a_note_is_written_into_the_record(qtbot: QtBot, engine: LiveEngine, ope
     QTest.keyClick(line, Qt.Key.Key_Return)
 
     qtbot.waitUntil(lambda: len(engine.commands) == 1, timeout=WITHIN_MS)
-    assert isinstance(engine.commands[0], Noted)
+    assert isinstance(engine.commands[0], NoteAdded)
     assert engine.commands[0].text == "seen it"
 
 
@@ -481,7 +481,7 @@ def test_a_drill_is_chosen_confirmed_and_ordered(
     engine.start()
     offered = DrillRow(running=False, offers=("kill-payments it dies", "quiet nothing is broken"))
     engine.publish(replace(story.calm(), drill=offered))
-    window = opened(Wanted(place=engine.place))
+    window = opened(WindowOptions(place=engine.place))
     qtbot.waitUntil(lambda: window.session.store.live.drill is not None, timeout=WITHIN_MS)
 
     press(window, Qt.Key.Key_B)
@@ -493,7 +493,7 @@ def test_a_drill_is_chosen_confirmed_and_ordered(
 
     qtbot.waitUntil(lambda: len(engine.orders) == 1, timeout=WITHIN_MS)
     (order,) = engine.orders
-    assert isinstance(order, DrillOrder)
+    assert isinstance(order, DrillCommand)
     assert order.experiment == "quiet"
     qtbot.waitUntil(lambda: "drill is on its way" in window.toast.text(), timeout=WITHIN_MS)
 
@@ -508,7 +508,7 @@ def test_the_deploy_drawer_orders_what_the_console_would(
     engine.start()
     rows = {it.environment: it for it in (row("local", plan=PLAN), row("prod", good=3))}
     engine.publish(replace(story.calm(), deploys=rows))
-    window = opened(Wanted(place=engine.place))
+    window = opened(WindowOptions(place=engine.place))
     qtbot.waitUntil(lambda: bool(window.session.store.live.deploys), timeout=WITHIN_MS)
     drawer = window.panels.deploys
 
@@ -531,8 +531,8 @@ def test_the_deploy_drawer_orders_what_the_console_would(
     qtbot.waitUntil(lambda: len(engine.orders) == 2, timeout=WITHIN_MS)
 
     approved, rolled_back = engine.orders
-    assert isinstance(approved, DeployOrder)
-    assert isinstance(rolled_back, DeployOrder)
+    assert isinstance(approved, DeployCommand)
+    assert isinstance(rolled_back, DeployCommand)
     assert (approved.verb, approved.environment, approved.plan) == (
         DeployVerb.APPROVE, "local", PLAN,
     )  # fmt: skip

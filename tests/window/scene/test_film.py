@@ -8,14 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from controlroom.window.qt.video import CannotRecord, check
+from controlroom.window.qt.video import CannotRecord, check_output_path
 
 ROOT = Path(__file__).parents[3]
 SHORT_FILM = """
 import sys
 from pathlib import Path
 import msgspec
-from controlroom.window.qt.video import Film, record
+from controlroom.window.qt.video import VideoOptions, record
 from engine.playback import read_recording
 
 recording = read_recording(Path(sys.argv[1]))
@@ -24,7 +24,7 @@ frames = recording.frames[start : start + 4]
 last = frames[-1].at_ns
 messages = tuple(it for it in recording.messages if it.received_ns <= last)
 short = msgspec.structs.replace(recording, frames=frames, messages=messages)
-film = Film(Path(sys.argv[2]), presenting=True, width=640, height=400, rate=5)
+film = VideoOptions(Path(sys.argv[2]), presenting=True, width=640, height=400, rate=5)
 frames = record(short, film)
 # Read back here: imageio leaves its pipes to the collector, and our tests make that an error.
 import imageio.v3 as iio
@@ -64,7 +64,7 @@ def test_a_film_that_cannot_be_made_is_refused_at_once(tmp_path: Path, name: str
     (tmp_path / "there.mp4").write_bytes(b"somebody's film")
 
     with pytest.raises(CannotRecord, match=why):
-        check(tmp_path / name)
+        check_output_path(tmp_path / name)
 
     assert (tmp_path / "there.mp4").read_bytes() == b"somebody's film"
 

@@ -1,14 +1,17 @@
 """What a release offered and the window no longer uses goes on as it did."""
 
 from controlroom.window.scene.bands import Bands
-from controlroom.window.scene.buffers import Lines
+from controlroom.window.scene.buffers import CurveBuffer
 from controlroom.window.scene.fixed_objects import drill
-from controlroom.window.scene.fleet import ground
+from controlroom.window.scene.fleet import lay_out_fleet
 from engine.stream.state import DrillRow, ScreenState
 
 
 def test_a_ring_is_put_around_the_service_that_a_drill_names() -> None:
-    plan, bands = ground(["cart", "payments"], [("cart", "payments")], Lines.POINTS), Bands()
+    plan, bands = (
+        lay_out_fleet(["cart", "payments"], [("cart", "payments")], CurveBuffer.POINTS),
+        Bands(),
+    )
 
     assert drill(plan, ScreenState(drill=DrillRow(running=True, text="some drill")), bands) == ""
     assert not len(bands.keep())

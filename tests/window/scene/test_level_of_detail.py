@@ -4,11 +4,11 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from controlroom.window.scene.buffers import Lines, Points
+from controlroom.window.scene.buffers import CurveBuffer, PointBuffer
 from controlroom.window.scene.camera import overview
-from controlroom.window.scene.fleet import MAX_LINKS, MAX_SERVICES, ground
-from controlroom.window.scene.messages import Messages
-from controlroom.window.scene.model import Scene
+from controlroom.window.scene.fleet import MAX_LINKS, MAX_SERVICES, lay_out_fleet
+from controlroom.window.scene.messages import MessageTable
+from controlroom.window.scene.model import SceneModel
 from controlroom.window.scene.traffic import beads, beads_of
 from engine.stream.state import AgentRow, Health, LinkRow
 from tests import story
@@ -21,14 +21,14 @@ MANY = [f"detection-{number}" for number in range(60)]
 def test_messages_on_screen_stand_for_every_record_under_way() -> None:
     writer = Writer()
     writer.round(20.0, 1, MANY[0], agents=MANY)
-    scene = Scene()
+    scene = SceneModel()
     agents = {
         name: AgentRow(name, "detection", Health.OK, name == MANY[0], 0, 1, "idle", "", 0, 0.0)
         for name in MANY
     }
     scene.show(19.0, replace(story.calm(), agents=agents))
     scene.hear(writer.records)
-    whole = Messages({name: i for i, name in enumerate(MANY)}, range(len(MANY)))
+    whole = MessageTable({name: i for i, name in enumerate(MANY)}, range(len(MANY)))
     whole.take(writer.records)
 
     most = 0
@@ -48,7 +48,7 @@ def test_services_and_calls_beyond_the_room_are_counted() -> None:
     services = [f"service-{number}" for number in range(MAX_SERVICES + 9)]
     calls = [(a, b) for a in services[:16] for b in services[16:32]]
 
-    plan = ground(services, calls, Lines.POINTS)
+    plan = lay_out_fleet(services, calls, CurveBuffer.POINTS)
 
     assert len(plan.names) + plan.folded_services == len(services)
     assert len(plan.links) + plan.folded_links == len(calls)
@@ -58,7 +58,7 @@ def test_services_and_calls_beyond_the_room_are_counted() -> None:
 def test_beads_that_are_drawn_and_beads_that_are_not_are_all_the_traffic_asks_for() -> None:
     names = [f"service-{number}" for number in range(32)]
     calls = [(a, b) for a in names[:10] for b in names[10:26]]
-    plan = ground(names, calls, Lines.POINTS)
+    plan = lay_out_fleet(names, calls, CurveBuffer.POINTS)
     rows = {f"{a}>{b}": LinkRow(a, b, 900.0, 0.0, 4.0) for a, b in plan.links}
 
     found = beads(plan, rows, np.ones(len(plan.links)))
@@ -69,7 +69,7 @@ def test_beads_that_are_drawn_and_beads_that_are_not_are_all_the_traffic_asks_fo
 
 @pytest.mark.parametrize("wanted", [3, 40])
 def test_a_buffer_that_is_full_counts_what_it_drops(wanted: int) -> None:
-    points = Points(16)
+    points = PointBuffer(16)
     points.begin()
     points.put(np.zeros((wanted, 3)), np.zeros((wanted, 4), np.uint8), 1.0)
 

@@ -1,16 +1,21 @@
 import numpy as np
 import pytest
 
-from controlroom.window.scene.messages import FALLS_S, ONE_BY_ONE, Fate, Messages
+from controlroom.window.scene.messages import (
+    FALLS_S,
+    MAX_INDIVIDUAL_RECORDS,
+    MessageFate,
+    MessageTable,
+)
 from tests.window.rounds import FIVE, Writer
 
 INDEX = {agent: i for i, agent in enumerate(FIVE)}
 FRAME_S = 1 / 60
 
 
-def table(writer: Writer, index: dict[str, int] | None = None) -> Messages:
+def table(writer: Writer, index: dict[str, int] | None = None) -> MessageTable:
     index = index or INDEX
-    messages = Messages(index, [place % 5 for place in range(len(index))])
+    messages = MessageTable(index, [place % 5 for place in range(len(index))])
     messages.take(writer.records)
     return messages
 
@@ -50,7 +55,7 @@ def test_what_is_folded_is_counted_and_nothing_is_lost() -> None:
 
     messages = table(writer, {agent: i for i, agent in enumerate(agents)})
 
-    assert len(writer.records) > 2 * ONE_BY_ONE
+    assert len(writer.records) > 2 * MAX_INDIVIDUAL_RECORDS
     assert messages.folded > 0
     assert messages.rows.records.sum() == len(writer.records) == messages.taken
     assert len(messages.rows.number) + messages.folded == len(writer.records)
@@ -69,7 +74,7 @@ def test_batches_in_any_order_draw_the_same_once_the_round_has_begun() -> None:
     writer = Writer()
     writer.round(10.0, 1, FIVE[0])
     first, rest = writer.records[:1], writer.records[1:]
-    one, other = Messages(INDEX, range(5)), Messages(INDEX, range(5))
+    one, other = MessageTable(INDEX, range(5)), MessageTable(INDEX, range(5))
 
     one.take(writer.records)
     other.take(first)
@@ -105,7 +110,7 @@ def test_a_refused_message_is_seen_to_fall_longer_than_a_taken_one_flashes() -> 
     messages = table(writer)
     late = float(messages.rows.arrive_s.max()) + 0.9 * FALLS_S
 
-    assert messages.under_way(late).fate.tolist() == [Fate.REFUSED]
+    assert messages.under_way(late).fate.tolist() == [MessageFate.REFUSED]
     assert messages.reasons == {1: "outside the window"}
 
 

@@ -2,8 +2,8 @@
 
 import numpy as np
 
-from controlroom.window.scene.messages import FALLS_S, LOST_S, NOTICED_S, Fate, Messages
-from controlroom.window.scene.missing import WAIT_S, Missing
+from controlroom.window.scene.messages import FALLS_S, LOST_S, NOTICED_S, MessageFate, MessageTable
+from controlroom.window.scene.missing import WAIT_S, MissingDeliveryDetector
 from tests.window.rounds import FIVE, Writer
 
 INDEX = {agent: i for i, agent in enumerate(FIVE)}
@@ -20,8 +20,8 @@ def lossy() -> Writer:
     return writer
 
 
-def table(writer: Writer, parts: int = 1) -> Messages:
-    messages = Messages(INDEX, range(5), complete=True)
+def table(writer: Writer, parts: int = 1) -> MessageTable:
+    messages = MessageTable(INDEX, range(5), complete=True)
     size = -(-len(writer.records) // parts)
     for at in range(0, len(writer.records), size):
         messages.take(writer.records[at : at + size])
@@ -42,7 +42,7 @@ def test_it_is_drawn_once_known_and_falls_before_its_receiver() -> None:
     assert number < 0
     assert number not in messages.under_way(12.0 + NOTICED_S - 0.05).number
     rows = messages.under_way(12.0 + NOTICED_S + LOST_S + 0.5 * FALLS_S)
-    assert rows.fate[rows.number == number].tolist() == [Fate.MISSING]
+    assert rows.fate[rows.number == number].tolist() == [MessageFate.MISSING]
     assert number not in messages.under_way(12.0 + NOTICED_S + LOST_S + FALLS_S + 0.1).number
 
 
@@ -68,7 +68,7 @@ def test_one_that_comes_after_all_is_withdrawn() -> None:
 
     seen = messages.under_way(12.0 + NOTICED_S + 0.5)
 
-    assert not (seen.fate == Fate.MISSING).any()
+    assert not (seen.fate == MessageFate.MISSING).any()
     assert (messages.rows.flight_ms > 2_000).sum() == 1
 
 
@@ -84,7 +84,7 @@ def test_nothing_is_missing_of_somebody_who_was_never_heard_or_before_the_trace_
 
 
 def test_waiting_is_bounded_and_says_what_it_gave_up() -> None:
-    missing = Missing(INDEX)
+    missing = MissingDeliveryDetector(INDEX)
     writer = Writer()
     for number in range(5_000):
         writer.say(FIVE[0], FIVE[1], "prepare", 5.0 + 1e-5 * number, 5.1, (0, number))

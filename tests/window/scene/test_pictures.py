@@ -13,10 +13,10 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from controlroom.window.scene.camera import Eye, overview
-from controlroom.window.scene.model import Frame, Scene
-from controlroom.window.scene.offscreen import Picture, Studio
-from controlroom.window.scene.palette import BAD, GOLD, OK, TWIN
+from controlroom.window.scene.camera import SceneCamera, overview
+from controlroom.window.scene.model import SceneFrame, SceneModel
+from controlroom.window.scene.offscreen import ImageArray, OffscreenRenderer
+from controlroom.window.scene.palette import BAD, CONFLICT_COLOUR, GOLD, OK
 from engine.stream.state import Health, ScreenState
 from tests.story import calm, failing
 from tests.window.rounds import FIVE, Writer
@@ -35,9 +35,9 @@ class Stand:
 
     def __init__(self, name: str) -> None:
         self.played = Played(name)
-        self.studio = Studio(self.played.scene.buffers, WIDTH, HEIGHT, samples=0)
+        self.studio = OffscreenRenderer(self.played.scene.buffers, WIDTH, HEIGHT, samples=0)
 
-    def at(self, t_s: float) -> tuple[Picture, Frame]:
+    def at(self, t_s: float) -> tuple[ImageArray, SceneFrame]:
         """The picture so many seconds after the beginning."""
         t_s += self.played.timeline.first_s
         known = [it for it in self.played.timeline.states_around(t_s) if it.t_s <= t_s]
@@ -59,13 +59,15 @@ def plain() -> Iterator[Stand]:
     stand.studio.close()
 
 
-def near(picture: Picture, colour: tuple[int, int, int], within: int = 60) -> int:
+def near(picture: ImageArray, colour: tuple[int, int, int], within: int = 60) -> int:
     """How many pixels have about this colour."""
     apart = np.abs(picture.astype(int) - np.array(colour)).sum(axis=-1)
     return int((apart < within).sum())
 
 
-def around(picture: Picture, eye: Eye, place: np.ndarray, pixels: int = 26) -> Picture:
+def around(
+    picture: ImageArray, eye: SceneCamera, place: np.ndarray, pixels: int = 26
+) -> ImageArray:
     """What is to be seen about a place of the scene."""
     (x, y), _ = (it[0] for it in eye.project(place[None]))
     top, left = max(0, int(y) - pixels), max(0, int(x) - pixels)
@@ -104,7 +106,7 @@ def test_a_lie_looks_like_its_baseline(liar: Stand, name: str) -> None:
     compare(picture, name, liar.studio.renderer_name)
 
 
-def compare(picture: Picture, name: str, renderer: str) -> None:
+def compare(picture: ImageArray, name: str, renderer: str) -> None:
     path = BASELINES / f"{name}.png"
     if os.environ.get("REBASE"):
         iio.imwrite(path, picture, optimize=True)
@@ -125,7 +127,7 @@ def test_two_tales_are_seen_in_two_colours_only_while_they_fly(liar: Stand) -> N
     before, _ = liar.at(t_s - 3.0)
     during, _ = liar.at(t_s)
 
-    assert near(during, TWIN, 120) > near(before, TWIN, 120) + 20
+    assert near(during, CONFLICT_COLOUR, 120) > near(before, CONFLICT_COLOUR, 120) + 20
     assert near(during, BAD, 120) > near(before, BAD, 120) + 20
 
 
@@ -168,17 +170,17 @@ def test_gauges_turn_green_when_a_quorum_has_voted(plain: Stand) -> None:
     assert near(full, OK, 90) > near(young, OK, 90) + 200
 
 
-def _drawn(state: ScreenState, focus: frozenset[str] = frozenset()) -> Picture:
-    scene = Scene()
+def _drawn(state: ScreenState, focus: frozenset[str] = frozenset()) -> ImageArray:
+    scene = SceneModel()
     scene.show(0.0, state)
     scene.focus = focus
     writer = Writer()
     writer.round(1.0, 1, FIVE[0])
     scene.hear(writer.records)
-    from controlroom.window.timeline import Moment
+    from controlroom.window.timeline import TimedState
 
-    scene.frame(1.6, Moment(0.0, state), EYE)
-    studio = Studio(scene.buffers, WIDTH, HEIGHT, samples=0)
+    scene.frame(1.6, TimedState(0.0, state), EYE)
+    studio = OffscreenRenderer(scene.buffers, WIDTH, HEIGHT, samples=0)
     picture = studio.picture(EYE)
     studio.close()
     return picture

@@ -6,15 +6,15 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from controlroom.shared.row_accessors import convicted
+from controlroom.shared.row_accessors import quarantined_agents
 from controlroom.window.scene.bands import Bands
-from controlroom.window.scene.buffers import Points
+from controlroom.window.scene.buffers import PointBuffer
 from controlroom.window.scene.camera import overview
 from controlroom.window.scene.incident import Brush, draw
-from controlroom.window.scene.incident_timing import Episode, episode
-from controlroom.window.scene.labels import labels, placed
-from controlroom.window.scene.messages import Fate
-from controlroom.window.scene.model import Frame, Scene
+from controlroom.window.scene.incident_timing import IncidentTiming, compute_incident_timing
+from controlroom.window.scene.labels import labels, place_labels
+from controlroom.window.scene.messages import MessageFate
+from controlroom.window.scene.model import SceneFrame, SceneModel
 from controlroom.window.scene.palette import GOLD
 from controlroom.window.timeline import Timeline
 from engine.incidents.replay import read_recording
@@ -29,14 +29,14 @@ class Played:
 
     def __init__(self, name: str, *, still: bool = False) -> None:
         self.recording = read_recording(INCIDENTS / name / "ledger.sqlite")
-        self.timeline, self.scene = Timeline(), Scene(still=still)
+        self.timeline, self.scene = Timeline(), SceneModel(still=still)
         moments = [(frame.at_ns / 1e9, frame.state) for frame in self.recording.frames]
         for t_s, state in moments:
             self.timeline.show(t_s, state)
             self.scene.show(t_s, state)
         self.scene.hear(self.timeline.hear(self.recording.messages))
 
-    def at(self, t_s: float) -> Frame:
+    def at(self, t_s: float) -> SceneFrame:
         """The frame ``t_s`` seconds after the recording's first state."""
         t_s += self.timeline.first_s
         known = [moment for moment in self.timeline.states_around(t_s) if moment.t_s <= t_s]
@@ -101,12 +101,12 @@ def test_the_convicted_agent_leaves_the_ring_and_the_view_turns_it(liar: Played)
 def test_who_is_convicted_does_not_hang_on_words(liar: Played) -> None:
     state = liar.recording.frames[-1].state
 
-    assert convicted(replace(state, notices=("nobody is convicted",))) == ("detection-1",)
+    assert quarantined_agents(replace(state, notices=("nobody is convicted",))) == ("detection-1",)
 
 
 def test_what_the_convicted_one_says_is_refused_and_says_why(liar: Played) -> None:
     refused = liar.scene.messages.rows
-    refused = refused.where(refused.fate == Fate.REFUSED)
+    refused = refused.where(refused.fate == MessageFate.REFUSED)
 
     reasons = {liar.scene.messages.reasons[number] for number in refused.number.tolist()}
 
@@ -155,12 +155,12 @@ def test_only_what_a_liar_kept_from_the_others_is_missing(liar: Played) -> None:
 
 def test_an_action_that_was_not_done_is_neither_gold_nor_told_as_done(liar: Played) -> None:
     moment = liar.timeline.states_around(liar.timeline.first_s + 20.0)[0]
-    done = episode(moment.t_s, moment.state)
+    done = compute_incident_timing(moment.t_s, moment.state)
     entries = tuple(
         replace(entry, outcome="not-done") if entry.kind == "acted" else entry
         for entry in moment.state.timeline
     )
-    failed = episode(moment.t_s, replace(moment.state, timeline=entries))
+    failed = compute_incident_timing(moment.t_s, replace(moment.state, timeline=entries))
     assert done is not None
     assert failed is not None
     assert (done.outcome, failed.outcome) == ("done", "not-done")
@@ -173,7 +173,7 @@ def test_an_action_that_was_not_done_is_neither_gold_nor_told_as_done(liar: Play
 
 def test_no_label_of_another_thing_lies_over_a_service_that_fails(liar: Played) -> None:
     frame = liar.at(12.0)
-    found = placed(labels(frame, EYE), EYE, lambda label: (7.0 * len(label.title), 30.0))
+    found = place_labels(labels(frame, EYE), EYE, lambda label: (7.0 * len(label.title), 30.0))
     row = frame.ground.row_of["payments"]
     at, _ = EYE.project(frame.ground.places[row][None])
     x, y = at[0].tolist()
@@ -188,9 +188,9 @@ def test_no_label_of_another_thing_lies_over_a_service_that_fails(liar: Played) 
     assert over == []
 
 
-def _golden(played: Played, it: Episode) -> int:
+def _golden(played: Played, it: IncidentTiming) -> int:
     """Golden bodies and lights on and over the service while the action strikes."""
-    bands, splats, heads = Bands(), Points(4_096), Points(512)
+    bands, splats, heads = Bands(), PointBuffer(4_096), PointBuffer(512)
     place = np.array((2.0, 0.0, -2.0))
     brush = Brush(bands, splats, heads, still=False)
     draw(it, it.struck_s + 0.4, lambda _: place, lambda _: None, brush)
@@ -217,7 +217,7 @@ def test_labels_do_not_cover_each_other_at_any_time(name: str) -> None:
 
     for step in range(0, 24, 3):
         frame = played.at(float(step))
-        found = placed(labels(frame, EYE), EYE, lambda label: (7.0 * len(label.title), 30.0))
+        found = place_labels(labels(frame, EYE), EYE, lambda label: (7.0 * len(label.title), 30.0))
         boxes = [(p.x - 3.5 * len(p.label.title), p.y, 7.0 * len(p.label.title)) for p in found]
         assert len(found) >= 10
         for i, (x, y, wide) in enumerate(boxes):

@@ -1,14 +1,14 @@
 import pytest
 
-from controlroom.window.scene.messages import Messages
+from controlroom.window.scene.messages import MessageTable
 from controlroom.window.scene.votes import tally
 from tests.window.rounds import FIVE, Writer
 
 INDEX = {agent: i for i, agent in enumerate(FIVE)}
 
 
-def messages_of(writer: Writer) -> Messages:
-    messages = Messages(INDEX, range(5))
+def messages_of(writer: Writer) -> MessageTable:
+    messages = MessageTable(INDEX, range(5))
     messages.take(writer.records)
     return messages
 

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
-from engine.consensus.cluster.findings import ComplaintKind
+from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine._compat.kept.former_judge.around import Around
 from engine._compat.kept.former_judge.messages import limit_in, may_use_none, not_made_in
 from engine._compat.kept.former_judge.mounts import Found
@@ -51,21 +51,21 @@ class Admission:
             for reason, message, at_ms in said:
                 if reason in _NOT_MADE:
                     kind, thing = not_made_in(message)
-                    limit = self._limiting(message) if kind is ComplaintKind.REFUSED else ""
+                    limit = self._limiting(message) if kind is OrchestratorFindingKind.REFUSED else ""
                     if may_use_none(message):
-                        kind, thing = ComplaintKind.NO_RIGHT, f"ServiceAccount {account_of(maker)}"
-                    elif kind is ComplaintKind.REFUSED and not thing:
+                        kind, thing = OrchestratorFindingKind.NO_RIGHT, f"ServiceAccount {account_of(maker)}"
+                    elif kind is OrchestratorFindingKind.REFUSED and not thing:
                         blamed = self._refusals.blamed(message, maker)
                         if blamed is not None:
                             kind, thing, _ = blamed
                         elif limit:
-                            kind, thing = ComplaintKind.NOT_ALLOWED, limit
-                    if kind is ComplaintKind.NO_ANSWER:
+                            kind, thing = OrchestratorFindingKind.NOT_ALLOWED, limit
+                    if kind is OrchestratorFindingKind.NO_ANSWER:
                         yield self._asked(message, thing, maker), at_ms
                     else:
                         yield (kind, thing, ""), at_ms
                 elif reason in _GAVE_UP:
-                    yield (ComplaintKind.ENDS, "", ""), at_ms
+                    yield (OrchestratorFindingKind.ENDS, "", ""), at_ms
 
     def _limiting(self, message: str) -> str:
         """What allows too little: the only object of its kind, or the one with the very amount that is told."""
@@ -92,16 +92,16 @@ class Admission:
             if ill is not None and not is_circle:
                 return ill
             between = next(self._between(message, service), None)
-            return between or (ComplaintKind.NO_ANSWER, self._asking(service), "")
+            return between or (OrchestratorFindingKind.NO_ANSWER, self._asking(service), "")
         hooks = [it for it in self._things.others if it.webhooks or it.kind in _WEBHOOKS]
         named = [
             it for it in hooks if any(f'"{one.get("name")}"' in message for one in it.webhooks)
         ]
         hooks = [it for it in hooks if any(map(may_refuse_pods, it.webhooks))] or hooks
         if named or len(hooks) == 1:
-            return ComplaintKind.NO_ANSWER, (named or hooks)[0].title, ""
+            return OrchestratorFindingKind.NO_ANSWER, (named or hooks)[0].title, ""
         thing = next(filter(None, map(self._only, _WEBHOOKS)), service)
-        return (ComplaintKind.NO_ANSWER if thing else ComplaintKind.REFUSED), thing, ""
+        return (OrchestratorFindingKind.NO_ANSWER if thing else OrchestratorFindingKind.REFUSED), thing, ""
 
     def _between(self, message: str, service: str) -> Iterator[Found]:
         """What keeps pods that work from answering: a certificate that has expired."""
@@ -113,9 +113,9 @@ class Admission:
             if any(self._is_unread(it, pods) for it in sorted(secrets)):
                 makers = (one for it in own for one in self._makers(it))
                 first = (it for it in makers if not it.metadata.owner_references)
-                yield from ((ComplaintKind.NO_ANSWER, it.title, "") for it in first)
+                yield from ((OrchestratorFindingKind.NO_ANSWER, it.title, "") for it in first)
             if len(secrets) == 1:
-                yield ComplaintKind.OUTDATED, secrets.pop(), ""
+                yield OrchestratorFindingKind.OUTDATED, secrets.pop(), ""
 
     def _is_unread(self, secret: str, pods: Sequence[Pod]) -> bool:
         """Whether a Secret was renewed after all ``pods`` had started, which go on with the old one."""
@@ -163,10 +163,10 @@ class Admission:
     def _without_pods(self, maker: Workload) -> Found | None:
         """Why something has no pods, unless it waits for an answer itself."""
         if maker.spec.replicas == 0 and not maker.metadata.owner_references:
-            return ComplaintKind.NO_ANSWER, maker.title, "shall have no pods"
+            return OrchestratorFindingKind.NO_ANSWER, maker.title, "shall have no pods"
         said = (it for it in self._around.about(maker.kind, maker.metadata.name))
         for it in said:
             kind, thing = not_made_in(it.text) if it.reason in _NOT_MADE else (None, "")
-            if kind is not None and thing and kind is not ComplaintKind.NO_ANSWER:
+            if kind is not None and thing and kind is not OrchestratorFindingKind.NO_ANSWER:
                 return kind, thing, ""
         return None

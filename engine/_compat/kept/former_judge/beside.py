@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator
 
-from engine.consensus.cluster.findings import ComplaintKind
+from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine._compat.kept.former_judge.around import Around
 from engine._compat.kept.former_judge.messages import not_made_in
 from engine._compat.kept.former_judge.mounts import Found
@@ -20,7 +20,7 @@ _POOLS = re.compile(r"(?:IP)?AddressPool|[A-Za-z]*LoadBalancerIPPool")
 def at_fault(found: Found, around: Around, others: Others) -> Found:
     """The same complaint with the object that it names; empty for the workload whose pods they are."""
     kind, thing, _ = found
-    if kind is not ComplaintKind.AILS_BESIDE:
+    if kind is not OrchestratorFindingKind.AILS_BESIDE:
         return found
     for text in _said_of(thing, around, others):
         if _NO_REQUEST in text:
@@ -38,7 +38,7 @@ def at_fault(found: Found, around: Around, others: Others) -> Found:
 def passes(found: Found) -> bool:
     """Whether that may be over by itself, so that anything else in trouble comes first."""
     kind, thing, detail = found
-    return kind is ComplaintKind.AILS_BESIDE and (detail == ONCE or thing.startswith("Node "))
+    return kind is OrchestratorFindingKind.AILS_BESIDE and (detail == ONCE or thing.startswith("Node "))
 
 
 def _said_of(thing: str, around: Around, others: Others) -> Iterator[str]:

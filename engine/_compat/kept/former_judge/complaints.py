@@ -8,7 +8,7 @@ of late.
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
-from engine.consensus.cluster.findings import MAX_COMPLAINTS, MEANINGS, Complaint, ComplaintKind
+from engine.consensus.cluster.findings import MAX_FINDINGS, FINDING_EXPLANATIONS, OrchestratorFinding, OrchestratorFindingKind
 from engine._compat.kept.former_judge.admission import Admission
 from engine._compat.kept.former_judge.around import Around
 from engine._compat.kept.former_judge.beside import at_fault, passes
@@ -29,19 +29,19 @@ from engine.remediation.orchestrators.kubernetes.state import Metadata, Pod, uni
 MAX_OWNERS = 4
 """From a pod up to whoever made its makers."""
 _ONLY_HERE = (
-    *(ComplaintKind.NO_IMAGE, ComplaintKind.CANNOT_START),
-    *(ComplaintKind.ENDS, ComplaintKind.FAILS_PROBE),
+    *(OrchestratorFindingKind.NO_IMAGE, OrchestratorFindingKind.CANNOT_START),
+    *(OrchestratorFindingKind.ENDS, OrchestratorFindingKind.FAILS_PROBE),
 )
 """What a node may bring about a pod that works elsewhere."""
-_EXPLAINS = (ComplaintKind.NODE, ComplaintKind.MISSING)
-_VAGUE = (ComplaintKind.REFUSED, ComplaintKind.CANNOT_START, ComplaintKind.NO_NODE_FITS)
+_EXPLAINS = (OrchestratorFindingKind.NODE, OrchestratorFindingKind.MISSING)
+_VAGUE = (OrchestratorFindingKind.REFUSED, OrchestratorFindingKind.CANNOT_START, OrchestratorFindingKind.NO_NODE_FITS)
 _OVER = {"Succeeded", "Failed"}
 """How pods of a Job end, which tries again until one succeeds."""
 
 
 def complaints_in(
     things: Things, services: Mapping[str, str], now_ms: int
-) -> dict[str, tuple[Complaint, ...]]:
+) -> dict[str, tuple[OrchestratorFinding, ...]]:
     """By service, what keeps its pods from working, the strongest first.
 
     ``services`` has the fleet's names of workloads such as ``Deployment orders``; others are left out.
@@ -126,7 +126,7 @@ class _Cluster:
         newest = self._newest(workload).metadata
         return max(unix_ms(newest.creation_timestamp), workload.metadata.changed_ms)
 
-    def complaints(self, workload: Workload) -> tuple[Complaint, ...]:
+    def complaints(self, workload: Workload) -> tuple[OrchestratorFinding, ...]:
         """What is said of one workload; nothing of one that shall have no pods."""
         if workload.spec.replicas == 0:
             return ()
@@ -157,24 +157,24 @@ class _Cluster:
             is_late = self._now_ms - made_ms >= STARTS_MS
             is_due = wanted and workload.kind != "CronJob"
             if (is_due or fails) and not made and not told and is_late:
-                told.append(((ComplaintKind.NOT_STARTED, "", ""), made_ms))
+                told.append(((OrchestratorFindingKind.NOT_STARTED, "", ""), made_ms))
         told += self._of_services(workload, well)
         if not told and (self._around.complains(workload) or workload.is_stalled):
-            told.append(((ComplaintKind.AILS_BESIDE, "", ""), self._now_ms))
+            told.append(((OrchestratorFindingKind.AILS_BESIDE, "", ""), self._now_ms))
         if not told and any(map(self._reader.wavers, well)):
-            told.append(((ComplaintKind.AILS_BESIDE, "", "fails its probe at times"), self._now_ms))
-        merged: dict[tuple[ComplaintKind, str], Complaint] = {}
+            told.append(((OrchestratorFindingKind.AILS_BESIDE, "", "fails its probe at times"), self._now_ms))
+        merged: dict[tuple[OrchestratorFindingKind, str], OrchestratorFinding] = {}
         for (kind, thing, detail), at_ms in told:
             thing = thing if may_be_passed_on(thing) else workload.title
-            reached = bool(well) and kind is not ComplaintKind.FINDS_NO_POD
-            of_release = reached and is_new and MEANINGS[kind].keeps_from_work
+            reached = bool(well) and kind is not OrchestratorFindingKind.FINDS_NO_POD
+            of_release = reached and is_new and FINDING_EXPLANATIONS[kind].keeps_from_work
             weak = passes((kind, thing, detail))
-            complaint = Complaint(kind, thing, at_ms, detail, reached, of_release, weak)
+            complaint = OrchestratorFinding(kind, thing, at_ms, detail, reached, of_release, weak)
             known = merged.setdefault((kind, thing), complaint)
             if at_ms < known.since_ms:
                 merged[kind, thing] = complaint
         strongest = sorted(merged.values(), key=_rank)
-        return tuple(strongest[:MAX_COMPLAINTS])
+        return tuple(strongest[:MAX_FINDINGS])
 
     def _newest(self, workload: Workload) -> Workload:
         """The newest release's ReplicaSet; the workload itself where it has none."""
@@ -186,16 +186,16 @@ class _Cluster:
         alone = works_elsewhere(workload, node, well) and self._around.is_like_any(node, well)
         for kind, thing, detail in self._reader.complaints(pod):
             ill = thing.removeprefix("Node ")
-            if kind is ComplaintKind.NO_NETWORK:
+            if kind is OrchestratorFindingKind.NO_NETWORK:
                 yield kind, self._connectors.of(node) or thing, detail
-            elif kind is ComplaintKind.NODE and (awaited := self._connectors.awaited_by(ill)):
+            elif kind is OrchestratorFindingKind.NODE and (awaited := self._connectors.awaited_by(ill)):
                 yield awaited
-            elif kind is ComplaintKind.NOT_STARTED and node and self._connectors.of(node):
-                yield ComplaintKind.NO_NETWORK, self._connectors.of(node), ""
+            elif kind is OrchestratorFindingKind.NOT_STARTED and node and self._connectors.of(node):
+                yield OrchestratorFindingKind.NO_NETWORK, self._connectors.of(node), ""
             elif (alone and kind in _ONLY_HERE) or (
-                kind is ComplaintKind.NOT_STARTED and node and is_elsewhere(node, well)
+                kind is OrchestratorFindingKind.NOT_STARTED and node and is_elsewhere(node, well)
             ):
-                yield ComplaintKind.NODE, f"Node {node}", "its pod works elsewhere"
+                yield OrchestratorFindingKind.NODE, f"Node {node}", "its pod works elsewhere"
             else:
                 yield self._places.at_fault(workload, pod, well, (kind, thing, detail))
 
@@ -207,25 +207,25 @@ class _Cluster:
         ready_ms = max(map(since_ms, well))
         for it in self._selections.without_pods(name, well):
             at_ms = max(ready_ms, unix_ms(it.metadata.creation_timestamp))
-            yield (ComplaintKind.FINDS_NO_POD, f"Service {it.metadata.name}", ""), at_ms
+            yield (OrchestratorFindingKind.FINDS_NO_POD, f"Service {it.metadata.name}", ""), at_ms
         for node in {it.spec.node_name for it in well}:
             if self._around.is_broken(node):
                 ails = self._around.ails(node)
-                yield (ComplaintKind.AILS_BESIDE, f"Node {node}", ails), ready_ms
+                yield (OrchestratorFindingKind.AILS_BESIDE, f"Node {node}", ails), ready_ms
         made = (*well, pattern_of(workload))
         for account in {it.spec.service_account_name for it in made} - {""}:
             for thing in rights_at_fault(self._things.listed, workload.metadata, account):
                 detail = "gives a right to nobody, or half of it"
-                yield (ComplaintKind.AILS_BESIDE, thing, detail), ready_ms
+                yield (OrchestratorFindingKind.AILS_BESIDE, thing, detail), ready_ms
         for found, at_ms in self._routes.astray(name, made):
             yield at_fault(found, self._around, self._things.listed), at_ms
         leading = self._routes.leading_to(name, well) | {it for one in made for it in used_by(one)}
         for kind, called, event in self._around.beside_of(name, leading):
-            found = (ComplaintKind.AILS_BESIDE, f"{kind} {called}", "")
+            found = (OrchestratorFindingKind.AILS_BESIDE, f"{kind} {called}", "")
             yield at_fault(found, self._around, self._things.listed), event.first_ms
 
 
-def _rank(complaint: Complaint) -> tuple[bool, bool, int, int]:
+def _rank(complaint: OrchestratorFinding) -> tuple[bool, bool, int, int]:
     """Causes before what others bring, the oldest first; of one moment, what explains the rest."""
     explains = (complaint.kind in _EXPLAINS) - (complaint.kind in _VAGUE)
     meaning = complaint.meaning

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from engine.consensus.cluster.findings import ComplaintKind
+from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine._compat.kept.former_judge.admission import Admission
 from engine._compat.kept.former_judge.around import Around
 from engine._compat.kept.former_judge.mounts import Found
@@ -48,7 +48,7 @@ class Connectors:
         """What DaemonSets would need there, and there is not."""
         own = (pod for _, pods in self._sets for pod in pods if pod.spec.node_name == node)
         told = (it for pod in own for it in self._reader.complaints(pod))
-        return sorted({thing for kind, thing, _ in told if kind is ComplaintKind.MISSING})
+        return sorted({thing for kind, thing, _ in told if kind is OrchestratorFindingKind.MISSING})
 
     @once_a_look
     def awaited_by(self, node: str) -> Found | None:
@@ -61,17 +61,17 @@ class Connectors:
             return None
         without = [it for it, pods in self._sets if not pods]
         for kind, thing, detail in (it for it, _ in self._admission.refusals(without)):
-            if kind is ComplaintKind.NO_ANSWER:
+            if kind is OrchestratorFindingKind.NO_ANSWER:
                 return kind, thing, detail
         connector = self.of(node)
         lacked = [] if connector else self._lacked_on(node)
         if len(lacked) == 1:
-            return ComplaintKind.MISSING, lacked[0], ""
+            return OrchestratorFindingKind.MISSING, lacked[0], ""
         if not connector and self._around.waits_for_network(node, says_so=True):
             there = {it.title: {pod.spec.node_name for pod in pods} for it, pods in self._sets}
             absent = [title for title, nodes in there.items() if nodes and node not in nodes]
             connector = absent[0] if len(absent) == 1 else ""
-        return ComplaintKind.NO_NETWORK, connector or f"Node {node}", "not ready"
+        return OrchestratorFindingKind.NO_NETWORK, connector or f"Node {node}", "not ready"
 
 
 def works_elsewhere(workload: Workload, node: str, well: Iterable[Pod]) -> bool:

@@ -9,7 +9,7 @@ from contextlib import suppress
 
 import msgspec
 
-from engine.consensus.cluster.findings import ComplaintKind
+from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine._compat.kept.former_judge.objects import Things
 from engine._compat.kept.former_judge.syntax import (
     REMARK,
@@ -74,12 +74,12 @@ class Contents:
         """Those that a workload which does not work uses and cannot use, the surest first."""
         own = self._used_by(told)
         kind = told.complaints[0].kind
-        if kind is not ComplaintKind.OUT_OF_MEMORY:
+        if kind is not OrchestratorFindingKind.OUT_OF_MEMORY:
             # What runs has read its settings, and what does not begin has not come to that.
-            runs = kind is not ComplaintKind.ENDS
+            runs = kind is not OrchestratorFindingKind.ENDS
             yield from self._unreadable(own, runs=runs)
             yield from self._misdirecting(own, told.workload.metadata.namespace)
-        if kind is ComplaintKind.ENDS:
+        if kind is OrchestratorFindingKind.ENDS:
             yield from self._being_run(told.pods, own)
             yield from self._circling(
                 own or {f"ConfigMap {told.workload.metadata.name}"} & self._raw.keys()

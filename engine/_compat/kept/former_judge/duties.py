@@ -5,7 +5,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 
-from engine.consensus.cluster.findings import Complaint, ComplaintKind
+from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine._compat.kept.former_judge.around import Around
 from engine._compat.kept.former_judge.beside import at_fault
 from engine._compat.kept.former_judge.drivers import Drivers
@@ -45,22 +45,22 @@ class Duties:
         self._drivers = Drivers(things)
         self._servers = Servers(told)
 
-    def neglected(self, told: Told, complaint: Complaint) -> str:
+    def neglected(self, told: Told, complaint: OrchestratorFinding) -> str:
         """Who should have made what is missing, and does not work himself."""
         kind, _, _ = complaint.thing.partition(" ")
-        if complaint.kind is ComplaintKind.MISSING:
+        if complaint.kind is OrchestratorFindingKind.MISSING:
             source = next(self._makers(told, complaint), "") if kind in _MADE else ""
             root = root_of(source, self._things.listed, self._around.complains)
             # It may say itself what it lacks, such as a right of who looks after it.
-            own = at_fault((ComplaintKind.AILS_BESIDE, root, ""), self._around, self._things.listed)
+            own = at_fault((OrchestratorFindingKind.AILS_BESIDE, root, ""), self._around, self._things.listed)
             return root if own[1] in ("", complaint.thing) else own[1]
-        if complaint.kind in (ComplaintKind.NO_VOLUME, ComplaintKind.NODE):
+        if complaint.kind in (OrchestratorFindingKind.NO_VOLUME, OrchestratorFindingKind.NODE):
             return next(filter(None, self._of_volumes(told, complaint)), "")
-        if complaint.kind is ComplaintKind.NO_NETWORK and kind == "Node":
+        if complaint.kind is OrchestratorFindingKind.NO_NETWORK and kind == "Node":
             return self._connector(told, complaint)
         return ""
 
-    def _makers(self, told: Told, complaint: Complaint) -> Iterator[str]:
+    def _makers(self, told: Told, complaint: OrchestratorFinding) -> Iterator[str]:
         """Who may have to make what is missing, and is not well, the surest first."""
         kind, _, name = complaint.thing.partition(" ")
         jobs = (it for it in self._ill_jobs if it is not told)
@@ -89,14 +89,14 @@ class Duties:
         made = self._things.listed.made_by_operators
         return [it for it in made if it.ails or self._around.complains(it)]
 
-    def _of_volumes(self, told: Told, complaint: Complaint) -> Iterator[str]:
+    def _of_volumes(self, told: Told, complaint: OrchestratorFinding) -> Iterator[str]:
         """Who should have made or mounted a volume, the surest first."""
         named = self._named(told, complaint)
         yield self._servers.ill(told, named, self._serving(told, complaint))
         yield self._kept_from(complaint, named)
         yield self._absent(complaint)
 
-    def _connector(self, told: Told, complaint: Complaint) -> str:
+    def _connector(self, told: Told, complaint: OrchestratorFinding) -> str:
         """Who should connect the pods of a node."""
         # What else has the plugin's name may only suffer from it, too.
         is_shut_out = any(is_of_plugin(it.text) for it in self._about_pods(told))
@@ -108,7 +108,7 @@ class Duties:
             connector = connector or sets[0].title
         return connector or self._kept_out(complaint)
 
-    def _named(self, told: Told, complaint: Complaint) -> list[str]:
+    def _named(self, told: Told, complaint: OrchestratorFinding) -> list[str]:
         """By what names the cluster calls those who should serve a workload."""
         kind, _, name = complaint.thing.partition(" ")
         about = [*self._around.about(kind, name), *self._about_pods(told)]
@@ -125,23 +125,23 @@ class Duties:
     def _about_pods(self, told: Told) -> list[Event]:
         return [it for pod in told.pods for it in self._around.about("Pod", pod.metadata.name)]
 
-    def _serving(self, told: Told, complaint: Complaint) -> Sequence[Told]:
+    def _serving(self, told: Told, complaint: OrchestratorFinding) -> Sequence[Told]:
         """Who may be at fault: the ill; where no node serves or several well ones do not, whoever prepares them.
 
         That may run and do nothing.
         """
-        if complaint.kind is ComplaintKind.NO_VOLUME:
+        if complaint.kind is OrchestratorFindingKind.NO_VOLUME:
             return self._ill
         here = self._alike(complaint)
         several = len(here) > 1 and not any(map(self._around.ails, here))
         return self._told if several or not self._reader.ill_on(told.pods) else self._ill
 
-    def _alike(self, complaint: Complaint) -> set[str]:
+    def _alike(self, complaint: OrchestratorFinding) -> set[str]:
         """The nodes of which the same is said, whoever suffers from it."""
         return self._nodes_by_trouble[complaint.kind, complaint.detail]
 
     @cached_property
-    def _nodes_by_trouble(self) -> defaultdict[tuple[ComplaintKind, str], set[str]]:
+    def _nodes_by_trouble(self) -> defaultdict[tuple[OrchestratorFindingKind, str], set[str]]:
         """By what is said of a node, all of which that is said."""
         found = defaultdict(set)
         for it in (one for told in self._told for one in told.complaints):
@@ -149,7 +149,7 @@ class Duties:
                 found[it.kind, it.detail].add(it.thing.removeprefix("Node "))
         return found
 
-    def _kept_from(self, complaint: Complaint, names: Sequence[str]) -> str:
+    def _kept_from(self, complaint: OrchestratorFinding, names: Sequence[str]) -> str:
         """What should serve every node, by its name, and has no pod on this: it does not tolerate something."""
         node = complaint.thing.removeprefix("Node ")
         if complaint.detail not in (LACKS, LATE):
@@ -158,7 +158,7 @@ class Duties:
         absent = (it for it in sets if node not in it.nodes)
         return next(iter(self._servers.called(names, absent)), "")
 
-    def _absent(self, complaint: Complaint) -> str:
+    def _absent(self, complaint: OrchestratorFinding) -> str:
         """The driver that says which nodes can have a claim's volume, where it is not on all.
 
         It has a pod on each node that has its label, and none on the others.
@@ -172,7 +172,7 @@ class Duties:
             return ""
         return next((it.title for it in sets if it.nodes == able), "")
 
-    def _kept_out(self, complaint: Complaint) -> str:
+    def _kept_out(self, complaint: OrchestratorFinding) -> str:
         """What has no pod on several nodes that do not connect theirs, where taints keep it out."""
         here = self._alike(complaint)
         if len(here) <= 1 or not all(map(self._around.is_choosy, here)):

@@ -5,7 +5,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence, Set
 from functools import cached_property
 
-from engine.consensus.cluster.findings import Complaint, ComplaintKind
+from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine._compat.kept.former_judge.around import Around
 from engine._compat.kept.former_judge.messages import taken_in
 from engine._compat.kept.former_judge.objects import Things
@@ -29,15 +29,15 @@ class Fillers:
         self._around = around
         self._told = told
 
-    def of(self, told: Told, complaint: Complaint) -> tuple[ComplaintKind, str] | None:
+    def of(self, told: Told, complaint: OrchestratorFinding) -> tuple[OrchestratorFindingKind, str] | None:
         """Who has filled the node that a complaint is about.
 
         That is who wrote gigabytes to it, took its memory, or else alone keeps data there. Kubernetes throws out
         others, too: it does not count what is in volumes.
         """
-        works = complaint.kind is ComplaintKind.AILS_BESIDE
+        works = complaint.kind is OrchestratorFindingKind.AILS_BESIDE
         if not complaint.thing.startswith("Node ") or (
-            complaint.kind is not ComplaintKind.NODE and not works
+            complaint.kind is not OrchestratorFindingKind.NODE and not works
         ):
             return None
         taken = self._most_taken(complaint.thing)
@@ -48,10 +48,10 @@ class Fillers:
             return None
         keepers = self._keepers(complaint.thing)
         is_other = len(keepers) == 1 and told.title not in keepers
-        return (ComplaintKind.OUT_OF_STORAGE, next(iter(keepers))) if is_other else None
+        return (OrchestratorFindingKind.OUT_OF_STORAGE, next(iter(keepers))) if is_other else None
 
     @once_a_look
-    def _most_taken(self, node: str) -> tuple[float, str, ComplaintKind] | None:
+    def _most_taken(self, node: str) -> tuple[float, str, OrchestratorFindingKind] | None:
         """Who had the most there; None where nobody was thrown out for it."""
         there = self._there[node]
         return max((it for told, pod in there for it in self._taken(told, pod)), default=None)
@@ -65,16 +65,16 @@ class Fillers:
                 found[f"Node {pod.spec.node_name}"].append((it, pod))
         return found
 
-    def _taken(self, told: Told, pod: Pod) -> Iterator[tuple[float, str, ComplaintKind]]:
+    def _taken(self, told: Told, pod: Pod) -> Iterator[tuple[float, str, OrchestratorFindingKind]]:
         """How much a pod had that was thrown out for it."""
         said = [it.text for it in self._around.about("Pod", pod.metadata.name)]
         for what, had, asked in filter(None, map(taken_in, (pod.status.message, *said))):
             excess = amount(had) - amount(asked)
             if what != _MEMORY:
-                yield excess, told.title, ComplaintKind.OUT_OF_STORAGE
+                yield excess, told.title, OrchestratorFindingKind.OUT_OF_STORAGE
             elif excess > amount(asked):
                 # A program may need more than it asked for; twice as much is nobody's plan.
-                yield excess, told.title, ComplaintKind.OUT_OF_MEMORY
+                yield excess, told.title, OrchestratorFindingKind.OUT_OF_MEMORY
 
     @once_a_look
     def _keepers(self, node: str) -> Set[str]:

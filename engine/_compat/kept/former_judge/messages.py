@@ -6,7 +6,7 @@ name. What a program, a registry or a user has put into a message is passed over
 
 import re
 
-from engine.consensus.cluster.findings import ComplaintKind
+from engine.consensus.cluster.findings import OrchestratorFindingKind
 
 MAX_CHARACTERS = 2_048
 """Of a message that are looked at."""
@@ -106,24 +106,24 @@ def is_not_of_login(message: str) -> bool:
     return bool(_NOT_OF_LOGIN.search(message[:MAX_CHARACTERS]))
 
 
-def not_made_in(message: str) -> tuple[ComplaintKind, str]:
+def not_made_in(message: str) -> tuple[OrchestratorFindingKind, str]:
     """Why a pod is not even made, and the object at fault; empty where that is what makes it."""
     text = message[:MAX_CHARACTERS].partition(_DENIED)[0]
     for sentence, kind, of in (
-        (_QUOTA, ComplaintKind.QUOTA, "ResourceQuota"),
-        (_POOL, ComplaintKind.QUOTA, "NodePool"),
-        (_WEBHOOK, ComplaintKind.NO_ANSWER, "Service"),
-        (_ENDING, ComplaintKind.REFUSED, "Namespace"),
-        (_PLACE, ComplaintKind.NODE, "Node"),
-        (_NO_RIGHT, ComplaintKind.NO_RIGHT, "ServiceAccount"),
+        (_QUOTA, OrchestratorFindingKind.QUOTA, "ResourceQuota"),
+        (_POOL, OrchestratorFindingKind.QUOTA, "NodePool"),
+        (_WEBHOOK, OrchestratorFindingKind.NO_ANSWER, "Service"),
+        (_ENDING, OrchestratorFindingKind.REFUSED, "Namespace"),
+        (_PLACE, OrchestratorFindingKind.NODE, "Node"),
+        (_NO_RIGHT, OrchestratorFindingKind.NO_RIGHT, "ServiceAccount"),
     ):
         found = sentence.search(text)
         if found:
             return kind, f"{of} {found[1]}"
     missing = missing_in(text)
     if missing:
-        return ComplaintKind.MISSING, missing
-    return (ComplaintKind.NO_ANSWER if _ASKED.search(text) else ComplaintKind.REFUSED), ""
+        return OrchestratorFindingKind.MISSING, missing
+    return (OrchestratorFindingKind.NO_ANSWER if _ASKED.search(text) else OrchestratorFindingKind.REFUSED), ""
 
 
 def limit_in(message: str) -> str:
@@ -202,7 +202,7 @@ _NO_NETWORK = re.compile(
 )
 
 
-def no_place_in(message: str, nodes_ail: bool = False) -> tuple[ComplaintKind, str]:
+def no_place_in(message: str, nodes_ail: bool = False) -> tuple[OrchestratorFindingKind, str]:
     """Why the scheduler finds no node: what is to blame, and a detail.
 
     Selectors, affinities and taints say which nodes were no choice from the start. So where the
@@ -210,28 +210,28 @@ def no_place_in(message: str, nodes_ail: bool = False) -> tuple[ComplaintKind, s
     """
     text = message[:MAX_CHARACTERS]
     if _UNBOUND.search(text):
-        return ComplaintKind.NO_VOLUME, "not bound"
+        return OrchestratorFindingKind.NO_VOLUME, "not bound"
     ill = _OF_NODES.search(text)
     if nodes_ail and ill:
-        return ComplaintKind.NODE, next(filter(None, ill.groups()))
+        return OrchestratorFindingKind.NODE, next(filter(None, ill.groups()))
     short = _SHORT_OF.findall(text)
     if short:
         most = max(short, key=lambda it: int(it[0] or it[2] or 0))
-        return ComplaintKind.NO_ROOM, f"too little {most[1].lower()}"
+        return OrchestratorFindingKind.NO_ROOM, f"too little {most[1].lower()}"
     little = _TOO_LITTLE.search(text)
     if little:
-        return ComplaintKind.NO_ROOM, f"too little {(little[1] or little[2]).lower()}"
+        return OrchestratorFindingKind.NO_ROOM, f"too little {(little[1] or little[2]).lower()}"
     if ill:
-        return ComplaintKind.NODE, next(filter(None, ill.groups()))
+        return OrchestratorFindingKind.NODE, next(filter(None, ill.groups()))
     if nodes_ail and (_SOME_TAINT.search(text) or _NO_NODES[0] in text):
-        return ComplaintKind.NODE, ""
+        return OrchestratorFindingKind.NODE, ""
     if _BY_CLUSTER.search(text):
-        return ComplaintKind.NODE, "lack a label or a driver"
+        return OrchestratorFindingKind.NODE, "lack a label or a driver"
     if any(words in text for words in _NO_NODES):
-        return ComplaintKind.NO_ROOM, "too few nodes"
+        return OrchestratorFindingKind.NO_ROOM, "too few nodes"
     if _OF_VOLUMES.search(text):
-        return ComplaintKind.NO_VOLUME, "not where it may run"
-    return ComplaintKind.NO_NODE_FITS, NO_PORT if lacks_port(text) else ""
+        return OrchestratorFindingKind.NO_VOLUME, "not where it may run"
+    return OrchestratorFindingKind.NO_NODE_FITS, NO_PORT if lacks_port(text) else ""
 
 
 def lacks_port(message: str) -> bool:

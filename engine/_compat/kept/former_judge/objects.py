@@ -11,7 +11,7 @@ from typing import Any
 
 import msgspec
 
-from engine.core.io.bounded_json import uncollected
+from engine.core.io.bounded_json import gc_paused
 from engine._compat.kept.former_judge.claims import Claim
 from engine._compat.kept.former_judge.events import Event
 from engine._compat.kept.former_judge.labels import Labelled
@@ -254,7 +254,7 @@ _READ: Mapping[str, tuple[str, type[msgspec.Struct]]] = {
 """Whatever else there is, is an ``Other``."""
 
 
-@uncollected()
+@gc_paused()
 def things_in(printed: Iterable[str]) -> Things:
     """What ``kubectl get`` printed, each list as JSON."""
     items: list[msgspec.Raw] = []

@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
 
-from engine.consensus.cluster.findings import ComplaintKind
+from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine._compat.kept.former_judge.around import Around
 from engine._compat.kept.former_judge.messages import (
     NO_PORT,
@@ -48,7 +48,7 @@ class Places:
         """The same, or that no node and no claim is to blame for it, but what the workload asks for."""
         if found[2] == NO_PORT:
             return self._of_ports(workload, found)
-        if found[0] is not ComplaintKind.NO_ROOM and found[2] not in (HELD, LATE):
+        if found[0] is not OrchestratorFindingKind.NO_ROOM and found[2] not in (HELD, LATE):
             return found
         own = {it.metadata.name for it in self._pods[workload.metadata.uid]}
         if found[2] in (HELD, LATE):
@@ -60,30 +60,30 @@ class Places:
                 if it.metadata.name not in own
             ]
             held = workload.kind != "StatefulSet" and holds_own_volume(pod, well, users, among)
-            return (ComplaintKind.HOLDS, "", "") if held else found
+            return (OrchestratorFindingKind.HOLDS, "", "") if held else found
         newest = newest_of(workload, self._made[workload.metadata.uid])
         asks = pattern_of(newest)
         others = (it for it in self._things.pods if it.metadata.name not in own)
         too_much = too_much_of(asks, self._things.nodes, others, found[2])
         if too_much:
-            return ComplaintKind.NO_NODE_FITS, "", too_much
+            return OrchestratorFindingKind.NO_NODE_FITS, "", too_much
         placed = pod.condition("PodScheduled")
         said = [it.text for it in self._around.about("Pod", pod.metadata.name)]
         said.append((placed.message if placed else "") or "")
         if any(map(is_too_much_for_new, said)):
-            return ComplaintKind.NO_NODE_FITS, "", "more than a new node would have"
+            return OrchestratorFindingKind.NO_NODE_FITS, "", "more than a new node would have"
         works = {one.uid for it in well for one in it.metadata.owner_references}
         older = [it for it in self._made[workload.metadata.uid] if it.metadata.uid in works]
         unplaced = [it for it in self._unplaced if it.metadata.name not in own] if older else []
         if newest not in older and any(
             outgrows(asks, pattern_of(it), unplaced, found[2]) for it in older
         ):
-            return ComplaintKind.NO_NODE_FITS, "", "more than the release before"
+            return OrchestratorFindingKind.NO_NODE_FITS, "", "more than the release before"
         if older and newest not in older and any(map(may_be_one, said)):
-            return ComplaintKind.NO_NODE_FITS, "", "beside its old pods"
+            return OrchestratorFindingKind.NO_NODE_FITS, "", "beside its old pods"
         made = self._pods[workload.metadata.uid]
         place = only_place(workload, made, self._things.nodes, any(map(is_of_several, said)))
-        return (ComplaintKind.FULL, place, found[2]) if place else found
+        return (OrchestratorFindingKind.FULL, place, found[2]) if place else found
 
     @cached_property
     def _users(self) -> defaultdict[str, list[Pod]]:
@@ -110,7 +110,7 @@ class Places:
             and it.metadata.uid not in parts
         )
         holder = holder_of_ports(workload, running, self._things.services)
-        return (ComplaintKind.HAS_PORT, holder, "") if holder else found
+        return (OrchestratorFindingKind.HAS_PORT, holder, "") if holder else found
 
 
 def newest_of(workload: Workload, made: Iterable[Workload]) -> Workload:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence, Set
 
-from engine.consensus.cluster.findings import ComplaintKind
+from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine._compat.kept.former_judge.around import KILLED, Around
 from engine._compat.kept.former_judge.containers import (
     CANNOT_RUN,
@@ -52,7 +52,7 @@ _NO_MEMORY = ("SystemOOM", "MemoryPressure")
 _NO_SANDBOX = ("FailedCreatePodSandBox", "FailedCreatePodContainer", "NetworkNotReady")
 _UNHEALTHY = "Unhealthy"
 _NO_LOGIN = "FailedToRetrieveImagePullSecret"
-_EXACT = (ComplaintKind.MISSING, ComplaintKind.NO_RIGHT)
+_EXACT = (OrchestratorFindingKind.MISSING, OrchestratorFindingKind.NO_RIGHT)
 _BY_NODE = (
     *("OutOf", "UnexpectedAdmissionError", "Preempting", "InvalidNodeInfo"),
     *("NodeShutdown", "Shutdown", "Terminated"),
@@ -98,30 +98,30 @@ class Pods:
         node = f"Node {pod.spec.node_name}"
         reason = pod.status.reason
         if self._around.is_lost(pod):
-            yield ComplaintKind.NODE, node, "not ready"
+            yield OrchestratorFindingKind.NODE, node, "not ready"
         elif reason == "Evicted":
             if "The node " in pod.status.message or not pod.status.message:
                 ails = self._around.ails(pod.spec.node_name)
-                yield ComplaintKind.NODE, node, ails or "ran out of something"
+                yield OrchestratorFindingKind.NODE, node, ails or "ran out of something"
             else:
-                yield ComplaintKind.OUT_OF_STORAGE, "", ""
+                yield OrchestratorFindingKind.OUT_OF_STORAGE, "", ""
         elif pod.metadata.deletion_timestamp:
             if any(it.reason == "FailedKillPod" for it in self._about(pod)):
-                yield ComplaintKind.NODE, node, "cannot end its pods"
+                yield OrchestratorFindingKind.NODE, node, "cannot end its pods"
             # Else somebody wants it gone.
         elif not pod.spec.node_name:
             yield from self._unplaced.why(pod, is_late=self._now_ms - since_ms(pod) >= STARTS_MS)
         elif reason.startswith(_BY_NODE):
-            yield ComplaintKind.NODE, node, "takes no more pods"
+            yield OrchestratorFindingKind.NODE, node, "takes no more pods"
         elif pod.status.phase == "Failed" and not pod.status.container_statuses:
             taken = NO_PORT if lacks_port(pod.status.message) else ""
             took_long = reason == "DeadlineExceeded"
-            yield ComplaintKind.ENDS if took_long else ComplaintKind.NO_NODE_FITS, "", taken
+            yield OrchestratorFindingKind.ENDS if took_long else OrchestratorFindingKind.NO_NODE_FITS, "", taken
         else:
             found = list(self._of_containers(pod))
             waits = any(it.state.waiting for it in pod.status.container_statuses)
             if not found and waits and self._now_ms - since_ms(pod) >= STARTS_MS:
-                found.append((ComplaintKind.NOT_STARTED, "", ""))  # One of several, for instance.
+                found.append((OrchestratorFindingKind.NOT_STARTED, "", ""))  # One of several, for instance.
             yield from found
 
     def wavers(self, pod: Pod) -> bool:
@@ -141,7 +141,7 @@ class Pods:
         node = f"Node {pod.spec.node_name}"
         found: list[Found] = []
         if any(is_starved(it.text) for it in self._about(pod)):
-            yield ComplaintKind.OUT_OF_MEMORY, "", ""
+            yield OrchestratorFindingKind.OUT_OF_MEMORY, "", ""
             return
         told = (it for it in self._about(pod) if it.reason in (*MOUNTS, *_NO_SANDBOX))
         for event in lasting(list(told)):
@@ -149,42 +149,42 @@ class Pods:
             if named:
                 found.append((kind, named, ""))
             elif lacks_port(event.text):
-                found.append((ComplaintKind.NO_NODE_FITS, "", NO_PORT))
+                found.append((OrchestratorFindingKind.NO_NODE_FITS, "", NO_PORT))
             elif event.reason in _NO_SANDBOX and lacks_sandbox(event.text):
-                found.append((ComplaintKind.NODE, node, "cannot make containers"))
+                found.append((OrchestratorFindingKind.NODE, node, "cannot make containers"))
             elif event.reason in _NO_SANDBOX or is_of_network(event.text):
-                found.append((ComplaintKind.NO_NETWORK, node, ""))
+                found.append((OrchestratorFindingKind.NO_NETWORK, node, ""))
             elif event.reason == "FailedSync" and is_of_runtime(event.text):
-                found.append((ComplaintKind.NODE, node, "cannot make containers"))
+                found.append((OrchestratorFindingKind.NODE, node, "cannot make containers"))
             elif event.reason != "FailedSync" or volumes_in(event.text):
                 found.append(self._mounts.of_volumes(pod, event.text))
         if not found and self._around.is_broken(pod.spec.node_name):
-            found.append((ComplaintKind.NODE, node, self._around.ails(pod.spec.node_name)))
+            found.append((OrchestratorFindingKind.NODE, node, self._around.ails(pod.spec.node_name)))
         if not found and self._now_ms - since_ms(pod) >= STARTS_MS:
             lacked = self._supplies.lacked_volumes(pod)
-            found += [(ComplaintKind.MISSING, it, "") for it in lacked]
-            found = found or [(ComplaintKind.NOT_STARTED, "", "")]
+            found += [(OrchestratorFindingKind.MISSING, it, "") for it in lacked]
+            found = found or [(OrchestratorFindingKind.NOT_STARTED, "", "")]
         exact = [it for it in found if it[0] in _EXACT]
         yield from exact or [it for it in found if it[2] != LATE] or found
 
     def _of_image(self, pod: Pod, status: ContainerStatus) -> Found:
         if any(map(is_of_machine, self._why(pod, status))):
-            return ComplaintKind.NODE, f"Node {pod.spec.node_name}", "cannot keep its image"
+            return OrchestratorFindingKind.NODE, f"Node {pod.spec.node_name}", "cannot keep its image"
         told = (it.text for it in self._about(pod) if it.reason == _NO_LOGIN)
         secret = next(filter(None, map(pull_secret_in, told)), "")
         if any(map(is_not_of_login, self._why(pod, status))):
-            return ComplaintKind.NO_IMAGE, "", NO_MATTER_WHO
-        return (ComplaintKind.MISSING if secret else ComplaintKind.NO_IMAGE), secret, ""
+            return OrchestratorFindingKind.NO_IMAGE, "", NO_MATTER_WHO
+        return (OrchestratorFindingKind.MISSING if secret else OrchestratorFindingKind.NO_IMAGE), secret, ""
 
     def _of_settings(self, pod: Pod, status: ContainerStatus) -> Found:
         why = self._why(pod, status)
         missing = next(filter(None, map(missing_in, why)), "")
         if missing:
-            return ComplaintKind.MISSING, missing, ""
+            return OrchestratorFindingKind.MISSING, missing, ""
         if any(map(is_of_machine, why)):
-            return ComplaintKind.NODE, f"Node {pod.spec.node_name}", "cannot make containers"
+            return OrchestratorFindingKind.NODE, f"Node {pod.spec.node_name}", "cannot make containers"
         thing = self._supplies.source(pod, named) if (named := volumes_in(" ".join(why))) else ""
-        return (ComplaintKind.NO_VOLUME if thing else ComplaintKind.CANNOT_START), thing, ""
+        return (OrchestratorFindingKind.NO_VOLUME if thing else OrchestratorFindingKind.CANNOT_START), thing, ""
 
     def _why(self, pod: Pod, status: ContainerStatus) -> list[str]:
         """What the node says of a container that it cannot make; never what a probe was answered."""
@@ -195,7 +195,7 @@ class Pods:
 
     def _of_containers(self, pod: Pod) -> Iterator[Found]:
         if any(is_not_asked(it.text) for it in self._about(pod) if it.reason == _UNHEALTHY):
-            yield ComplaintKind.NODE, f"Node {pod.spec.node_name}", "cannot ask its pods"
+            yield OrchestratorFindingKind.NODE, f"Node {pod.spec.node_name}", "cannot ask its pods"
             return
         statuses = (*pod.status.init_container_statuses, *pod.status.container_statuses)
         not_made = not statuses
@@ -211,21 +211,21 @@ class Pods:
             elif waiting in NOT_MADE:
                 not_made = True
             elif waiting in _NOT_RUN and (is_of_machine(message) or is_of_runtime(message)):
-                yield ComplaintKind.NODE, f"Node {pod.spec.node_name}", "cannot make containers"
+                yield OrchestratorFindingKind.NODE, f"Node {pod.spec.node_name}", "cannot make containers"
             elif self._ended(it, may_end=first or is_of_job):
                 found = self._of_end(pod, it)
-                once = found[0] is ComplaintKind.ENDS and is_back(it)
-                yield (ComplaintKind.AILS_BESIDE, "", ONCE) if once else found
+                once = found[0] is OrchestratorFindingKind.ENDS and is_back(it)
+                yield (OrchestratorFindingKind.AILS_BESIDE, "", ONCE) if once else found
             elif waiting:
                 ends = waiting == _ENDS_AGAIN  # Though nobody says how.
-                yield (ComplaintKind.ENDS if ends else ComplaintKind.CANNOT_START), "", ""
+                yield (OrchestratorFindingKind.ENDS if ends else OrchestratorFindingKind.CANNOT_START), "", ""
             elif self._is_late(pod, it):
-                yield ComplaintKind.FAILS_PROBE, "", WAITS if first else ""
+                yield OrchestratorFindingKind.FAILS_PROBE, "", WAITS if first else ""
         if not_made and not any(map(has_begun, statuses)):
             yield from self._of_making(pod)
         left_ms = left_since_ms(pod) if is_of_job and pod.status.phase == "Running" else 0
         if left_ms and self._now_ms - left_ms >= STARTS_MS:
-            yield ComplaintKind.FAILS_PROBE, "", "a container goes on"
+            yield OrchestratorFindingKind.FAILS_PROBE, "", "a container goes on"
 
     def _is_late(self, pod: Pod, status: ContainerStatus) -> bool:
         """Whether a container runs and should have become ready by now."""
@@ -246,20 +246,20 @@ class Pods:
         if end.reason == "OOMKilled":
             ails = self._around.ails(node)
             if ails in _NO_MEMORY:
-                return ComplaintKind.NODE, f"Node {node}", ails
-            return ComplaintKind.OUT_OF_MEMORY, "", ""
+                return OrchestratorFindingKind.NODE, f"Node {node}", ails
+            return OrchestratorFindingKind.OUT_OF_MEMORY, "", ""
         if end.reason in UNWATCHED:
-            return ComplaintKind.NODE, f"Node {node}", "lost its containers"
+            return OrchestratorFindingKind.NODE, f"Node {node}", "lost its containers"
         if end.reason in CANNOT_RUN and any(map(is_of_machine, self._why(pod, status))):
-            return ComplaintKind.NODE, f"Node {node}", "cannot make containers"
+            return OrchestratorFindingKind.NODE, f"Node {node}", "cannot make containers"
         if end.reason in CANNOT_RUN or end.exit_code in NO_PROGRAM:
-            return ComplaintKind.CANNOT_START, "", f"code {end.exit_code}"
+            return OrchestratorFindingKind.CANNOT_START, "", f"code {end.exit_code}"
         killed = end.exit_code in KILLED
         if killed and any(it.text.startswith(_BY_PROBE) for it in self._about(pod)):
-            return ComplaintKind.FAILS_PROBE, "", ""
+            return OrchestratorFindingKind.FAILS_PROBE, "", ""
         if (killed and self._around.kills(node)) or self._around.ended_with_others(pod):
-            return ComplaintKind.NODE, f"Node {node}", "killed containers"
-        return ComplaintKind.ENDS, "", f"code {end.exit_code}"
+            return OrchestratorFindingKind.NODE, f"Node {node}", "killed containers"
+        return OrchestratorFindingKind.ENDS, "", f"code {end.exit_code}"
 
 
 def since_ms(pod: Pod) -> int:

@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from engine.consensus.cluster.findings import ComplaintKind
+from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine._compat.kept.former_judge.messages import MAX_CHARACTERS
 from engine._compat.kept.former_judge.mounts import Found
 from engine._compat.kept.former_judge.objects import Things, Workload
@@ -49,12 +49,12 @@ class Refusals:
             return self._denied_by(denied[1], maker)
         faulty = _FAULTY.search(text)
         if faulty:
-            return ComplaintKind.REFUSED, f"{faulty[1]} {faulty[2]}", ""
+            return OrchestratorFindingKind.REFUSED, f"{faulty[1]} {faulty[2]}", ""
         if _NOT_ADDED.search(text):
             adding = [it.title for it in self._adding if any(map(may_refuse_pods, it.webhooks))]
-            return (ComplaintKind.REFUSED, adding[0], "") if len(adding) == 1 else None
+            return (OrchestratorFindingKind.REFUSED, adding[0], "") if len(adding) == 1 else None
         if _OF_NAMESPACE.search(text):
-            return ComplaintKind.NOT_ALLOWED, f"Namespace {maker.metadata.namespace}", ""
+            return OrchestratorFindingKind.NOT_ALLOWED, f"Namespace {maker.metadata.namespace}", ""
         if _UNUSABLE in text:
             return self._confined(maker)
         return None
@@ -72,7 +72,7 @@ class Refusals:
                     **pattern_of(maker).metadata.annotations,
                 }
                 asked = any(key.partition("/")[0].split(".")[-2:] == domain for key in marks)
-                return None if asked else (ComplaintKind.REFUSED, it.title, "")
+                return None if asked else (OrchestratorFindingKind.REFUSED, it.title, "")
         return None
 
     def _confined(self, maker: Workload) -> Found | None:
@@ -86,9 +86,9 @@ class Refusals:
         )
         named = next(own, "")
         if named:
-            return ComplaintKind.NOT_ALLOWED, named, ""
+            return OrchestratorFindingKind.NOT_ALLOWED, named, ""
         if account != NO_CHOICE:
-            return ComplaintKind.NO_RIGHT, f"ServiceAccount {account}", ""
+            return OrchestratorFindingKind.NO_RIGHT, f"ServiceAccount {account}", ""
         return None
 
 

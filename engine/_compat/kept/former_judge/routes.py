@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from engine.consensus.cluster.findings import ComplaintKind
+from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine._compat.kept.former_judge.around import OF_LATE_MS
 from engine._compat.kept.former_judge.containers import is_gated
 from engine._compat.kept.former_judge.mounts import Found
@@ -132,33 +132,33 @@ class Routes:
         for service, (title, metadata) in zip(leading, services, strict=True):
             if not self._leads_anywhere(service) and all(map(is_gated, pods)):
                 held = "waits for its readiness gate"
-                yield (ComplaintKind.AILS_BESIDE, "", held), _made_ms(metadata)
+                yield (OrchestratorFindingKind.AILS_BESIDE, "", held), _made_ms(metadata)
             elif self._leads_astray(service, well):
-                yield (ComplaintKind.LEADS_ASTRAY, title, ""), _made_ms(metadata)
+                yield (OrchestratorFindingKind.LEADS_ASTRAY, title, ""), _made_ms(metadata)
             elif service.awaits_address:
-                yield (ComplaintKind.AILS_BESIDE, title, "has no address"), _made_ms(metadata)
+                yield (OrchestratorFindingKind.AILS_BESIDE, title, "has no address"), _made_ms(metadata)
         for one in self._unfounded(others):
-            yield (ComplaintKind.LEADS_ASTRAY, one.title, ""), _made_ms(one.metadata)
+            yield (OrchestratorFindingKind.LEADS_ASTRAY, one.title, ""), _made_ms(one.metadata)
         for it in filter(self._points_nowhere, others):
-            yield (ComplaintKind.LEADS_ASTRAY, it.title, ""), _made_ms(it.metadata)
+            yield (OrchestratorFindingKind.LEADS_ASTRAY, it.title, ""), _made_ms(it.metadata)
         for it in shutting_out(policies, self._things.pods):
-            yield (ComplaintKind.SHUTS_OUT, it.title, ""), _made_ms(it.metadata)
+            yield (OrchestratorFindingKind.SHUTS_OUT, it.title, ""), _made_ms(it.metadata)
         yield from self._ailing(others)
         others += self._index.settings_of(workload, well)
         for title, metadata in (*services, *((it.title, it.metadata) for it in others)):
             changed_ms = metadata.changed_ms
             is_change = changed_ms > _made_ms(metadata) + MADE_IN_MS
             if is_change and self._now_ms - changed_ms <= OF_LATE_MS:
-                yield (ComplaintKind.CHANGED_BESIDE, title, ""), changed_ms
+                yield (OrchestratorFindingKind.CHANGED_BESIDE, title, ""), changed_ms
 
     def _ailing(self, others: Sequence[Other]) -> Iterator[tuple[Found, int]]:
         """What complains of itself, or names something that does, as a route does its gateway."""
         for it in others:
             if it.ails:
-                yield (ComplaintKind.AILS_BESIDE, it.title, it.ails), _made_ms(it.metadata)
+                yield (OrchestratorFindingKind.AILS_BESIDE, it.title, it.ails), _made_ms(it.metadata)
             for named in {f"{one.kind} {one.name}" for one in it.pointers} & self._ailing_titles:
                 root = root_of(named, self._things.listed, lambda _: False)
-                yield (ComplaintKind.AILS_BESIDE, root, ""), _made_ms(it.metadata)
+                yield (OrchestratorFindingKind.AILS_BESIDE, root, ""), _made_ms(it.metadata)
 
     def leading_to(self, workload: str, well: Sequence[Pod]) -> set[str]:
         """What leads to pods, or looks after them: ``Service orders``."""

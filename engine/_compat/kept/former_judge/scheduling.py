@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from engine.consensus.cluster.findings import ComplaintKind
+from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine._compat.kept.former_judge.around import Around
 from engine._compat.kept.former_judge.events import NOT_PLACED, Event
 from engine._compat.kept.former_judge.messages import is_of_taint, no_place_in, not_made_in
@@ -32,13 +32,13 @@ class Unplaced:
         if not text:
             lost = self._around.nodes_at_fault("") if self._around.has_ill_nodes else []
             for name in lost:
-                yield ComplaintKind.NODE, f"Node {name}", self._around.ails(name)
+                yield OrchestratorFindingKind.NODE, f"Node {name}", self._around.ails(name)
             if not lost and is_late:
                 unbound = self._supplies.claim(pod)
                 if unbound and not self._supplies.is_bound(unbound):
                     yield self._mounts.of_claim(unbound, "not bound")
                 else:
-                    yield ComplaintKind.NOT_STARTED, "", NOT_PLACED
+                    yield OrchestratorFindingKind.NOT_STARTED, "", NOT_PLACED
             return
         kind, named = not_made_in(text)
         if named:
@@ -47,21 +47,21 @@ class Unplaced:
         nodes_ail = self._around.has_ill_nodes or self._around.has_cordoned_nodes
         kind, detail = no_place_in(text, nodes_ail=nodes_ail)
         choosy = self._around.choosy_nodes if is_of_taint(text) else []
-        if kind is ComplaintKind.NO_NODE_FITS and choosy:
-            yield from ((ComplaintKind.NODE, f"Node {it}", "takes no such pods") for it in choosy)
+        if kind is OrchestratorFindingKind.NO_NODE_FITS and choosy:
+            yield from ((OrchestratorFindingKind.NODE, f"Node {it}", "takes no such pods") for it in choosy)
             return
-        if kind is ComplaintKind.NO_VOLUME:
+        if kind is OrchestratorFindingKind.NO_VOLUME:
             # Only where a volume is can be in conflict with where a pod may run.
             has_volume = "affinity conflict" in text or "Volume's node affinity" in text
             yield self._mounts.of_claim(self._supplies.claim(pod, has_volume=has_volume), detail)
-        elif kind is ComplaintKind.NODE:
+        elif kind is OrchestratorFindingKind.NODE:
             for name in self._around.nodes_at_fault(detail) or [""]:
                 yield kind, f"Node {name}" if name else "Nodes", detail
         else:
-            yield kind, "" if kind is ComplaintKind.NO_NODE_FITS else "Nodes", detail
+            yield kind, "" if kind is OrchestratorFindingKind.NO_NODE_FITS else "Nodes", detail
 
     def _says_most(self, event: Event) -> tuple[int, bool, int]:
         """The newest; of one moment, what names an object that there is not, else what was told most often."""
         kind, thing = not_made_in(event.text)
-        is_exact = kind is ComplaintKind.QUOTA or self._supplies.is_absent(thing)
+        is_exact = kind is OrchestratorFindingKind.QUOTA or self._supplies.is_absent(thing)
         return event.last_ms, is_exact, event.count or 1

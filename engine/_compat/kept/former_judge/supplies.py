@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence, Set
 from functools import cached_property
 
-from engine.consensus.cluster.findings import ComplaintKind
+from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine._compat.kept.former_judge.events import Event
 from engine._compat.kept.former_judge.messages import not_made_in
 from engine._compat.kept.former_judge.objects import Things
@@ -84,17 +84,17 @@ class Supplies:
         return thing.startswith(_CLAIM) and own.count(thing) > 1
 
     @once_a_look
-    def lacked_by(self, thing: str) -> tuple[ComplaintKind, str]:
+    def lacked_by(self, thing: str) -> tuple[OrchestratorFindingKind, str]:
         """The object for which a claim has no volume, by its own events: one that is missing, a quota, an account."""
         if thing in self._bound_claims:
-            return ComplaintKind.NO_VOLUME, ""
+            return OrchestratorFindingKind.NO_VOLUME, ""
         kind, _, name = thing.partition(" ")
         found = [it for it in (not_made_in(it.text) for it in self._about(kind, name)) if it[1]]
         # Volumes that people make need only the name of a class.
         found = [it for it in found if it[1] not in self._named_classes]
         left = (it.title for it in self._claimed if it.is_left_by(name))
-        found += [(ComplaintKind.NO_VOLUME, it) for it in left]
-        return next(iter(found), (ComplaintKind.NO_VOLUME, ""))
+        found += [(OrchestratorFindingKind.NO_VOLUME, it) for it in left]
+        return next(iter(found), (OrchestratorFindingKind.NO_VOLUME, ""))
 
     @cached_property
     def _named_classes(self) -> Set[str]:

@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from engine._compat.kept.former_judge.references import MAX_DEPTH
-from engine.core.io.toml_files import parsed
+from engine.core.io.toml_files import parse_toml
 
 _TEMPLATE = re.compile(r"\{\{|\$\{|<%|\{%|@@|__[A-Z_]{1,60}__")
 """What somebody fills in before it is read."""
@@ -49,7 +49,7 @@ def reads(name: str, text: str) -> list[object] | None:
         if name.endswith((".yaml", ".yml", "mongod.conf")):
             return list(_documents(text))
         if name.endswith(".toml"):
-            return [parsed(text)]
+            return [parse_toml(text)]
     except (ValueError, RecursionError):
         return None
     return []

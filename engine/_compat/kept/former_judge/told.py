@@ -6,7 +6,7 @@ from functools import cached_property
 
 import msgspec
 
-from engine.consensus.cluster.findings import Complaint, ComplaintKind
+from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine._compat.kept.former_judge.containers import WAITS
 from engine._compat.kept.former_judge.labels import Labelled
 from engine._compat.kept.former_judge.objects import Service, Workload
@@ -27,7 +27,7 @@ class Told(msgspec.Struct, frozen=True, dict=True, eq=False):
 
     workload: Workload
     pods: Sequence[Pod]
-    complaints: tuple[Complaint, ...]
+    complaints: tuple[OrchestratorFinding, ...]
     released_ms: int
     """When its newest release was made."""
     is_same_again: bool = False
@@ -73,7 +73,7 @@ class Told(msgspec.Struct, frozen=True, dict=True, eq=False):
     @cached_property
     def is_killed(self) -> bool:
         """Whether its pods are ended of late for what they take, though they work in between."""
-        return any(it.kind is ComplaintKind.OUT_OF_MEMORY for it in self.complaints[:1])
+        return any(it.kind is OrchestratorFindingKind.OUT_OF_MEMORY for it in self.complaints[:1])
 
     @property
     def waits(self) -> bool:
@@ -88,14 +88,14 @@ class Told(msgspec.Struct, frozen=True, dict=True, eq=False):
     def may_be_of_node(self) -> bool:
         """Whether its machine may have brought that, too."""
         return self.only_suffers or any(
-            it.kind is ComplaintKind.NO_IMAGE and not it.is_new_release
+            it.kind is OrchestratorFindingKind.NO_IMAGE and not it.is_new_release
             for it in self.complaints[:1]
         )
 
 
 def because(
-    first: Complaint, kind: ComplaintKind, thing: str, *, detail: str = "", suffers: bool = False
-) -> Complaint:
+    first: OrchestratorFinding, kind: OrchestratorFindingKind, thing: str, *, detail: str = "", suffers: bool = False
+) -> OrchestratorFinding:
     """The same trouble, by its cause."""
     return msgspec.structs.replace(first, kind=kind, thing=thing, detail=detail, suffers=suffers)
 

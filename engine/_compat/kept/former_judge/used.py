@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence, Set
 from functools import cached_property
 
-from engine.consensus.cluster.findings import Complaint, ComplaintKind
+from engine.consensus.cluster.findings import OrchestratorFinding, OrchestratorFindingKind
 from engine._compat.kept.former_judge.around import Around
 from engine._compat.kept.former_judge.messages import is_of_login
 from engine._compat.kept.former_judge.objects import Service, Things
@@ -28,7 +28,7 @@ YEAR_MS = 365 * 86_400_000
 """Certificates seldom hold for longer."""
 _SETTINGS = ("ConfigMap", "Secret")
 _CLAIM = "PersistentVolumeClaim"
-Found = tuple[ComplaintKind, str]
+Found = tuple[OrchestratorFindingKind, str]
 
 
 class Used:
@@ -61,33 +61,33 @@ class Used:
         """The surest first."""
         began_ms = self.began_ms(told)
         for thing in self._changed(told, called, began_ms):
-            yield ComplaintKind.CHANGED, thing
+            yield OrchestratorFindingKind.CHANGED, thing
         if not told.only_suffers:
             return
         for thing in self._cutting_off(told, called):
-            yield ComplaintKind.CUTS_OFF, thing
+            yield OrchestratorFindingKind.CUTS_OFF, thing
         others = self._things.listed
         for thing in lacking_rights(others, told):
-            yield ComplaintKind.NO_RIGHT, thing
+            yield OrchestratorFindingKind.NO_RIGHT, thing
         for thing in (
             *stale(sorted(self._uses(told)), others, self._around.complains),
             *self._expired(told, began_ms),
             *self._left_over(told, called, began_ms),
         ):
-            yield ComplaintKind.OUTDATED, thing
+            yield OrchestratorFindingKind.OUTDATED, thing
         for thing in self._forgetful(told, called, began_ms):
-            yield ComplaintKind.FORGETS, thing
+            yield OrchestratorFindingKind.FORGETS, thing
 
-    def absent_for(self, told: Told, first: Complaint) -> Iterator[str]:
+    def absent_for(self, told: Told, first: OrchestratorFinding) -> Iterator[str]:
         """What it names and there is not, of which Kubernetes says nothing: a login, or its own Service."""
         names = _logins(told, first)
         if told.only_suffers and told.workload.spec.service_name:
             names.append(f"Service {told.workload.spec.service_name}")
-        if not first.serves and (first.kind is ComplaintKind.ENDS or told.waits):
+        if not first.serves and (first.kind is OrchestratorFindingKind.ENDS or told.waits):
             names += sorted({thing for it in told.made for thing in named_by(it)}, reverse=True)
         yield from filter(self._around.supplies.is_absent, names)
 
-    def stale_for(self, told: Told, first: Complaint) -> Iterator[str]:
+    def stale_for(self, told: Told, first: OrchestratorFinding) -> Iterator[str]:
         """What should have renewed the login of a registry, and cannot; else that, where it was good for other pods."""
         logins = _logins(told, first)
         yield from stale(logins, self._things.listed, self._around.complains)
@@ -172,7 +172,7 @@ class Used:
         # What sets something up says seldom whom it calls; but that was made together with it.
         is_guess = told.workload.kind == "Job" and not called
         # Who is ended by its probe has begun to read its data.
-        own = () if told.complaints[0].kind is ComplaintKind.FAILS_PROBE else (told,)
+        own = () if told.complaints[0].kind is OrchestratorFindingKind.FAILS_PROBE else (told,)
         for it in (*own, *(self._with_claims if is_guess else self._behind(called))):
             own_ms = self._installed_ms(it)
             is_anew = abs(own_ms - made_ms) <= SLACK_MS and not self._has_kept_settings(it)
@@ -230,9 +230,9 @@ class Used:
         return self._known[told.title]
 
 
-def _logins(told: Told, first: Complaint) -> list[str]:
+def _logins(told: Told, first: OrchestratorFinding) -> list[str]:
     """Secrets by which its images are asked for, where that may be why there are none."""
-    if first.kind is not ComplaintKind.NO_IMAGE or first.detail == NO_MATTER_WHO:
+    if first.kind is not OrchestratorFindingKind.NO_IMAGE or first.detail == NO_MATTER_WHO:
         return []
     return [f"Secret {one.get('name')}" for it in told.made for one in it.spec.image_pull_secrets]
 

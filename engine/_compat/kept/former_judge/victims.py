@@ -11,7 +11,7 @@ from functools import cached_property
 
 from msgspec.structs import replace
 
-from engine.consensus.cluster.findings import MAX_COMPLAINTS, Complaint, ComplaintKind
+from engine.consensus.cluster.findings import MAX_FINDINGS, OrchestratorFinding, OrchestratorFindingKind
 from engine._compat.kept.former_judge.around import Around
 from engine._compat.kept.former_judge.beneath import fails_beneath
 from engine._compat.kept.former_judge.connectors import SEVERAL
@@ -40,8 +40,8 @@ from engine._compat.kept.former_judge.uses import called_by
 WAITING = 2
 """By so much less others depend on what has not started: it waits for somebody itself."""
 _BY_SETTINGS = (
-    *(ComplaintKind.ENDS, ComplaintKind.FAILS_PROBE, ComplaintKind.CANNOT_START),
-    ComplaintKind.OUT_OF_MEMORY,
+    *(OrchestratorFindingKind.ENDS, OrchestratorFindingKind.FAILS_PROBE, OrchestratorFindingKind.CANNOT_START),
+    OrchestratorFindingKind.OUT_OF_MEMORY,
 )
 """What changed settings may do to a program."""
 _NOT_CALLED = ("Job", "CronJob", "DaemonSet")
@@ -89,7 +89,7 @@ class Victims:
         self._asleep = self._switched_off() if len(suffering) >= SEVERAL else ""
         self._depths = {it.title: self._depth(it) for it in self._ill} if suffering else {}
 
-    def explained(self, title: str) -> tuple[Complaint, ...]:
+    def explained(self, title: str) -> tuple[OrchestratorFinding, ...]:
         """What is said of a workload, behind what explains it."""
         told = self._told[title]
         if not told.complaints or self._is_left(told):
@@ -99,38 +99,38 @@ class Victims:
         cause = next(causes, None)
         if cause is not None:
             others = (it for it in told.complaints if it.thing != cause.thing)
-            return (cause, *others)[:MAX_COMPLAINTS]
+            return (cause, *others)[:MAX_FINDINGS]
         is_above = told.only_suffers and not self._called[title] and self._is_above_others(told)
         is_past = told.workload.kind == "Job" and not self._around.is_late(self._last_ms(told))
         if is_above or (told.only_suffers and (is_past or self._runs_again(told))):
             return (replace(first, suffers=True), *told.complaints[1:])
         return told.complaints
 
-    def _causes(self, told: Told, first: Complaint) -> Iterator[Complaint]:
+    def _causes(self, told: Told, first: OrchestratorFinding) -> Iterator[OrchestratorFinding]:
         """The surest first."""
         maker = self._duties.neglected(told, first)
         if maker:
             is_told = maker in self._ill_titles
-            is_same = first.kind in (ComplaintKind.NO_NETWORK, ComplaintKind.AILS_BESIDE)
-            kind = first.kind if is_same else ComplaintKind.NEEDED
+            is_same = first.kind in (OrchestratorFindingKind.NO_NETWORK, OrchestratorFindingKind.AILS_BESIDE)
+            kind = first.kind if is_same else OrchestratorFindingKind.NEEDED
             yield because(first, kind, maker, suffers=is_told)
         for thing in self._needs.get(told.title, ()):
             if told.title not in self._needs.get(thing, ()):
-                yield because(first, ComplaintKind.NEEDED, thing, suffers=thing in self._ill_titles)
+                yield because(first, OrchestratorFindingKind.NEEDED, thing, suffers=thing in self._ill_titles)
         if first.thing == told.title and first.kind in _BY_SETTINGS:
             yield from self._of_settings(told, first)
         for thing in self._used.absent_for(told, first):
-            yield because(first, ComplaintKind.MISSING, thing)
+            yield because(first, OrchestratorFindingKind.MISSING, thing)
         for thing in self._used.stale_for(told, first):
-            yield because(first, ComplaintKind.OUTDATED, thing)
+            yield because(first, OrchestratorFindingKind.OUTDATED, thing)
         yield from self._below(told, first)
         if self._asleep and told.only_suffers and not self._called[told.title]:
-            yield because(first, ComplaintKind.NEEDED, self._asleep)
+            yield because(first, OrchestratorFindingKind.NEEDED, self._asleep)
 
-    def _of_settings(self, told: Told, first: Complaint) -> Iterator[Complaint]:
+    def _of_settings(self, told: Told, first: OrchestratorFinding) -> Iterator[OrchestratorFinding]:
         """What it uses and nothing could work with, or what else of that may be at fault."""
         for thing in self._contents.at_fault(told):
-            yield because(first, ComplaintKind.UNREADABLE, thing)
+            yield because(first, OrchestratorFindingKind.UNREADABLE, thing)
         if told.is_same_again or not first.is_new_release:
             for kind, thing in self._used.at_fault(told, self._called.get(told.title, ())):
                 yield because(first, kind, thing)
@@ -188,7 +188,7 @@ class Victims:
 
     # --- what is below it -----------------------------------------------------------------------
 
-    def _below(self, told: Told, first: Complaint) -> Iterator[Complaint]:
+    def _below(self, told: Told, first: OrchestratorFinding) -> Iterator[OrchestratorFinding]:
         """Who has filled its machine, or that itself."""
         filler = self._fillers.of(told, first)
         if filler is not None:
@@ -196,7 +196,7 @@ class Victims:
         node = self._node(told) if told.may_be_of_node else ""
         if node:
             ails = self._around.ails(node) or "its pods work elsewhere"
-            yield because(first, ComplaintKind.NODE, f"Node {node}", detail=ails)
+            yield because(first, OrchestratorFindingKind.NODE, f"Node {node}", detail=ails)
 
     def _node(self, told: Told) -> str:
         """The machine that is ill, or on which alone several workloads fail."""
@@ -252,11 +252,11 @@ class Victims:
         """
         is_fresh = self._used.began_ms(told) - told.released_ms <= JUST_BEFORE_MS
         first = told.complaints[0]
-        waits = first.kind is ComplaintKind.NOT_STARTED or told.waits
+        waits = first.kind is OrchestratorFindingKind.NOT_STARTED or told.waits
         restarts = any(
             it.restart_count for pod in told.pods for it in pod.status.container_statuses
         )
-        ends = restarts + (first.kind is ComplaintKind.ENDS)
+        ends = restarts + (first.kind is OrchestratorFindingKind.ENDS)
         return self._layer(told) - WAITING * waits, is_fresh, ends
 
     @once_a_look

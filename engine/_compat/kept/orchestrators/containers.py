@@ -1,16 +1,16 @@
 """What ``engine.config.discovery.containers`` offered."""
 
-from engine.remediation.orchestrators.docker.find import docker_host, look_at_docker
+from engine.remediation.orchestrators.docker.find import discover_containers, docker_host
 from engine.remediation.orchestrators.kubernetes.find import (
+    discover_workloads,
     kubernetes_context,
-    look_at_kubernetes,
     no_cluster,
 )
 
 __all__ = [
+    "discover_containers",
+    "discover_workloads",
     "docker_host",
     "kubernetes_context",
-    "look_at_docker",
-    "look_at_kubernetes",
     "no_cluster",
 ]

@@ -2,9 +2,9 @@
 
 from engine.remediation.orchestrators.docker.change import restart
 from engine.remediation.orchestrators.docker.read import (
-    Containers,
+    ContainerReader,
     containers_of,
     project_containers,
 )
 
-__all__ = ["Containers", "containers_of", "project_containers", "restart"]
+__all__ = ["ContainerReader", "containers_of", "project_containers", "restart"]

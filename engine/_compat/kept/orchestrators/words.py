@@ -1,17 +1,17 @@
 """What ``engine.remediation.resources.orchestrators`` offered: words that each binding now has of its own."""
 
-from engine.core.types import Action, Adjust
-from engine.remediation.orchestrators.base_binding import Bound
+from engine.core.types import Action, SetParameter
+from engine.remediation.orchestrators.base_binding import OrchestratorBinding
 from engine.remediation.resources.bindings import Compose, Docker, Kubernetes, Systemd
 
 __all__ = ["Compose", "Docker", "Kubernetes", "Systemd", "command_line", "scale_line"]
 
 
-def command_line(binding: Bound, action: Action) -> str:
+def command_line(binding: OrchestratorBinding, action: Action) -> str:
     """What carries ``action`` out, as a person would type it."""
     return binding.line_for(action)
 
 
-def scale_line(binding: Bound, action: Adjust) -> str:
+def scale_line(binding: OrchestratorBinding, action: SetParameter) -> str:
     """What gives a service another number of runs, as a person would type it."""
     return binding.scale_line(action)

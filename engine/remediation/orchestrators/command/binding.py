@@ -6,16 +6,16 @@ from typing import ClassVar
 import msgspec
 
 from engine.core.types import Action, RestartService
-from engine.remediation.orchestrators.base_binding import Bound
+from engine.remediation.orchestrators.base_binding import OrchestratorBinding
 from engine.remediation.orchestrators.custom_parameters import Argv, Seconds, check_commands
 
-__all__ = ["RELEASE", "Command", "Within"]
+__all__ = ["RELEASE_PLACEHOLDER", "CommandBinding", "CommandTimeouts"]
 
-RELEASE = "{release}"
+RELEASE_PLACEHOLDER = "{release}"
 """The placeholder for the target release in ``roll_back``."""
 
 
-class Within(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class CommandTimeouts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The timeout of each command in seconds, after which it is killed."""
 
     status: Seconds = 5.0
@@ -23,7 +23,7 @@ class Within(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     roll_back: Seconds = 60.0
 
 
-class Command(Bound, frozen=True, forbid_unknown_fields=True, tag="command"):
+class CommandBinding(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="command"):
     """A service managed by user-defined commands. Each is an argument list and runs without a shell."""
 
     keeps_log: ClassVar[bool] = False
@@ -32,14 +32,16 @@ class Command(Bound, frozen=True, forbid_unknown_fields=True, tag="command"):
     restart: Argv
     roll_back: tuple[str, ...] = ()
     """Deploys the release that is substituted for ``{release}``."""
-    within_s: Within | Seconds = Within()
+    within_s: CommandTimeouts | Seconds = CommandTimeouts()
     """Command timeouts. A single number applies to ``restart`` and ``roll_back``."""
 
     def __post_init__(self) -> None:
         """Validate the commands as far as possible without reading any file."""
         check_commands(self.commands)
-        if self.roll_back and not any(RELEASE in word for word in self.roll_back[1:]):
-            raise ValueError(f'roll_back has no "{RELEASE}"; write it where the release goes')
+        if self.roll_back and not any(RELEASE_PLACEHOLDER in word for word in self.roll_back[1:]):
+            raise ValueError(
+                f'roll_back has no "{RELEASE_PLACEHOLDER}"; write it where the release goes'
+            )
 
     @property
     def commands(self) -> dict[str, tuple[str, ...]]:
@@ -47,17 +49,19 @@ class Command(Bound, frozen=True, forbid_unknown_fields=True, tag="command"):
         return {"status": self.status, "restart": self.restart, "roll_back": self.roll_back}
 
     @property
-    def limits(self) -> Within:
+    def limits(self) -> CommandTimeouts:
         """The timeout of each command."""
-        if isinstance(self.within_s, Within):
+        if isinstance(self.within_s, CommandTimeouts):
             return self.within_s
-        return Within(restart=self.within_s, roll_back=self.within_s)
+        return CommandTimeouts(restart=self.within_s, roll_back=self.within_s)
 
     def argv_for(self, action: Action) -> tuple[str, ...]:
         """Return the command for ``action``, or an empty tuple if there is none."""
         if isinstance(action, RestartService):
             return self.restart
-        return tuple(word.replace(RELEASE, action.to_release) for word in self.roll_back)
+        return tuple(
+            word.replace(RELEASE_PLACEHOLDER, action.to_release) for word in self.roll_back
+        )
 
     @property
     def identity(self) -> str:

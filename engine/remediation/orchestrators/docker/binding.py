@@ -4,9 +4,9 @@ import re
 import shlex
 from typing import ClassVar
 
-from engine.core.types import Action, Adjust, RestartService
-from engine.remediation.orchestrators.base_binding import Bound
-from engine.remediation.orchestrators.names import MostReplicas, check_name
+from engine.core.types import Action, RestartService, SetParameter
+from engine.remediation.orchestrators.base_binding import OrchestratorBinding
+from engine.remediation.orchestrators.names import MaxReplicas, check_name
 
 __all__ = ["Compose", "Docker"]
 
@@ -14,7 +14,7 @@ _CONTAINER = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,254}")
 _PROJECT = re.compile(r"[a-z0-9][a-z0-9_-]{0,254}")
 
 
-class _Contained(Bound, frozen=True):
+class _ContainerBinding(OrchestratorBinding, frozen=True):
     """Base class for Docker and Compose bindings, whose state is read in one query."""
 
     may_be_far: ClassVar[bool] = True
@@ -25,7 +25,7 @@ class _Contained(Bound, frozen=True):
         return "docker"
 
 
-class Docker(_Contained, frozen=True, forbid_unknown_fields=True, tag="docker"):
+class Docker(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="docker"):
     """A Docker container, or a Podman container that is managed through the ``docker`` tool."""
 
     container: str
@@ -42,14 +42,14 @@ class Docker(_Contained, frozen=True, forbid_unknown_fields=True, tag="docker"):
         return 'nothing: Docker alone knows no releases; bind it as type = "compose"'
 
 
-class Compose(_Contained, frozen=True, forbid_unknown_fields=True, tag="compose"):
+class Compose(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="compose"):
     """A service of a Compose project."""
 
     project: str
     """The project name, as shown by ``docker compose ls``."""
     service: str
     """The service name in the Compose file."""
-    most_replicas: MostReplicas = 0
+    most_replicas: MaxReplicas = 0
 
     def __post_init__(self) -> None:
         """Validate the project and service names."""
@@ -75,7 +75,7 @@ class Compose(_Contained, frozen=True, forbid_unknown_fields=True, tag="compose"
         up = f"docker compose -p {self.project} up -d {self.service}"
         return f"{up} with its image pinned to {release}"
 
-    def scale_line(self, action: Adjust) -> str:
+    def scale_line(self, action: SetParameter) -> str:
         """Return the ``docker compose`` command that scales without recreating running containers."""
         scale = f"--scale {self.service}={shlex.quote(action.new)} {self.service}"
         return f"docker compose -p {self.project} up -d --no-recreate {scale}"

@@ -3,65 +3,67 @@
 import time
 from collections.abc import Sequence
 
-from engine.core.lifecycle import Hold
+from engine.core.lifecycle import ActionHold
 from engine.core.types import Action, RestartService
 from engine.remediation.orchestrators import tools
-from engine.remediation.orchestrators.action_context import Effect
+from engine.remediation.orchestrators.action_context import ActionContext
 from engine.remediation.orchestrators.docker.binding import Compose, Docker
-from engine.remediation.orchestrators.docker.read import containers_of, inspected
+from engine.remediation.orchestrators.docker.read import containers_of, inspect_containers
 from engine.remediation.orchestrators.docker.releases import release, replicas, scale
 from engine.remediation.orchestrators.docker.replicas import current
-from engine.remediation.orchestrators.docker.state import Container, sharing_network
-from engine.remediation.orchestrators.tools import Refused
+from engine.remediation.orchestrators.docker.state import DockerContainer, sharing_network
+from engine.remediation.orchestrators.tools import ActionRefusedError
 
 __all__ = ["change", "replicas", "restart", "scale"]
 
-RESTART_WITHIN_S = 120.0
+MIN_RESTART_TIMEOUT_S = 120.0
 TO_STOP_S, TO_START_S = 10, 5
 """Time to stop and to start each container. They restart in sequence, and a container may have a longer stop timeout."""
 
 
-async def change(binding: Docker | Compose, action: Action, effect: Effect) -> str:
+async def change(binding: Docker | Compose, action: Action, effect: ActionContext) -> str:
     """Execute ``action``. Return the failure reason, or an empty string on success.
 
     Raises:
-        Refused: The action was refused and nothing was changed.
+        ActionRefusedError: The action was refused and nothing was changed.
         Unreadable: Docker does not respond.
     """
     if isinstance(action, RestartService):
         return await restart(binding, effect)
     if isinstance(binding, Docker):
-        raise Refused("Docker alone knows no releases")
+        raise ActionRefusedError("Docker alone knows no releases")
     return await release(binding, action.to_release, effect)
 
 
-async def restart(binding: Docker | Compose, effect: Effect) -> str:
+async def restart(binding: Docker | Compose, effect: ActionContext) -> str:
     """Restart the service's containers. Return the failure reason, or an empty string.
 
     Raises:
-        Refused: The restart was refused and nothing was changed.
+        ActionRefusedError: The restart was refused and nothing was changed.
         Unreadable: Docker does not respond.
     """
     containers = await containers_of(binding)
     # "docker restart" ignores depends_on: it would start a container in the middle of a migration.
     if any(it.is_held_back for it in current(containers, time.time_ns() // 1_000_000)):
-        raise Refused(Hold.DEPLOYMENT)
+        raise ActionRefusedError(ActionHold.DEPLOYMENT)
     meant = [it for it in containers if not it.is_held_back]
-    running = await inspected((await tools.ask(("docker", "ps", "--quiet", "--no-trunc"))).split())
+    running = await inspect_containers(
+        (await tools.tool_stdout(("docker", "ps", "--quiet", "--no-trunc"))).split()
+    )
     for container in meant:
         others = sharing_network(container, running)
         if others:
             names = " ".join((container.name.lstrip("/"), *others))
             why = "others use its network, and would lose it; restart them together"
-            raise Refused(f"{why}: docker restart {names}")
+            raise ActionRefusedError(f"{why}: docker restart {names}")
     effect.begin()
     # Restart by ID, so that a container that was recreated meanwhile is left alone.
     argv = ("docker", "restart", *(it.id for it in meant))
-    return (await tools.run(argv, restart_within_s(meant), effect.begun)).why
+    return (await tools.run(argv, restart_timeout_s(meant), effect.begun)).why
 
 
-def restart_within_s(containers: Sequence[Container]) -> float:
+def restart_timeout_s(containers: Sequence[DockerContainer]) -> float:
     """Return the timeout for restarting ``containers`` one after another."""
     stops_s = (it.config.stop_timeout for it in containers)
     needs_s = sum((TO_STOP_S if it is None else it) + TO_START_S for it in stops_s)
-    return max(RESTART_WITHIN_S, float(needs_s))
+    return max(MIN_RESTART_TIMEOUT_S, float(needs_s))

@@ -11,20 +11,24 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from engine.core.io.command_output import json_in
-from engine.remediation.orchestrators.discovered import Looked, counted
-from engine.remediation.orchestrators.discovery_options import Where
-from engine.remediation.orchestrators.discovery_tools import Tool, answer_of, json_of
-from engine.remediation.orchestrators.docker import inventory as listed
+from engine.core.io.command_output import parse_json_output
+from engine.remediation.orchestrators.discovered import DiscoveryResult, pluralize
+from engine.remediation.orchestrators.discovery_options import DiscoveryOptions
+from engine.remediation.orchestrators.discovery_tools import (
+    DiscoveryTool,
+    parse_json_or_none,
+    query_or_explain,
+)
+from engine.remediation.orchestrators.docker import inventory
 from engine.remediation.orchestrators.docker.read import start_line
 from engine.remediation.orchestrators.docker.state import unix_ms
-from engine.remediation.orchestrators.kubernetes.inventory import is_near
-from engine.remediation.orchestrators.tool_query import Silent, ask
+from engine.remediation.orchestrators.kubernetes.inventory import is_local_host
+from engine.remediation.orchestrators.tool_query import ToolQueryError, query_tool
 
-__all__ = ["docker_address", "docker_host", "look_at_docker", "questions"]
+__all__ = ["discover_containers", "docker_address", "docker_host", "questions"]
 
-USUAL = "unix:///var/run/docker.sock"
-MOST = 512
+DEFAULT_ADDRESS = "unix:///var/run/docker.sock"
+MAX_CONTAINERS = 512
 """Maximum number of containers to inspect, which is the maximum size of a fleet."""
 MAX_SOCKETS = 10_000
 """Maximum rows to read from a socket table. The kernel lists listening TCP sockets first."""
@@ -33,7 +37,7 @@ OPENS_PORT_MS = 60_000
 _TCP_LISTEN, _UNIX_LISTEN = "0A", "00010000"
 _DOCKER_DNS = "0B00007F:"
 """127.0.0.11, where Docker itself listens in each container."""
-DOCKER = Tool(
+DOCKER = DiscoveryTool(
     "docker",
     "docker",
     Path("/var/run/docker.sock"),
@@ -43,9 +47,11 @@ DOCKER = Tool(
 )
 
 
-def questions(where: Where, _tell: Callable[[Looked], None]) -> list[Awaitable[Looked]]:
+def questions(
+    where: DiscoveryOptions, _tell: Callable[[DiscoveryResult], None]
+) -> list[Awaitable[DiscoveryResult]]:
     """Return the discovery queries: a single one for all containers."""
-    return [look_at_docker(is_far=where.docker_is_far)]
+    return [discover_containers(is_far=where.docker_is_far)]
 
 
 async def docker_host() -> str | None:
@@ -58,7 +64,7 @@ async def docker_host() -> str | None:
     except FileNotFoundError:
         return None
     host = "" if address.startswith(("unix:", "fd:")) else urlsplit(address).hostname or ""
-    return "" if is_near(host) else host
+    return "" if is_local_host(host) else host
 
 
 async def docker_address() -> str:
@@ -70,39 +76,41 @@ async def docker_address() -> str:
         FileNotFoundError: ``docker`` is not installed.
     """
     try:
-        answer = await ask("docker", "context", "inspect")
-        return str(json_in(answer.text)[0]["Endpoints"]["docker"]["Host"])
-    except (Silent, ValueError, LookupError, TypeError):
-        return os.environ.get("DOCKER_HOST", "") or USUAL
+        answer = await query_tool("docker", "context", "inspect")
+        return str(parse_json_output(answer.text)[0]["Endpoints"]["docker"]["Host"])
+    except (ToolQueryError, ValueError, LookupError, TypeError):
+        return os.environ.get("DOCKER_HOST", "") or DEFAULT_ADDRESS
 
 
-async def look_at_docker(*, is_far: bool = False) -> Looked:
+async def discover_containers(*, is_far: bool = False) -> DiscoveryResult:
     """Discover Docker's containers. For a remote daemon, process IDs and ports are left out."""
-    known = await answer_of(DOCKER, "ps", "--all", "--quiet", "--no-trunc")
-    if isinstance(known, Looked):
+    known = await query_or_explain(DOCKER, "ps", "--all", "--quiet", "--no-trunc")
+    if isinstance(known, DiscoveryResult):
         if known.mend != DOCKER.for_silence:
             return known
         return msgspec.structs.replace(known, mend=start_line(await docker_address()))
     ids = known.text.split()
     if not ids:
-        return Looked("docker", True, "no containers")
-    answer = await answer_of(DOCKER, "inspect", *ids[:MOST])
-    if isinstance(answer, Looked):
+        return DiscoveryResult("docker", True, "no containers")
+    answer = await query_or_explain(DOCKER, "inspect", *ids[:MAX_CONTAINERS])
+    if isinstance(answer, DiscoveryResult):
         return answer
-    found = json_of(answer.text)
+    found = parse_json_or_none(answer.text)
     if not isinstance(found, list):
-        return Looked("docker", False, "it prints no JSON", "docker inspect ID")
+        return DiscoveryResult("docker", False, "it prints no JSON", "docker inspect ID")
     for container in found:
-        if is_far or not _is_here(container):
+        if is_far or not _is_local_process(container):
             container.get("State", {})["Pid"] = 0
-    services = listed.services(found, _listening(found))
+    services = inventory.services(found, _listening(found))
     if is_far:
         services = tuple(msgspec.structs.replace(it, ports=(), pages=()) for it in services)
-    more = f"; {len(ids) - MOST} containers were left out" if len(ids) > MOST else ""
-    said = (
-        f"{counted(len(services), 'service')} in {counted(min(len(ids), MOST), 'container')}{more}"
+    more = (
+        f"; {len(ids) - MAX_CONTAINERS} containers were left out"
+        if len(ids) > MAX_CONTAINERS
+        else ""
     )
-    return Looked("docker", True, said, services=services)
+    said = f"{pluralize(len(services), 'service')} in {pluralize(min(len(ids), MAX_CONTAINERS), 'container')}{more}"
+    return DiscoveryResult("docker", True, said, services=services)
 
 
 def _listening(containers: Iterable[dict[str, Any]]) -> dict[str, bool]:
@@ -138,7 +146,7 @@ def _sockets(pid: int, table: str) -> list[list[str]]:
         return [it for it in rows if len(it) > 3]
 
 
-def _is_here(container: dict[str, Any]) -> bool:
+def _is_local_process(container: dict[str, Any]) -> bool:
     """Check whether the container's PID belongs to it on this host. Docker may run in a VM."""
     pid, name = container.get("State", {}).get("Pid"), str(container.get("Id") or "")
     try:

@@ -16,10 +16,10 @@ import msgspec
 __all__ = ["hashes_of"]
 
 _LEFT_OUT = {"build", "env_file", "pull_policy", "scale"}
-_ONCE_COUNTED = ("depends_on", "profiles")
+_HASHED_BY_OLD_VERSIONS = ("depends_on", "profiles")
 """Keys that only newer versions of Compose leave out of the hash."""
 _SHARED = ("network_mode", "ipc", "pid")
-_AS_GO_WRITES = {"&": b"\\u0026", "<": b"\\u003c", ">": b"\\u003e", "\u2028": b"\\u2028", "\u2029": b"\\u2029"}  # fmt: skip
+_GO_JSON_ESCAPES = {"&": b"\\u0026", "<": b"\\u003c", ">": b"\\u003e", "\u2028": b"\\u2028", "\u2029": b"\\u2029"}  # fmt: skip
 
 
 def hashes_of(definition: Mapping[str, Any], containers: Mapping[str, str]) -> Iterator[str]:
@@ -36,8 +36,8 @@ def hashes_of(definition: Mapping[str, Any], containers: Mapping[str, str]) -> I
             whole[key] = f"container:{containers[service]}"
     if whole.get("volumes_from"):
         whole["volumes_from"] = [_source(str(it), containers) for it in whole["volumes_from"]]
-    for count in range(len(_ONCE_COUNTED) + 1):
-        for gone in combinations(_ONCE_COUNTED, count):
+    for count in range(len(_HASHED_BY_OLD_VERSIONS) + 1):
+        for gone in combinations(_HASHED_BY_OLD_VERSIONS, count):
             yield _hash_of(whole, gone)
 
 
@@ -49,6 +49,6 @@ def _source(volumes: str, containers: Mapping[str, str]) -> str:
 
 def _hash_of(whole: Mapping[str, Any], gone: Sequence[str]) -> str:
     text = msgspec.json.encode({key: value for key, value in whole.items() if key not in gone})
-    for sign, written in _AS_GO_WRITES.items():
+    for sign, written in _GO_JSON_ESCAPES.items():
         text = text.replace(sign.encode(), written)
     return hashlib.sha256(text).hexdigest()

@@ -7,18 +7,18 @@ from typing import Any
 import msgspec
 
 from engine.core.exit_codes import OUT_OF_MEMORY
-from engine.remediation.orchestrators.discovered import Found, Told, kind_of
-from engine.remediation.orchestrators.health_checks import is_page
-from engine.remediation.orchestrators.telemetry_names import names_in
+from engine.remediation.orchestrators.discovered import DiscoveredService, StartupSettings, kind_of
+from engine.remediation.orchestrators.health_checks import is_health_path
+from engine.remediation.orchestrators.telemetry_names import find_telemetry_names
 
-__all__ = ["OWN", "services"]
+__all__ = ["OWN_LABEL", "services"]
 
-OURS = "incident-commander"
+OWN_PROJECT = "incident-commander"
 """The Compose project that ``main.py connect --keep`` creates. The swarm does not monitor itself."""
-OWN = "incident-commander.own"
+OWN_LABEL = "incident-commander.own"
 """The label on Incident Commander's own image and therefore on its containers."""
 COMPOSE = "com.docker.compose."
-_OF_KUBERNETES = "io.kubernetes.container.name"
+_KUBERNETES_LABEL = "io.kubernetes.container.name"
 _ENDED = ("exited", "stopped")
 """Docker's and Podman's status for a container that has exited."""
 _URL = re.compile(r"https?://(?:localhost|127\.0\.0\.1|0\.0\.0\.0|\[::1\]):?(\d*)(/[^\s\"'|;&)]*)?")
@@ -41,24 +41,24 @@ _ROUTED_NAME = re.compile(r"(?:^|[`\", ]|://)([a-z0-9][a-z0-9-]*(?:\.[a-z0-9-]+)
 
 def services(
     inspected: Iterable[Mapping[str, Any]], listens: Mapping[str, bool] | None = None
-) -> tuple[Found, ...]:
+) -> tuple[DiscoveredService, ...]:
     """Return one service for each standalone container and one for each Compose service.
 
     ``listens`` maps container IDs to whether they accept connections, where that is known.
     """
-    found: dict[tuple[str, str], Found] = {}
+    found: dict[tuple[str, str], DiscoveredService] = {}
     routed: list[str] = []
     for container in inspected:
-        labels = _of(container, "Config", "Labels") or {}
+        labels = _get_nested(container, "Config", "Labels") or {}
         if (
-            labels.get(f"{COMPOSE}project") == OURS
-            or OWN in labels
-            or _OF_KUBERNETES in labels
+            labels.get(f"{COMPOSE}project") == OWN_PROJECT
+            or OWN_LABEL in labels
+            or _KUBERNETES_LABEL in labels
             or container.get(
                 "IsInfra"
             )  # Podman's infra container, which only holds a pod's namespaces.
             or labels.get(f"{COMPOSE}oneoff") == "True"
-            or _is_done(container)
+            or _is_finished_job(container)
         ):
             continue
         service = _service(container, labels, (listens or {}).get(str(container.get("Id"))))
@@ -80,27 +80,27 @@ def _routed_names(labels: Mapping[str, str]) -> list[str]:
     return [name for rule in rules for name in _ROUTED_NAME.findall(rule)]
 
 
-def _of(container: Mapping[str, Any], *way: str) -> Any:  # noqa: ANN401 -- as Docker prints it
+def _get_nested(container: Mapping[str, Any], *way: str) -> Any:  # noqa: ANN401 -- as Docker prints it
     value: Any = container
     for key in way:
         value = value.get(key) if isinstance(value, Mapping) else None
     return value
 
 
-def _is_done(container: Mapping[str, Any]) -> bool:
+def _is_finished_job(container: Mapping[str, Any]) -> bool:
     """Check whether a container is a finished job: it exited with 0 and has no restart policy."""
-    policy = _of(container, "HostConfig", "RestartPolicy", "Name") or "no"
-    ended = _of(container, "State", "Status") in {*_ENDED, "created"}
-    return ended and policy == "no" and not _of(container, "State", "ExitCode")
+    policy = _get_nested(container, "HostConfig", "RestartPolicy", "Name") or "no"
+    ended = _get_nested(container, "State", "Status") in {*_ENDED, "created"}
+    return ended and policy == "no" and not _get_nested(container, "State", "ExitCode")
 
 
 def _service(
     container: Mapping[str, Any], labels: Mapping[str, str], listens: bool | None
-) -> Found:
+) -> DiscoveredService:
     name = str(container.get("Name", "")).lstrip("/")
     project, service = labels.get(f"{COMPOSE}project"), labels.get(f"{COMPOSE}service")
-    networks = _of(container, "NetworkSettings", "Networks") or {}
-    hosts = [name, _of(container, "Config", "Hostname") or ""]
+    networks = _get_nested(container, "NetworkSettings", "Networks") or {}
+    hosts = [name, _get_nested(container, "Config", "Hostname") or ""]
     for network in networks.values():
         hosts += [*(network.get("Aliases") or ()), network.get("IPAddress") or ""]
     if project and service:
@@ -115,20 +115,20 @@ def _service(
         texts += words.split() if isinstance(words, str) else map(str, words or ())
     published = _published(container)
     waited = str(labels.get(f"{COMPOSE}depends_on") or "")
-    return Found(
+    return DiscoveredService(
         name=called,
         place=place,
         resource=resource,
-        state=_state(_of(container, "State") or {}),
-        pid=_of(container, "State", "Pid") or 0,
+        state=_state(_get_nested(container, "State") or {}),
+        pid=_get_nested(container, "State", "Pid") or 0,
         program=_program(config, listens),
         hosts=tuple(dict.fromkeys(it for it in (called, *hosts) if it)),
         ports=tuple(published.values()),
-        pages=_pages(_of(config, "Healthcheck", "Test") or (), published),
+        pages=_health_check_urls(_get_nested(config, "Healthcheck", "Test") or (), published),
         after=tuple(it.partition(":")[0] for it in waited.split(",") if it),
-        told=Told(texts),
-        aliases=names_in(texts),
-        has_health_check=bool(_of(container, "State", "Health", "Status")),
+        told=StartupSettings(texts),
+        aliases=find_telemetry_names(texts),
+        has_health_check=bool(_get_nested(container, "State", "Health", "Status")),
     )
 
 
@@ -148,7 +148,7 @@ def _program(config: Mapping[str, Any], listens: bool | None) -> str:
 def _state(state: Mapping[str, Any]) -> str:
     status = state.get("Status")
     if status == "running":
-        health = _of(state, "Health", "Status")
+        health = _get_nested(state, "Health", "Status")
         return "unhealthy" if health == "unhealthy" else ""
     code = state.get("ExitCode")
     # The OOM killer may have hit a process other than the container's main one.
@@ -159,7 +159,7 @@ def _state(state: Mapping[str, Any]) -> str:
 
 def _published(container: Mapping[str, Any]) -> dict[int, int]:
     """Return the published host port for each TCP port of the container."""
-    ports = _of(container, "NetworkSettings", "Ports") or {}
+    ports = _get_nested(container, "NetworkSettings", "Ports") or {}
     found = {}
     for inside, bindings in ports.items():
         number, _, protocol = str(inside).partition("/")
@@ -169,11 +169,11 @@ def _published(container: Mapping[str, Any]) -> dict[int, int]:
     return found
 
 
-def _pages(test: Iterable[str], published: Mapping[int, int]) -> tuple[str, ...]:
+def _health_check_urls(test: Iterable[str], published: Mapping[int, int]) -> tuple[str, ...]:
     """Return the URLs of a container's health check that this machine can also reach."""
     found = []
     for port, path in _URL.findall(" ".join(map(str, test))):
         outside = published.get(int(port or 80))
-        if outside and is_page(path or "/"):
+        if outside and is_health_path(path or "/"):
             found.append(f"http://127.0.0.1:{outside}{path or '/'}")
     return tuple(found)

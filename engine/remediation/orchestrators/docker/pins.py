@@ -9,15 +9,15 @@ from typing import Any
 
 import msgspec
 
-from engine.core.io.command_output import json_in
+from engine.core.io.command_output import parse_json_output
 from engine.remediation.orchestrators.docker.hashes import hashes_of
-from engine.remediation.orchestrators.docker.state import PROJECT, RELEASE, SERVICE, Container
+from engine.remediation.orchestrators.docker.state import PROJECT, RELEASE, SERVICE, DockerContainer
 
-FILES = "com.docker.compose.project.config_files"
-FOLDER = "com.docker.compose.project.working_dir"
-ENVIRONMENT = "com.docker.compose.project.environment_file"
-HASH = "com.docker.compose.config-hash"
-ALL = ("--profile", "*")
+CONFIG_FILES_LABEL = "com.docker.compose.project.config_files"
+WORKING_DIR_LABEL = "com.docker.compose.project.working_dir"
+ENV_FILE_LABEL = "com.docker.compose.project.environment_file"
+CONFIG_HASH_LABEL = "com.docker.compose.config-hash"
+ALL_PROFILES = ("--profile", "*")
 """Enables all profiles, because a service that was started by name may be in an inactive one."""
 
 
@@ -35,7 +35,7 @@ class Port(msgspec.Struct, frozen=True):
     published: str | int = ""
 
 
-class Definition(msgspec.Struct, frozen=True):
+class ComposeServiceDefinition(msgspec.Struct, frozen=True):
     """A service in the output of ``docker compose config``."""
 
     image: str = ""
@@ -58,13 +58,13 @@ class Definition(msgspec.Struct, frozen=True):
 class Project(msgspec.Struct, frozen=True):
     """The output of ``docker compose config --format json``."""
 
-    services: dict[str, Definition] = {}
+    services: dict[str, ComposeServiceDefinition] = {}
 
     def needed_by(self, service: str) -> list[str]:
         """Return ``service`` and all its dependencies, which is what ``up`` may recreate."""
         found = [service]
         for name in found:
-            needs = self.services.get(name, Definition()).depends_on
+            needs = self.services.get(name, ComposeServiceDefinition()).depends_on
             found += [it for it in needs if it not in found]
         return found
 
@@ -74,7 +74,7 @@ def pin_to(image: str, release: str) -> Pin:
     return Pin(image, {RELEASE: release})
 
 
-def pins_of(containers: Iterable[Container]) -> dict[str, Pin]:
+def pins_of(containers: Iterable[DockerContainer]) -> dict[str, Pin]:
     """Return, by service, the overrides that keep rolled-back ``containers`` on their images."""
     return {
         it.labels[SERVICE]: pin_to(it.config.image, it.labels[RELEASE])
@@ -83,18 +83,23 @@ def pins_of(containers: Iterable[Container]) -> dict[str, Pin]:
     }
 
 
-def file_of(pins: Mapping[str, Pin]) -> bytes:
+def encode_override_file(pins: Mapping[str, Pin]) -> bytes:
     """Return the content of the Compose override file."""
     return msgspec.json.encode({"services": pins})
 
 
 def command(compose: Sequence[str], labels: Mapping[str, str], pins: Path) -> tuple[str, ...]:
     """Rebuild the Compose command line that the user ran, from a container's ``labels``."""
-    files = [it for it in labels.get(FILES, "").split(",") if it and it != str(pins)]
-    environment = [it for it in labels.get(ENVIRONMENT, "").split(",") if it]
+    files = [it for it in labels.get(CONFIG_FILES_LABEL, "").split(",") if it and it != str(pins)]
+    environment = [it for it in labels.get(ENV_FILE_LABEL, "").split(",") if it]
     return (
         *compose,
-        *("--project-name", labels[PROJECT], "--project-directory", labels.get(FOLDER, "/")),
+        *(
+            "--project-name",
+            labels[PROJECT],
+            "--project-directory",
+            labels.get(WORKING_DIR_LABEL, "/"),
+        ),
         *(word for it in environment for word in ("--env-file", it)),
         *(word for it in files for word in ("--file", it)),
     )
@@ -103,12 +108,12 @@ def command(compose: Sequence[str], labels: Mapping[str, str], pins: Path) -> tu
 def definitions_in(config: str) -> dict[str, dict[str, Any]]:
     """Parse the service definitions in the output of ``docker compose config --format json``."""
     # Compose escapes a dollar sign by doubling it.
-    services: object = json_in(config.replace("$$", "$")).get("services")
+    services: object = parse_json_output(config.replace("$$", "$")).get("services")
     return services if isinstance(services, dict) else {}
 
 
 def changed_services(
-    hashes: str, needed: Sequence[str], containers: Iterable[Container], config: str = "{}"
+    hashes: str, needed: Sequence[str], containers: Iterable[DockerContainer], config: str = "{}"
 ) -> list[str]:
     """Return the services that ``up`` would recreate because their Compose files have changed.
 
@@ -125,6 +130,6 @@ def changed_services(
             it.labels[SERVICE]
             for it in there
             if it.labels[SERVICE] in needed
-            and it.labels.get(HASH) not in known.get(it.labels[SERVICE], ())
+            and it.labels.get(CONFIG_HASH_LABEL) not in known.get(it.labels[SERVICE], ())
         }
     )

@@ -7,39 +7,46 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
-from engine.core.lifecycle import Hold
+from engine.core.lifecycle import ActionHold
 from engine.core.process.halted import PROC, is_halted
 from engine.remediation.orchestrators import tools
-from engine.remediation.orchestrators.custom_parameters import replicas_dial
+from engine.remediation.orchestrators.custom_parameters import replicas_parameter
 from engine.remediation.orchestrators.discovered import UNREACHABLE
 from engine.remediation.orchestrators.docker.binding import Compose, Docker
 from engine.remediation.orchestrators.docker.replicas import current, deploying, findings
 from engine.remediation.orchestrators.docker.state import (
-    LISTED,
     ONE_OFF,
     PROJECT,
-    Container,
-    End,
-    chosen,
-    containers_in,
-    end_in,
+    PS_FORMAT,
+    ContainerExit,
+    DockerContainer,
     in_project,
-    look_from_docker,
+    matching_container_ids,
+    parse_containers,
+    parse_exit_events,
+    state_from_docker,
     unix_ms,
 )
-from engine.remediation.orchestrators.observed_state import Look, Unreadable
-from engine.remediation.orchestrators.tools import Refused
+from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
+from engine.remediation.orchestrators.tools import ActionRefusedError
 
-__all__ = ["Containers", "containers_of", "inspected", "project_containers", "source", "start_line"]
+__all__ = [
+    "ContainerReader",
+    "containers_of",
+    "inspect_containers",
+    "project_containers",
+    "source",
+    "start_line",
+]
 
-ENDED_LATELY_MS = 3_000
+EXIT_EVENTS_DELAY_MS = 3_000
 """Time that Docker may need to emit all events of a container's exit."""
-_PODMANS = ("died", "remove")
+_PODMAN_EVENTS = ("died", "remove")
 """Podman's names for the ``die`` and ``destroy`` events."""
 _CHANGES = (
     *("create", "start", "die", "oom", "stop", "destroy", "rename", "pause", "unpause"),
     "health_status",
-    *_PODMANS,
+    *_PODMAN_EVENTS,
 )
 WATCH = (
     *("docker", "events", "--filter", "type=container"),
@@ -52,57 +59,62 @@ because the format fields differ between versions.
 """
 
 
-def source(_binding: Docker | Compose) -> tuple["Containers", Sequence[str]]:
+def source(_binding: Docker | Compose) -> tuple["ContainerReader", Sequence[str]]:
     """Return the reader for all containers and the command that watches for changes."""
-    return Containers(), WATCH
+    return ContainerReader(), WATCH
 
 
-class Containers:
+class ContainerReader:
     """Reads the state of all containers of one Docker daemon."""
 
     def __init__(self) -> None:
-        self._ends: dict[str, tuple[str, End]] = {}
+        self._ends: dict[str, tuple[str, ContainerExit]] = {}
         """For each container, the last process instance that was checked and the exit found then."""
         self._halted: dict[str, int] = {}
         """For each container, since when a signal has suspended its processes, in Unix milliseconds."""
         self._passed: set[str] = set()
         """The containers that were seen to pass their health check."""
 
-    async def look(self, bindings: Mapping[str, Docker | Compose]) -> dict[str, Look | Unreadable]:
+    async def look(
+        self, bindings: Mapping[str, Docker | Compose]
+    ) -> dict[str, ObservedState | StateUnavailableError]:
         """Return the current state of each service in ``bindings``.
 
         Raises:
-            Unreadable: Docker does not respond.
+            StateUnavailableError: Docker does not respond.
         """
-        listed = await _listed()
-        ids = {service: chosen(listed, binding) for service, binding in bindings.items()}
+        listed = await _list_containers()
+        ids = {
+            service: matching_container_ids(listed, binding)
+            for service, binding in bindings.items()
+        }
         wanted = [it for some in ids.values() for it in some]
         # A deployment concerns the whole project, whichever of its services are asked for.
         projects = {it.project for it in bindings.values() if isinstance(it, Compose)}
         others = [it for project in projects for it in in_project(listed, project)]
-        everything = {it.id: it for it in await inspected((*wanted, *others))}
+        everything = {it.id: it for it in await inspect_containers((*wanted, *others))}
         found = {it: everything[it] for it in wanted if it in everything}
         now_ms = time.time_ns() // 1_000_000
         busy = deploying(everything.values(), now_ms)
         self._remember(everything, listed, now_ms)
         self._ends = {name: end for name, end in self._ends.items() if name in found}
         ends = {it.id: await self._end(it) for it in found.values()}
-        looks: dict[str, Look | Unreadable] = {}
+        looks: dict[str, ObservedState | StateUnavailableError] = {}
         for service, binding in bindings.items():
             containers = current([found[it] for it in ids[service] if it in found], now_ms)
             if not containers:
-                looks[service] = _nowhere(binding, listed)
+                looks[service] = _not_found_error(binding, listed)
                 continue
             look = _look(binding, containers, ends)
             is_busy = any(it.labels.get(PROJECT) in busy for it in containers)
             looks[service] = msgspec.structs.replace(
                 look,
                 complaints=findings(containers, ends, self._halted, self._passed),
-                hold=Hold.DEPLOYMENT if is_busy else look.hold,
+                hold=ActionHold.DEPLOYMENT if is_busy else look.hold,
             )
         return looks
 
-    def _remember(self, seen: Mapping[str, Container], listed: str, now_ms: int) -> None:
+    def _remember(self, seen: Mapping[str, DockerContainer], listed: str, now_ms: int) -> None:
         """Update the stored state of the containers in ``seen``, and forget removed containers."""
         existing = {line.partition("\t")[0] for line in listed.splitlines()}
         self._passed &= existing
@@ -111,12 +123,12 @@ class Containers:
         unseen = existing - seen.keys()
         self._halted = {name: at for name, at in self._halted.items() if name in unseen} | halted
 
-    async def _end(self, container: Container) -> End:
+    async def _end(self, container: DockerContainer) -> ContainerExit:
         """Return how a container last exited. The result is cached, because Docker soon drops events."""
         if container.is_held_back or (container.alive and not container.restart_count):
-            return End()
+            return ContainerExit()
         run = f"{container.state.started_at} {container.alive}"
-        known, end = self._ends.get(container.id, ("", End()))
+        known, end = self._ends.get(container.id, ("", ContainerExit()))
         if known == run:
             return end
         filters = (
@@ -129,50 +141,52 @@ class Containers:
         now_s = time.time()
         # Docker rounds "0s" down to a full second, which may exclude the exit event.
         span = ("--since", "24h", "--until", f"{now_s:.6f}")
-        said = await tools.ask(
+        said = await tools.tool_stdout(
             (
                 *("docker", "events", *span, "--format", "{{json .}}"),
                 *(word for one in filters for word in ("--filter", one)),
             )
         )
-        end = end_in(said)
+        end = parse_exit_events(said)
         ended_ms = unix_ms(container.state.finished_at)
-        if container.alive or now_s * 1_000 - ended_ms > ENDED_LATELY_MS:
+        if container.alive or now_s * 1_000 - ended_ms > EXIT_EVENTS_DELAY_MS:
             self._ends[container.id] = (run, end)
         return end
 
 
-async def containers_of(binding: Docker | Compose) -> list[Container]:
+async def containers_of(binding: Docker | Compose) -> list[DockerContainer]:
     """Return the current containers of ``binding``.
 
     Raises:
-        Refused: There are no such containers.
-        Unreadable: Docker does not respond.
+        ActionRefusedError: There are no such containers.
+        StateUnavailableError: Docker does not respond.
     """
-    listed = await _listed()
-    found = await inspected(chosen(listed, binding))
+    listed = await _list_containers()
+    found = await inspect_containers(matching_container_ids(listed, binding))
     if not found:
-        raise Refused(str(_nowhere(binding, listed)))
+        raise ActionRefusedError(str(_not_found_error(binding, listed)))
     return found
 
 
-async def project_containers(project: str) -> list[Container]:
+async def project_containers(project: str) -> list[DockerContainer]:
     """Return all containers of a Compose project, except those from ``compose run``."""
     labels = (f"label={PROJECT}={project}", f"label={ONE_OFF}=False")
     filters = (word for label in labels for word in ("--filter", label))
-    ids = await tools.ask(("docker", "ps", "--all", "--quiet", "--no-trunc", *filters))
-    return await inspected(ids.split())
+    ids = await tools.tool_stdout(("docker", "ps", "--all", "--quiet", "--no-trunc", *filters))
+    return await inspect_containers(ids.split())
 
 
 def _look(
-    binding: Docker | Compose, containers: Sequence[Container], ends: Mapping[str, End]
-) -> Look:
+    binding: Docker | Compose,
+    containers: Sequence[DockerContainer],
+    ends: Mapping[str, ContainerExit],
+) -> ObservedState:
     most = binding.most_replicas if isinstance(binding, Compose) else 0
-    look = look_from_docker(containers, ends, grows=bool(most))
-    return msgspec.structs.replace(look, dials=replicas_dial(len(containers), most))
+    look = state_from_docker(containers, ends, grows=bool(most))
+    return msgspec.structs.replace(look, dials=replicas_parameter(len(containers), most))
 
 
-def _is_halted(container: Container) -> bool:
+def _is_halted(container: DockerContainer) -> bool:
     """Check whether a signal has stopped a container's processes; False if Docker runs on another host."""
     pid = container.state.pid
     if not container.alive or not pid or not is_halted(pid):
@@ -183,22 +197,22 @@ def _is_halted(container: Container) -> bool:
         return False
 
 
-async def _listed() -> str:
-    said = await tools.run(("docker", "ps", "--all", "--no-trunc", "--format", LISTED), 10.0)
+async def _list_containers() -> str:
+    said = await tools.run(("docker", "ps", "--all", "--no-trunc", "--format", PS_FORMAT), 10.0)
     if said.code:
-        raise Unreadable(f"docker: {said.why}", _remedy(said.why.lower()))
+        raise StateUnavailableError(f"docker: {said.why}", _remedy(said.why.lower()))
     return said.output
 
 
-async def inspected(ids: Iterable[str]) -> list[Container]:
+async def inspect_containers(ids: Iterable[str]) -> list[DockerContainer]:
     """Inspect the given containers, skipping those that no longer exist."""
     wanted = tuple(dict.fromkeys(ids))
     if not wanted:
         return []
     said = await tools.run(("docker", "inspect", "--type", "container", *wanted), 10.0)
     if said.code and "no such" not in said.errors.lower():
-        raise Unreadable(f"docker: {said.why}", "docker ps")
-    return containers_in(said.output)
+        raise StateUnavailableError(f"docker: {said.why}", "docker ps")
+    return parse_containers(said.output)
 
 
 def start_line(address: str) -> str:
@@ -213,10 +227,10 @@ def _remedy(why: str) -> str:
     return start_line(why) if is_down else "docker ps"
 
 
-def _nowhere(binding: Docker | Compose, listed: str) -> Unreadable:
+def _not_found_error(binding: Docker | Compose, listed: str) -> StateUnavailableError:
     if isinstance(binding, Docker):
         names = ", ".join(line.split("\t")[1] for line in listed.splitlines()[:20])
         why = f"Docker has no container {binding.container!r}; it has {names or 'none'}"
-        return Unreadable(why, "docker ps --all")
+        return StateUnavailableError(why, "docker ps --all")
     why = f"no container belongs to service {binding.service!r} of project {binding.project!r}"
-    return Unreadable(why, f"docker compose -p {binding.project} ps --all")
+    return StateUnavailableError(why, f"docker compose -p {binding.project} ps --all")

@@ -8,50 +8,58 @@ from typing import NamedTuple
 
 import msgspec
 
-from engine.core.types import Adjust
+from engine.core.types import SetParameter
 from engine.remediation.orchestrators import tools
-from engine.remediation.orchestrators.action_context import Effect
+from engine.remediation.orchestrators.action_context import ActionContext
 from engine.remediation.orchestrators.docker.binding import Compose
 from engine.remediation.orchestrators.docker.pins import (
-    ALL,
-    Definition,
+    ALL_PROFILES,
+    ComposeServiceDefinition,
     Pin,
     Project,
     changed_services,
     command,
-    file_of,
+    encode_override_file,
     pin_to,
     pins_of,
 )
 from engine.remediation.orchestrators.docker.read import containers_of, project_containers
-from engine.remediation.orchestrators.docker.state import Container, image_of, look_from_docker
-from engine.remediation.orchestrators.observed_state import Unreadable
-from engine.remediation.orchestrators.tools import Refused
+from engine.remediation.orchestrators.docker.state import (
+    DockerContainer,
+    image_of,
+    state_from_docker,
+)
+from engine.remediation.orchestrators.observed_state import StateUnavailableError
+from engine.remediation.orchestrators.tools import ActionRefusedError
 
 __all__ = ["release", "replicas", "scale"]
 
-CONFIG_WITHIN_S = 15.0
-UP_WITHIN_S = 180.0
+CONFIG_TIMEOUT_S = 15.0
+UP_TIMEOUT_S = 180.0
 """``up`` waits until the service's dependencies are healthy."""
-_NOT_HERE = ("no such image", "no such object", "image not known")
+_MISSING_IMAGE_ERRORS = ("no such image", "no such object", "image not known")
 """Docker's and Podman's error messages for a missing image."""
-STAYS_S = 1.0
+MIN_UPTIME_S = 1.0
 """How long an added container must stay up to count as started."""
 
 
-async def release(binding: Compose, to_release: str, effect: Effect) -> str:
+async def release(binding: Compose, to_release: str, effect: ActionContext) -> str:
     """Deploy ``to_release``. Return the failure reason, or an empty string on success.
 
     Raises:
-        Refused: The action was refused and nothing was changed.
-        Unreadable: Docker does not respond.
+        ActionRefusedError: The action was refused and nothing was changed.
+        StateUnavailableError: Docker does not respond.
     """
     containers = await containers_of(binding)
     image = await _image(image_of(to_release))
     if image is None:
-        raise Refused(f"the image of {to_release} is not here any more: pull it, or deploy it anew")
+        raise ActionRefusedError(
+            f"the image of {to_release} is not here any more: pull it, or deploy it anew"
+        )
     if image == containers[0].image:
-        raise Refused(f"{to_release} has the very image that is live: nothing would change")
+        raise ActionRefusedError(
+            f"{to_release} has the very image that is live: nothing would change"
+        )
     files = await _files(binding, containers, effect)
     project = await project_containers(binding.project)
     pins = pins_of(project)
@@ -64,27 +72,27 @@ async def release(binding: Compose, to_release: str, effect: Effect) -> str:
     up = ["up", "--detach", "--no-build", binding.service]
     if len(containers) > 1:
         up[1:1] = ["--scale", f"{binding.service}={len(containers)}"]
-    return (await tools.run((*files.with_pins(pins), *up), UP_WITHIN_S, effect.begun)).why
+    return (await tools.run((*files.with_pins(pins), *up), UP_TIMEOUT_S, effect.begun)).why
 
 
 async def replicas(binding: Compose) -> str:
     """Return the current number of containers of a service.
 
     Raises:
-        Unreadable: Docker does not respond, or the service has no containers.
+        StateUnavailableError: Docker does not respond, or the service has no containers.
     """
     try:
         return str(len(await containers_of(binding)))
-    except Refused as no:
-        raise Unreadable(str(no)) from None
+    except ActionRefusedError as no:
+        raise StateUnavailableError(str(no)) from None
 
 
-async def scale(binding: Compose, action: Adjust, effect: Effect) -> str:
+async def scale(binding: Compose, action: SetParameter, effect: ActionContext) -> str:
     """Change a service's number of containers. Return the failure reason, or an empty string.
 
     Raises:
-        Refused: The action was refused and nothing was changed.
-        Unreadable: Docker does not respond.
+        ActionRefusedError: The action was refused and nothing was changed.
+        StateUnavailableError: Docker does not respond.
     """
     before = await containers_of(binding)
     files = await _files(binding, before, effect)
@@ -96,28 +104,32 @@ async def scale(binding: Compose, action: Adjust, effect: Effect) -> str:
     await _refuse_other_changes(binding, files, pins_of(project), project)
     alone = (await _definition(compose, binding.service)).is_alone
     if alone:
-        raise Refused(f"a second container cannot have {alone}: take that out of the Compose file")
+        raise ActionRefusedError(
+            f"a second container cannot have {alone}: take that out of the Compose file"
+        )
     effect.begin()
     failure = await _scale(compose, binding, action.new, effect)
     if failure:
         return failure
-    await asyncio.sleep(STAYS_S)
+    await asyncio.sleep(MIN_UPTIME_S)
     known = {it.id for it in before}
     new = [it for it in await containers_of(binding) if it.id not in known]
     if any(it.alive for it in new):
         return ""
-    why = look_from_docker(new, {}).exit if new else "there is none"
+    why = state_from_docker(new, {}).exit if new else "there is none"
     taken_back = await _scale(compose, binding, action.old, effect)
     return f"its new container did not stay up ({why}); {taken_back or 'it was taken back'}"
 
 
-async def _scale(compose: Sequence[str], binding: Compose, number: str, effect: Effect) -> str:
+async def _scale(
+    compose: Sequence[str], binding: Compose, number: str, effect: ActionContext
+) -> str:
     """Scale the service to ``number`` without recreating its running containers."""
     up = ("up", "--detach", "--no-build", "--no-recreate", "--scale", f"{binding.service}={number}")
-    return (await tools.run((*compose, *up, binding.service), UP_WITHIN_S, effect.begun)).why
+    return (await tools.run((*compose, *up, binding.service), UP_TIMEOUT_S, effect.begun)).why
 
 
-class Files(NamedTuple):
+class ComposeFiles(NamedTuple):
     """The files of a Compose project."""
 
     compose: tuple[str, ...]
@@ -130,35 +142,46 @@ class Files(NamedTuple):
         if not pins:
             return self.compose
         self.pins.parent.mkdir(mode=0o700, exist_ok=True)
-        self.pins.write_bytes(file_of(pins))
+        self.pins.write_bytes(encode_override_file(pins))
         return (*self.compose, "--file", str(self.pins))
 
 
-async def _files(binding: Compose, containers: Sequence[Container], effect: Effect) -> Files:
+async def _files(
+    binding: Compose, containers: Sequence[DockerContainer], effect: ActionContext
+) -> ComposeFiles:
     pins_file = effect.folder / "compose" / f"{binding.project}.json"
-    return Files(command(await _tool(), containers[0].labels, pins_file), pins_file)
+    return ComposeFiles(command(await _tool(), containers[0].labels, pins_file), pins_file)
 
 
 async def _refuse_other_changes(
-    binding: Compose, files: Files, pins: Mapping[str, Pin], containers: Sequence[Container]
+    binding: Compose,
+    files: ComposeFiles,
+    pins: Mapping[str, Pin],
+    containers: Sequence[DockerContainer],
 ) -> None:
-    """Raise ``Refused`` if ``up`` would also apply changes that the user has not deployed yet."""
-    compose = (*files.with_pins(pins), *ALL)
-    said = await tools.run((*compose, "config", "--format", "json"), CONFIG_WITHIN_S)
+    """Raise ``ActionRefusedError`` if ``up`` would also apply changes that the user has not deployed yet."""
+    compose = (*files.with_pins(pins), *ALL_PROFILES)
+    said = await tools.run((*compose, "config", "--format", "json"), CONFIG_TIMEOUT_S)
     by_hand = f"docker compose -p {binding.project} up -d {binding.service}"
     if said.code:
-        raise Refused(f"its Compose files cannot be read: {said.why}; run yourself: {by_hand}")
+        raise ActionRefusedError(
+            f"its Compose files cannot be read: {said.why}; run yourself: {by_hand}"
+        )
     needed = msgspec.json.decode(said.output, type=Project).needed_by(binding.service)
-    hashes = await tools.ask((*compose, "config", "--hash", "*"), CONFIG_WITHIN_S)
+    hashes = await tools.tool_stdout((*compose, "config", "--hash", "*"), CONFIG_TIMEOUT_S)
     changed = changed_services(hashes, needed, containers, said.output)
     if changed:
         why = "its Compose file or environment was changed and not put live"
-        raise Refused(f"{', '.join(changed)}: {why}; finish that first, or run yourself: {by_hand}")
+        raise ActionRefusedError(
+            f"{', '.join(changed)}: {why}; finish that first, or run yourself: {by_hand}"
+        )
 
 
-async def _definition(compose: Sequence[str], service: str) -> Definition:
-    said = await tools.ask((*compose, *ALL, "config", "--format", "json"), CONFIG_WITHIN_S)
-    return msgspec.json.decode(said, type=Project).services.get(service, Definition())
+async def _definition(compose: Sequence[str], service: str) -> ComposeServiceDefinition:
+    said = await tools.tool_stdout(
+        (*compose, *ALL_PROFILES, "config", "--format", "json"), CONFIG_TIMEOUT_S
+    )
+    return msgspec.json.decode(said, type=Project).services.get(service, ComposeServiceDefinition())
 
 
 async def _image_in(compose: Sequence[str], service: str) -> str:
@@ -170,17 +193,17 @@ async def _image_in(compose: Sequence[str], service: str) -> str:
 async def _image(name: str) -> str | None:
     """Return the ID of the local image ``name``, or None if there is none."""
     asked = ("docker", "image", "inspect", "--format", "{{.Id}}", name)
-    said = await tools.run(asked, CONFIG_WITHIN_S)
-    is_gone = any(word in said.errors.lower() for word in _NOT_HERE)
+    said = await tools.run(asked, CONFIG_TIMEOUT_S)
+    is_gone = any(word in said.errors.lower() for word in _MISSING_IMAGE_ERRORS)
     if said.code and not is_gone:
-        raise Unreadable(f"docker: {said.why}", "docker images")
+        raise StateUnavailableError(f"docker: {said.why}", "docker images")
     return None if said.code else said.output.strip()
 
 
 async def _tool() -> tuple[str, ...]:
     """Return the Compose command: the Docker plugin or the standalone program."""
-    if not (await tools.run(("docker", "compose", "version"), CONFIG_WITHIN_S)).code:
+    if not (await tools.run(("docker", "compose", "version"), CONFIG_TIMEOUT_S)).code:
         return ("docker", "compose")
     if shutil.which("docker-compose"):
         return ("docker-compose",)
-    raise Refused("Compose is not installed here: a release can be put live where it is")
+    raise ActionRefusedError("Compose is not installed here: a release can be put live where it is")

@@ -4,12 +4,16 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from engine.consensus.cluster.findings import MAX_COMPLAINTS, Complaint, ComplaintKind
+from engine.consensus.cluster.findings import (
+    MAX_FINDINGS,
+    OrchestratorFinding,
+    OrchestratorFindingKind,
+)
 from engine.core.lifecycle import MAX_DEPLOYMENT_MS
 from engine.remediation.orchestrators.docker.state import (
     PROJECT,
-    Container,
-    End,
+    ContainerExit,
+    DockerContainer,
     unix_ms,
     was_stopped,
 )
@@ -21,29 +25,29 @@ TOGETHER_MS = 60_000
 """Replicas whose checks began to fail within this time failed together: two of Docker's default intervals."""
 
 
-def current(containers: Sequence[Container], now_ms: int) -> Sequence[Container]:
+def current(containers: Sequence[DockerContainer], now_ms: int) -> Sequence[DockerContainer]:
     """Return ``containers`` without those that an aborted deployment left beside started ones."""
     if all(it.is_held_back for it in containers):
         return containers
     return [it for it in containers if not it.is_held_back or _is_recent(it, now_ms)]
 
 
-def deploying(containers: Iterable[Container], now_ms: int) -> frozenset[str]:
+def deploying(containers: Iterable[DockerContainer], now_ms: int) -> frozenset[str]:
     """Return the Compose projects that have a recently created container waiting for its start."""
     waiting = (it for it in containers if it.is_held_back and _is_recent(it, now_ms))
     return frozenset(it.labels[PROJECT] for it in waiting if PROJECT in it.labels)
 
 
-def _is_recent(container: Container, now_ms: int) -> bool:
+def _is_recent(container: DockerContainer, now_ms: int) -> bool:
     return now_ms - unix_ms(container.created) < MAX_DEPLOYMENT_MS
 
 
 def findings(
-    containers: Sequence[Container],
-    ends: Mapping[str, End],
+    containers: Sequence[DockerContainer],
+    ends: Mapping[str, ContainerExit],
     halted: Mapping[str, int],
     passed: Collection[str],
-) -> tuple[Complaint, ...]:
+) -> tuple[OrchestratorFinding, ...]:
     """Return a finding for each failing container of one service.
 
     ``halted`` maps container IDs to the time since which a signal has suspended their processes.
@@ -53,7 +57,13 @@ def findings(
     if not alive:
         # If all containers have exited, the service's exit status is enough.
         return tuple(
-            _finding(it, ComplaintKind.HELD_BACK, unix_ms(it.created), _awaited(it), serves=False)
+            _finding(
+                it,
+                OrchestratorFindingKind.HELD_BACK,
+                unix_ms(it.created),
+                _awaited(it),
+                serves=False,
+            )
             for it in containers
             if it.is_held_back
         )[:1]
@@ -62,22 +72,28 @@ def findings(
     for it in sorted(containers, key=lambda it: it.name):
         health = it.state.health
         if it.alive and it.id in halted and len(alive) > 1:
-            kind, since_ms, detail = ComplaintKind.HALTED, halted[it.id], ""
+            kind, since_ms, detail = OrchestratorFindingKind.HALTED, halted[it.id], ""
         elif it.is_unhealthy and health is not None:
-            kind = ComplaintKind.UNHEALTHY if it.id in passed else ComplaintKind.NEVER_HEALTHY
+            kind = (
+                OrchestratorFindingKind.UNHEALTHY
+                if it.id in passed
+                else OrchestratorFindingKind.NEVER_HEALTHY
+            )
             since_ms, detail = health.failing_since_ms, ""
-        elif _has_crashed(it, ends.get(it.id, End())):
-            kind, since_ms = ComplaintKind.REPLICA_DOWN, unix_ms(it.state.finished_at)
+        elif _has_crashed(it, ends.get(it.id, ContainerExit())):
+            kind, since_ms = OrchestratorFindingKind.REPLICA_DOWN, unix_ms(it.state.finished_at)
             detail = "" if it.state.error else it.state.how
         else:
             continue
         found.append(_finding(it, kind, since_ms, detail, serves=serves))
-    if all(it.kind is ComplaintKind.UNHEALTHY for it in found) and _fail_together(alive):
-        found = [replace(it, kind=ComplaintKind.ALL_UNHEALTHY, serves=False) for it in found]
-    return tuple(found[:MAX_COMPLAINTS])
+    if all(it.kind is OrchestratorFindingKind.UNHEALTHY for it in found) and _fail_together(alive):
+        found = [
+            replace(it, kind=OrchestratorFindingKind.ALL_UNHEALTHY, serves=False) for it in found
+        ]
+    return tuple(found[:MAX_FINDINGS])
 
 
-def _fail_together(alive: Sequence[Container]) -> bool:
+def _fail_together(alive: Sequence[DockerContainer]) -> bool:
     """Check whether several replicas all began to fail their checks at about the same time.
 
     Docker marks them one after another, so a replica counts from its first failed check.
@@ -86,18 +102,18 @@ def _fail_together(alive: Sequence[Container]) -> bool:
     return len(onsets) > 1 and all(onsets) and max(onsets) - min(onsets) <= TOGETHER_MS
 
 
-def _works(container: Container, halted: Collection[str]) -> bool:
+def _works(container: DockerContainer, halted: Collection[str]) -> bool:
     return container.id not in halted and not container.is_unhealthy
 
 
-def _has_crashed(container: Container, end: End) -> bool:
+def _has_crashed(container: DockerContainer, end: ContainerExit) -> bool:
     """Check whether a container has failed and stays down. Restarts count as a crash loop instead."""
     state = container.state
     has_failed = bool(state.exit_code or state.error) and not state.restarting
     return not container.alive and has_failed and not was_stopped(container, end)
 
 
-def _awaited(container: Container) -> str:
+def _awaited(container: DockerContainer) -> str:
     """Return ``depends on db, migrate``, from Compose's ``db:service_healthy:false,migrate:...``."""
     label = container.labels.get("com.docker.compose.depends_on", "")
     names = sorted(filter(None, (_plain(it.partition(":")[0]) for it in label.split(","))))
@@ -105,9 +121,16 @@ def _awaited(container: Container) -> str:
 
 
 def _finding(
-    container: Container, kind: ComplaintKind, since_ms: int, detail: str, *, serves: bool
-) -> Complaint:
-    return Complaint(kind, f"Container {_plain(container.name)}", since_ms, detail, serves)
+    container: DockerContainer,
+    kind: OrchestratorFindingKind,
+    since_ms: int,
+    detail: str,
+    *,
+    serves: bool,
+) -> OrchestratorFinding:
+    return OrchestratorFinding(
+        kind, f"Container {_plain(container.name)}", since_ms, detail, serves
+    )
 
 
 def _plain(name: str) -> str:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from engine.remediation.orchestrators.docker.binding import Compose, Docker
-from engine.remediation.orchestrators.permission import Right
+from engine.remediation.orchestrators.permission import RequiredPermission
 
 __all__ = ["rights"]
 
@@ -15,9 +15,9 @@ usermod --append --groups docker {user}
 """
 
 
-def rights(bindings: Sequence[Docker | Compose], user: str) -> Iterator[Right]:
+def rights(bindings: Sequence[Docker | Compose], user: str) -> Iterator[RequiredPermission]:
     """Yield the permissions that ``user`` needs for the containers and Compose services."""
     if bindings:
-        yield Right("restart containers", "", _DOCKER)
+        yield RequiredPermission("restart containers", "", _DOCKER)
     if any(isinstance(it, Compose) for it in bindings) and user != "root":
-        yield Right("roll back services of Compose", "", _COMPOSE.format(user=user))
+        yield RequiredPermission("roll back services of Compose", "", _COMPOSE.format(user=user))

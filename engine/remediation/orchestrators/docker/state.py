@@ -7,11 +7,11 @@ from itertools import takewhile
 
 import msgspec
 
-from engine.core.exit_codes import OUT_OF_MEMORY, in_words
-from engine.core.io.bounded_json import uncollected
-from engine.core.lifecycle import Hold, Phase, Who
+from engine.core.exit_codes import OUT_OF_MEMORY, describe_exit_code
+from engine.core.io.bounded_json import gc_paused
+from engine.core.lifecycle import ActionHold, OrchestratorPhase, Who
 from engine.remediation.orchestrators.docker.binding import Compose, Docker
-from engine.remediation.orchestrators.observed_state import Look
+from engine.remediation.orchestrators.observed_state import ObservedState
 from engine.remediation.orchestrators.status_parsing import MAX_RELEASE
 
 PROJECT = "com.docker.compose.project"
@@ -19,7 +19,7 @@ SERVICE = "com.docker.compose.service"
 ONE_OFF = "com.docker.compose.oneoff"
 RELEASE = "incident-commander.release"
 """The label that holds a rolled-back container's release name, since its image is referenced only by ID."""
-LISTED = "\t".join(
+PS_FORMAT = "\t".join(
     ("{{.ID}}", "{{.Names}}", *(f'{{{{.Label "{it}"}}}}' for it in (PROJECT, SERVICE, ONE_OFF)))
 )
 """The output format for ``docker ps``."""
@@ -50,7 +50,7 @@ class HealthResult(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 class HealthCheck(msgspec.Struct, frozen=True, rename="pascal"):
-    """``State.Health`` of a container that has a health check."""
+    """``DockerContainerState.Health`` of a container that has a health check."""
 
     status: str = ""
     log: list[HealthResult] | None = None
@@ -63,8 +63,8 @@ class HealthCheck(msgspec.Struct, frozen=True, rename="pascal"):
         return unix_ms(failures[-1].start) if failures else 0
 
 
-class State(msgspec.Struct, frozen=True, rename="pascal"):
-    """``State`` of a container."""
+class DockerContainerState(msgspec.Struct, frozen=True, rename="pascal"):
+    """``DockerContainerState`` of a container."""
 
     status: str
     running: bool
@@ -92,7 +92,7 @@ class State(msgspec.Struct, frozen=True, rename="pascal"):
         # one.
         if self.oom_killed and self.exit_code == OUT_OF_MEMORY:
             return "out of memory"
-        return self.error[:80] or in_words(self.exit_code)
+        return self.error[:80] or describe_exit_code(self.exit_code)
 
 
 class Config(msgspec.Struct, frozen=True, rename="pascal"):
@@ -118,14 +118,14 @@ class HostConfig(msgspec.Struct, frozen=True, rename="pascal"):
     network_mode: str = ""
 
 
-class Container(msgspec.Struct, frozen=True, rename="pascal"):
+class DockerContainer(msgspec.Struct, frozen=True, rename="pascal"):
     """A container in the output of ``docker inspect``."""
 
     id: str
     name: str
     image: str
     """The id of its image."""
-    state: State
+    state: DockerContainerState
     restart_count: int = 0
     config: Config = Config()
     host_config: HostConfig = HostConfig()
@@ -176,7 +176,7 @@ class Container(msgspec.Struct, frozen=True, rename="pascal"):
         return f"{tag[: MAX_RELEASE - ID_DIGITS - 1]}@{image}"
 
 
-class End(msgspec.Struct, frozen=True):
+class ContainerExit(msgspec.Struct, frozen=True):
     """How a container last exited, as far as Docker still has the events."""
 
     how: str = ""
@@ -189,13 +189,13 @@ def image_of(release: str) -> str:
     return release.rpartition("@")[2]
 
 
-@uncollected()
-def containers_in(inspected: str) -> list[Container]:
+@gc_paused()
+def parse_containers(inspected: str) -> list[DockerContainer]:
     """Parse the output of ``docker inspect``."""
-    return msgspec.json.decode(inspected, type=list[Container])
+    return msgspec.json.decode(inspected, type=list[DockerContainer])
 
 
-def chosen(listed: str, binding: Docker | Compose) -> list[str]:
+def matching_container_ids(listed: str, binding: Docker | Compose) -> list[str]:
     """Return the IDs of the containers of ``binding`` in the output of ``docker ps``."""
     found = []
     for line in listed.splitlines():
@@ -216,12 +216,12 @@ def in_project(listed: str, project: str) -> list[str]:
     return [row[0] for row in rows if row[2] == project and row[4].lower() != "true"]
 
 
-def end_in(events: str) -> End:
+def parse_exit_events(events: str) -> ContainerExit:
     """Return a container's last exit from its ``die``, ``oom`` and ``stop`` events.
 
     Podman emits ``died`` instead of ``die``, usually preceded by ``stop`` if the exit was requested.
     """
-    end, out_of_memory, is_ordered = End(), False, False
+    end, out_of_memory, is_ordered = ContainerExit(), False, False
     for line in events.splitlines():
         try:
             event = msgspec.json.decode(line, type=_Event)
@@ -232,17 +232,19 @@ def end_in(events: str) -> End:
                 out_of_memory = True
             case "die":
                 code = event.actor.attributes.get("exitCode", "")
-                how = in_words(int(code)) if code.isdigit() else ""
+                how = describe_exit_code(int(code)) if code.isdigit() else ""
                 if out_of_memory and code == str(OUT_OF_MEMORY):
                     how = "out of memory"
-                end = End(how, by_hand=False)
+                end = ContainerExit(how, by_hand=False)
                 out_of_memory = False
             case "died":
-                end = End(in_words(event.container_exit_code), by_hand=is_ordered)
+                end = ContainerExit(
+                    describe_exit_code(event.container_exit_code), by_hand=is_ordered
+                )
                 is_ordered = False
             case "stop":
                 is_ordered = not event.action
-                end = End(end.how, by_hand=True)
+                end = ContainerExit(end.how, by_hand=True)
             case _:
                 pass
     return end
@@ -260,20 +262,20 @@ class _Event(msgspec.Struct, frozen=True, rename="pascal"):
     container_exit_code: int = 0
 
 
-def look_from_docker(
-    containers: Sequence[Container], ends: Mapping[str, End], *, grows: bool = False
-) -> Look:
+def state_from_docker(
+    containers: Sequence[DockerContainer], ends: Mapping[str, ContainerExit], *, grows: bool = False
+) -> ObservedState:
     """Return the state of the service that consists of ``containers``.
 
     ``ends`` maps container IDs to their last exits. With ``grows``, the oldest container identifies
     the process instance, so that scaling does not look like a restart.
     """
-    hold = Hold.DEPLOYMENT if any(it.is_held_back for it in containers) else Hold.NONE
+    hold = ActionHold.DEPLOYMENT if any(it.is_held_back for it in containers) else ActionHold.NONE
     if hold and not any(it.alive for it in containers):
-        return Look(
+        return ObservedState(
             alive=False,
             exit="never started",
-            phase=Phase.STARTING,
+            phase=OrchestratorPhase.STARTING,
             replaced_by=Who.DEPLOYMENT,
             replicas=len(containers),
             hold=hold,
@@ -281,8 +283,8 @@ def look_from_docker(
     containers = [it for it in containers if not it.is_held_back]
     named = [min(containers, key=lambda it: it.state.started_at)] if grows else containers
     newest = max(containers, key=lambda it: (it.alive, it.state.started_at))
-    end, alive = ends.get(newest.id, End()), newest.alive
-    return Look(
+    end, alive = ends.get(newest.id, ContainerExit()), newest.alive
+    return ObservedState(
         alive,
         " ".join(f"{it.id} {it.state.started_at}" for it in sorted(named, key=_by_id)),
         newest.state.pid,
@@ -300,24 +302,24 @@ def look_from_docker(
     )
 
 
-def _phase(container: Container) -> Phase:
+def _phase(container: DockerContainer) -> OrchestratorPhase:
     state = container.state
     if state.status == "paused":
-        return Phase.STOPPING  # The container exists but was paused on purpose.
+        return OrchestratorPhase.STOPPING  # The container exists but was paused on purpose.
     if container.alive:
         is_new = state.health is not None and state.health.status == "starting"
-        return Phase.STARTING if is_new else Phase.NONE
+        return OrchestratorPhase.STARTING if is_new else OrchestratorPhase.NONE
     has_run = state.restarting or state.has_ended
     if has_run and not state.exit_code and not state.error:
-        return Phase.ENDED
-    return Phase.RETRYING if state.restarting else Phase.NONE
+        return OrchestratorPhase.ENDED
+    return OrchestratorPhase.RETRYING if state.restarting else OrchestratorPhase.NONE
 
 
-def _by_id(container: Container) -> str:
+def _by_id(container: DockerContainer) -> str:
     return container.id
 
 
-def was_stopped(container: Container, end: End) -> bool:
+def was_stopped(container: DockerContainer, end: ContainerExit) -> bool:
     """Check whether a container that is not running was stopped on purpose."""
     if container.state.stopped_by_user:
         return True
@@ -342,7 +344,7 @@ def unix_ms(at: str) -> int:
     return max(0, seconds * 1_000 + when.microsecond // 1_000)
 
 
-def sharing_network(owner: Container, others: Iterable[Container]) -> list[str]:
+def sharing_network(owner: DockerContainer, others: Iterable[DockerContainer]) -> list[str]:
     """Return the names of the containers that would lose their network if ``owner`` restarted."""
     modes = {f"container:{owner.id}", f"container:{owner.name.lstrip('/')}"}
     return sorted(

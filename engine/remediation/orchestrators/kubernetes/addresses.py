@@ -7,17 +7,17 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from engine.remediation.orchestrators.discovered import ANY_MACHINE, Address, Way
-from engine.remediation.orchestrators.health_checks import is_page
+from engine.remediation.orchestrators.discovered import ANY_MACHINE, ExposedAddress, ExposureKind
+from engine.remediation.orchestrators.health_checks import is_health_path
 
-__all__ = ["addresses", "has_node_ports", "leading_to", "owners"]
+__all__ = ["addresses", "count_address_owners", "has_node_ports", "service_endpoints"]
 
 HTTP, HTTPS = 80, 443
-MOST_NODES = 2
+MAX_NODES = 2
 """Number of nodes on which a node port is tried. All nodes respond alike."""
 _WEB_PORTS = {HTTP, HTTPS, 3000, 5000, 8000, 8080, 8443}
-_SPEAKS_HTTP = re.compile(r"https?\b|web\b", re.IGNORECASE)
-_SPEAKS_ELSE = re.compile(r"grpc|metrics", re.IGNORECASE)
+_HTTP_PORT_NAME = re.compile(r"https?\b|web\b", re.IGNORECASE)
+_NON_HTTP_PORT_NAME = re.compile(r"grpc|metrics", re.IGNORECASE)
 _PLAIN = re.compile(r"/[\w./~-]*")
 """Matches the literal prefix of an Ingress path, before any controller-specific pattern."""
 
@@ -31,7 +31,7 @@ class _Probe(NamedTuple):
 
 def addresses(
     workload: Mapping[str, Any], fronts: Sequence[Mapping[str, Any]], ways: Iterable[Any]
-) -> tuple[Address, ...]:
+) -> tuple[ExposedAddress, ...]:
     """Return the addresses of ``workload``, best first.
 
     ``fronts`` are the Services that select the workload. ``ways`` contains the Ingresses and Nodes.
@@ -49,13 +49,16 @@ def addresses(
     ]
     for front in fronts:
         found += _by_balancer(front, probes)
-    within = {str(it["metadata"]["name"]): [*_within(it, pod, probes)] for it in fronts}
+    within = {
+        str(it["metadata"]["name"]): [*_cluster_internal_addresses(it, pod, probes)]
+        for it in fronts
+    }
     nodes = [host for it in ways if it.get("kind") == "Node" and (host := _node_host(it))]
     for front in filter(has_node_ports, fronts):
-        by_node = [*_by_node(front, nodes[:MOST_NODES], probes)]
+        by_node = [*_by_node(front, nodes[:MAX_NODES], probes)]
         # Without permission to read nodes, still record that the Service is exposed.
         inside = within[str(front["metadata"]["name"])]
-        found += by_node or (msgspec.structs.replace(it, way=Way.NODE) for it in inside)
+        found += by_node or (msgspec.structs.replace(it, way=ExposureKind.NODE) for it in inside)
     found += (address for those in within.values() for address in those)
     return tuple(dict.fromkeys(found))
 
@@ -71,17 +74,17 @@ def _node_host(node: Mapping[str, Any]) -> str:
     return _bracketed(str(told.get("ExternalIP") or told.get("InternalIP") or ""))
 
 
-def owners(ways: Iterable[Mapping[str, Any]]) -> Counter[str]:
+def count_address_owners(ways: Iterable[Mapping[str, Any]]) -> Counter[str]:
     """Count the Services at each address. Services behind one load balancer may share an address."""
     return Counter(host for it in ways if it.get("kind") == "Service" for host in _own_hosts(it))
 
 
-def leading_to(
+def service_endpoints(
     fronts: Iterable[Mapping[str, Any]], shared: Mapping[str, int]
 ) -> Iterator[tuple[str, int]]:
     """Yield the hosts and ports of the Services ``fronts``, in the form of ``Found.leading``.
 
-    ``shared`` is the result of ``owners`` for all Services.
+    ``shared`` is the result of ``count_address_owners`` for all Services.
     """
     for front in fronts:
         ports = (front.get("spec") or {}).get("ports") or ()
@@ -100,7 +103,7 @@ def _own_hosts(service: Mapping[str, Any]) -> set[str]:
 
 def _by_ingress(
     ingress: Mapping[str, Any], names: set[str], probes: Sequence[_Probe]
-) -> Iterator[Address]:
+) -> Iterator[ExposedAddress]:
     spec = ingress.get("spec") or {}
     secured = {host for it in spec.get("tls") or () for host in it.get("hosts") or ()}
     balancers = _hosts(ingress)
@@ -122,33 +125,39 @@ def _by_ingress(
         scheme = "https" if host in secured else "http"
         for page in dict.fromkeys(pages):
             if host:
-                yield Address(f"{scheme}://{host}{page}", Way.INGRESS)
+                yield ExposedAddress(f"{scheme}://{host}{page}", ExposureKind.INGRESS)
             # Also use the IP address, because not every machine can resolve the name.
             if scheme == "http":
-                yield from (Address(f"http://{it}{page}", Way.INGRESS, host) for it in balancers)
+                yield from (
+                    ExposedAddress(f"http://{it}{page}", ExposureKind.INGRESS, host)
+                    for it in balancers
+                )
 
 
-def _by_balancer(service: Mapping[str, Any], probes: Sequence[_Probe]) -> Iterator[Address]:
+def _by_balancer(service: Mapping[str, Any], probes: Sequence[_Probe]) -> Iterator[ExposedAddress]:
     pages = dict.fromkeys(["/", *(it.path for it in probes)])
     for host in _hosts(service):
         for port in _ports(service):
-            yield from (Address(f"{_place(host, port)}{it}", Way.BALANCER) for it in pages)
+            yield from (
+                ExposedAddress(f"{_base_url(host, port)}{it}", ExposureKind.BALANCER)
+                for it in pages
+            )
 
 
 def _by_node(
     service: Mapping[str, Any], nodes: Iterable[str], probes: Iterable[_Probe]
-) -> Iterator[Address]:
+) -> Iterator[ExposedAddress]:
     pages = dict.fromkeys(["/", *(it.path for it in probes)])
     for node in nodes:
         for port in _ports(service):
             if port.get("nodePort"):
-                place = _place(node, port, port["nodePort"])
-                yield from (Address(f"{place}{it}", Way.NODE) for it in pages)
+                place = _base_url(node, port, port["nodePort"])
+                yield from (ExposedAddress(f"{place}{it}", ExposureKind.NODE) for it in pages)
 
 
-def _within(
+def _cluster_internal_addresses(
     service: Mapping[str, Any], pod: Mapping[str, Any], probes: Iterable[_Probe]
-) -> Iterator[Address]:
+) -> Iterator[ExposedAddress]:
     """Yield a Service's internal URLs for ports that look like HTTP. They cannot be tested here."""
     pages = {it.port: it.path for it in probes}
     host = f"{service['metadata']['name']}.{service['metadata'].get('namespace', 'default')}.svc"
@@ -157,19 +166,20 @@ def _within(
             _number(port.get("targetPort") or port["port"], pod.get("containers") or ())
         )
         said = f"{port.get('name', '')} {port.get('appProtocol', '')}"
-        if page or port["port"] in _WEB_PORTS or _SPEAKS_HTTP.search(said):
-            yield Address(f"{_place(host, port)}{page or '/'}", Way.WITHIN)
+        if page or port["port"] in _WEB_PORTS or _HTTP_PORT_NAME.search(said):
+            yield ExposedAddress(f"{_base_url(host, port)}{page or '/'}", ExposureKind.WITHIN)
 
 
 def _ports(service: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     return [
         it
         for it in (service.get("spec") or {}).get("ports") or ()
-        if it.get("protocol", "TCP") == "TCP" and not _SPEAKS_ELSE.search(str(it.get("name", "")))
+        if it.get("protocol", "TCP") == "TCP"
+        and not _NON_HTTP_PORT_NAME.search(str(it.get("name", "")))
     ]
 
 
-def _place(host: str, port: Mapping[str, Any], at: int = 0) -> str:
+def _base_url(host: str, port: Mapping[str, Any], at: int = 0) -> str:
     """Return the base URL for a Service's ``port``, using the port number ``at`` if given."""
     number = at or port["port"]
     is_secure = port["port"] == HTTPS or "https" in (port.get("name"), port.get("appProtocol"))
@@ -198,7 +208,7 @@ def _probes(containers: Sequence[Mapping[str, Any]]) -> Iterator[_Probe]:
             asked = (container.get(kind) or {}).get("httpGet") or {}
             path = str(asked.get("path") or "/")
             # Other paths could contain a secret.
-            if asked and is_page(path):
+            if asked and is_health_path(path):
                 yield _Probe(_number(asked.get("port"), containers), path)
 
 

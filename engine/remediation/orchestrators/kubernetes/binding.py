@@ -4,17 +4,17 @@ import re
 import shlex
 from typing import ClassVar, Literal
 
-from engine.core.types import Action, Adjust, RestartService
-from engine.remediation.orchestrators.base_binding import Bound
-from engine.remediation.orchestrators.names import MostReplicas, check_name
+from engine.core.types import Action, RestartService, SetParameter
+from engine.remediation.orchestrators.base_binding import OrchestratorBinding
+from engine.remediation.orchestrators.names import MaxReplicas, check_name
 
 __all__ = ["Kubernetes"]
 
-_IN_KUBERNETES = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
+_OBJECT_NAME = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 _CONTEXT = re.compile(r"([^\s\x00-\x1f\x7f-][^\s\x00-\x1f\x7f]{0,511})?")
 
 
-class Kubernetes(Bound, frozen=True, forbid_unknown_fields=True, tag="kubernetes"):
+class Kubernetes(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="kubernetes"):
     """A workload in a cluster."""
 
     uses_host_packages: ClassVar[bool] = False
@@ -24,7 +24,7 @@ class Kubernetes(Bound, frozen=True, forbid_unknown_fields=True, tag="kubernetes
     namespace: str
     deployment: str
     """The workload's name, whatever its ``kind``."""
-    most_replicas: MostReplicas = 0
+    most_replicas: MaxReplicas = 0
     kind: Literal[
         "Deployment", "StatefulSet", "DaemonSet", "CronJob", "Job", "ReplicationController"
     ] = "Deployment"
@@ -32,8 +32,8 @@ class Kubernetes(Bound, frozen=True, forbid_unknown_fields=True, tag="kubernetes
     def __post_init__(self) -> None:
         """Validate the context, namespace and workload names."""
         check_name("context", self.context, _CONTEXT, "prod")
-        check_name("namespace", self.namespace, _IN_KUBERNETES, "shop")
-        check_name("deployment", self.deployment, _IN_KUBERNETES, "orders")
+        check_name("namespace", self.namespace, _OBJECT_NAME, "shop")
+        check_name("deployment", self.deployment, _OBJECT_NAME, "orders")
 
     @property
     def anywhere(self) -> tuple[str, ...]:
@@ -98,7 +98,7 @@ class Kubernetes(Bound, frozen=True, forbid_unknown_fields=True, tag="kubernetes
             return self.start_line
         return shlex.join((*self.kubectl, "scale", self.workload, "--replicas=1"))
 
-    def scale_line(self, action: Adjust) -> str:
+    def scale_line(self, action: SetParameter) -> str:
         """Return the ``kubectl scale`` command. It fails if the replica count was changed meanwhile."""
         numbers = (f"--current-replicas={action.old}", f"--replicas={action.new}")
         return shlex.join((*self.kubectl, "scale", self.workload, *numbers))

@@ -6,78 +6,86 @@ from typing import Any
 
 import msgspec
 
-from engine.core.types import Action, Adjust
+from engine.core.types import Action, SetParameter
 from engine.remediation.orchestrators import tools
-from engine.remediation.orchestrators.action_context import Effect
+from engine.remediation.orchestrators.action_context import ActionContext
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.remediation.orchestrators.kubernetes.patches import (
-    BY_LABEL,
+    INSTANCE_LABEL,
     manager_for,
-    marked,
     objection_to,
     owner_of,
     patch,
     wanted_template,
+    with_argo_marker,
 )
-from engine.remediation.orchestrators.kubernetes.read import ANSWER_WITHIN_S, rollout_of
-from engine.remediation.orchestrators.kubernetes.rollouts import Rollout, look_from_kubernetes
+from engine.remediation.orchestrators.kubernetes.read import REQUEST_TIMEOUT_S, rollout_of
+from engine.remediation.orchestrators.kubernetes.rollouts import Rollout, state_from_kubernetes
 from engine.remediation.orchestrators.kubernetes.scaling import (
     Autoscaler,
     autoscalers_in,
     objection_to_scaling,
     scaling_patch,
 )
-from engine.remediation.orchestrators.kubernetes.startup import step_ms, took_ms, wished_ms
+from engine.remediation.orchestrators.kubernetes.startup import (
+    configured_startup_ms,
+    measured_startup_ms,
+    step_ms,
+)
 from engine.remediation.orchestrators.kubernetes.state import (
+    ACTION_ANNOTATION,
     DEADLINE_S,
-    ORDER,
     Deployment,
     Template,
 )
-from engine.remediation.orchestrators.observed_state import Unreadable
-from engine.remediation.orchestrators.tools import Refused
+from engine.remediation.orchestrators.observed_state import StateUnavailableError
+from engine.remediation.orchestrators.tools import ActionRefusedError
 
 __all__ = ["change", "replicas", "scale"]
 
-ROLL_OUT_WITHIN_S = 120
+ROLLOUT_TIMEOUT_S = 120
 """Timeout for each step of a rollout. It is extended if pods need longer or are allowed to."""
 MAX_STEPS = 50
 """Maximum number of rollout steps to wait for in a workload with many pods."""
-JOINED_EVERY_S = 2.0
-OUTRUN = "The request is invalid: the server rejected our request"
+POD_POLL_INTERVAL_S = 2.0
+PATCH_CONFLICT_MESSAGE = "The request is invalid: the server rejected our request"
 """The error message when a ``test`` operation of a JSON patch fails."""
 
 
-async def change(binding: Kubernetes, action: Action, effect: Effect) -> str:
+async def change(binding: Kubernetes, action: Action, effect: ActionContext) -> str:
     """Execute ``action``. Return the failure reason, or an empty string on success.
 
     Raises:
-        Refused: The action was refused and nothing was changed.
-        Unreadable: The cluster does not respond.
+        ActionRefusedError: The action was refused and nothing was changed.
+        StateUnavailableError: The cluster does not respond.
     """
     if binding.is_job:
-        raise Refused(f"{binding.workload} does its work and ends: people have it done again")
-    rollout = await _owned(binding)
+        raise ActionRefusedError(
+            f"{binding.workload} does its work and ends: people have it done again"
+        )
+    rollout = await _read_with_owner(binding)
     deployment = rollout.deployment
-    if deployment.metadata.annotations.get(ORDER) == effect.order:
+    if deployment.metadata.annotations.get(ACTION_ANNOTATION) == effect.order:
         effect.begin()  # An earlier actuator applied this action and then crashed, losing its record.
-        return await _rolled_out(binding, rollout)
+        return await _wait_for_rollout(binding, rollout)
     now = datetime.now(UTC)
     objection = objection_to(rollout, action, binding, round(now.timestamp() * 1_000))
     if objection:
-        raise Refused(objection)
+        raise ActionRefusedError(objection)
     before = deployment.spec.template
     after = wanted_template(rollout, action, now.isoformat(timespec="seconds"))
     effect.begin()
     failure = await _patch(binding, rollout, before, after, effect)
     if failure:
         return failure
-    failure = await _freed(binding, rollout) or await _rolled_out(binding, rollout)
+    failure = await _delete_stuck_pods(binding, rollout) or await _wait_for_rollout(
+        binding, rollout
+    )
     if failure:
         then = await rollout_of(binding)
         if then.is_under_way and not then.sets[-1].status.available_replicas:
             # The old pods still serve and the new ones will never start, so revert the rollout.
-            why = look_from_kubernetes(msgspec.structs.replace(then, sets=then.sets[-1:])).exit
+            why = state_from_kubernetes(msgspec.structs.replace(then, sets=then.sets[-1:])).exit
             nobody = effect._replace(order="")
             taken_back = await _patch(binding, then, then.deployment.spec.template, before, nobody)
             return f"its new pods did not start ({why}); {taken_back or 'it was taken back'}"
@@ -88,31 +96,31 @@ async def replicas(binding: Kubernetes) -> str:
     """Return a Deployment's desired number of pods.
 
     Raises:
-        Unreadable: The cluster does not respond or has no such Deployment.
+        StateUnavailableError: The cluster does not respond or has no such Deployment.
     """
     try:
         return str((await rollout_of(binding)).deployment.spec.replicas)
-    except Refused as no:
-        raise Unreadable(str(no)) from None
+    except ActionRefusedError as no:
+        raise StateUnavailableError(str(no)) from None
 
 
-async def scale(binding: Kubernetes, action: Adjust, effect: Effect) -> str:
+async def scale(binding: Kubernetes, action: SetParameter, effect: ActionContext) -> str:
     """Change a Deployment's number of pods. Return the failure reason, or an empty string.
 
     Raises:
-        Refused: The action was refused and nothing was changed.
-        Unreadable: The cluster does not respond.
+        ActionRefusedError: The action was refused and nothing was changed.
+        StateUnavailableError: The cluster does not respond.
     """
-    before = await _owned(binding)
+    before = await _read_with_owner(binding)
     objection = objection_to_scaling(before, action, binding, await _autoscalers(binding))
     if objection:
-        raise Refused(objection)
+        raise ActionRefusedError(objection)
     effect.begin()
     there = before.deployment
     failure = await _apply(binding, there, scaling_patch(there, action.old, action.new), effect)
     if failure or int(action.new) < int(action.old):
         return failure
-    why = await _joined(binding, before)
+    why = await _wait_for_new_pod(binding, before)
     if why:
         back = scaling_patch(there, action.new, action.old)
         taken_back = await _apply(binding, there, back, effect)
@@ -120,50 +128,52 @@ async def scale(binding: Kubernetes, action: Adjust, effect: Effect) -> str:
     return ""
 
 
-async def _owned(binding: Kubernetes) -> Rollout:
+async def _read_with_owner(binding: Kubernetes) -> Rollout:
     """Return a workload's current state, marked with the GitOps tool that manages it, if any.
 
     Raises:
-        Refused: There is no such workload.
-        Unreadable: The cluster does not respond.
+        ActionRefusedError: There is no such workload.
+        StateUnavailableError: The cluster does not respond.
     """
     rollout = await rollout_of(binding)
-    if owner_of(rollout.deployment) or BY_LABEL not in rollout.deployment.metadata.labels:
+    if owner_of(rollout.deployment) or INSTANCE_LABEL not in rollout.deployment.metadata.labels:
         return rollout
     fields = "--output=jsonpath={.metadata.managedFields[*].manager}"
     argv = (*binding.kubectl, "get", binding.workload, "--show-managed-fields", fields)
-    managers = (await tools.ask(argv, ANSWER_WITHIN_S)).split()
-    return msgspec.structs.replace(rollout, deployment=marked(rollout.deployment, managers))
+    managers = (await tools.tool_stdout(argv, REQUEST_TIMEOUT_S)).split()
+    return msgspec.structs.replace(
+        rollout, deployment=with_argo_marker(rollout.deployment, managers)
+    )
 
 
 async def _autoscalers(binding: Kubernetes) -> tuple[Autoscaler, ...] | None:
     """Return the autoscalers of the namespace, or None if they cannot be read."""
     argv = (*binding.kubectl, "get", "horizontalpodautoscalers", "--output=json")
     try:
-        return autoscalers_in(await tools.ask(argv, ANSWER_WITHIN_S))
-    except (Unreadable, msgspec.DecodeError):
+        return autoscalers_in(await tools.tool_stdout(argv, REQUEST_TIMEOUT_S))
+    except (StateUnavailableError, msgspec.DecodeError):
         return None
 
 
-async def _joined(binding: Kubernetes, before: Rollout) -> str:
+async def _wait_for_new_pod(binding: Kubernetes, before: Rollout) -> str:
     """Wait until a new pod is ready. Return the failure reason, or an empty string.
 
     Existing pods are not waited for, because an overloaded pod may not be ready.
     """
     known = {it.metadata.name for it in before.pods}
-    over_s = asyncio.get_running_loop().time() + _step_s(before)
+    over_s = asyncio.get_running_loop().time() + _step_timeout_s(before)
     while True:
         now = await rollout_of(binding)
         new = tuple(it for it in now.pods if it.metadata.name not in known)
         if any(it.serves for it in new):
             return ""
         if asyncio.get_running_loop().time() > over_s:
-            return look_from_kubernetes(msgspec.structs.replace(now, pods=new)).exit or "not ready"
-        await asyncio.sleep(JOINED_EVERY_S)
+            return state_from_kubernetes(msgspec.structs.replace(now, pods=new)).exit or "not ready"
+        await asyncio.sleep(POD_POLL_INTERVAL_S)
 
 
 async def _patch(
-    binding: Kubernetes, rollout: Rollout, before: Template, after: Template, effect: Effect
+    binding: Kubernetes, rollout: Rollout, before: Template, after: Template, effect: ActionContext
 ) -> str:
     deployment = rollout.deployment
     changes = patch(deployment, before, after, effect.order)
@@ -171,7 +181,7 @@ async def _patch(
 
 
 async def _apply(
-    binding: Kubernetes, deployment: Deployment, patch: list[dict[str, Any]], effect: Effect
+    binding: Kubernetes, deployment: Deployment, patch: list[dict[str, Any]], effect: ActionContext
 ) -> str:
     changes = msgspec.json.encode(patch).decode()
     argv = (
@@ -179,11 +189,11 @@ async def _apply(
         *(f"--field-manager={manager_for(deployment)}", "--output=name"),
         f"--patch={changes}",
     )
-    why = (await tools.run(argv, ANSWER_WITHIN_S, effect.begun)).why
-    return "somebody has changed it just now" if OUTRUN in why else why
+    why = (await tools.run(argv, REQUEST_TIMEOUT_S, effect.begun)).why
+    return "somebody has changed it just now" if PATCH_CONFLICT_MESSAGE in why else why
 
 
-async def _freed(binding: Kubernetes, before: Rollout) -> str:
+async def _delete_stuck_pods(binding: Kubernetes, before: Rollout) -> str:
     """Delete a StatefulSet's failing pods. Return the failure reason, or an empty string.
 
     A StatefulSet waits for such pods forever and creates no updated ones until then.
@@ -192,25 +202,25 @@ async def _freed(binding: Kubernetes, before: Rollout) -> str:
     if binding.kind != "StatefulSet" or not stuck:
         return ""
     argv = (*binding.kubectl, "delete", "pods", *stuck, "--wait=false", "--output=name")
-    return (await tools.run(argv, ANSWER_WITHIN_S)).why
+    return (await tools.run(argv, REQUEST_TIMEOUT_S)).why
 
 
-def _step_s(before: Rollout) -> int:
+def _step_timeout_s(before: Rollout) -> int:
     """Return how long to wait for a new pod. Without a measured start time, use the pod spec."""
-    spec, usual_ms = before.deployment.spec, took_ms(before.pods)
-    needed_ms = step_ms(spec, usual_ms) if usual_ms else wished_ms(spec)
+    spec, usual_ms = before.deployment.spec, measured_startup_ms(before.pods)
+    needed_ms = step_ms(spec, usual_ms) if usual_ms else configured_startup_ms(spec)
     # A progress deadline above the default means that the pods need the extra time.
     set_s = spec.progress_deadline_seconds
-    return max(ROLL_OUT_WITHIN_S, needed_ms // 1_000, set_s if set_s > DEADLINE_S else 0)
+    return max(ROLLOUT_TIMEOUT_S, needed_ms // 1_000, set_s if set_s > DEADLINE_S else 0)
 
 
-async def _rolled_out(binding: Kubernetes, before: Rollout) -> str:
+async def _wait_for_rollout(binding: Kubernetes, before: Rollout) -> str:
     """Wait until the rollout completes. Return the failure reason, or an empty string."""
-    within_s = _step_s(before)
+    within_s = _step_timeout_s(before)
     argv = (*binding.kubectl, "rollout", "status", binding.workload, f"--timeout={within_s}s")
     why, ready = "", 0
     for _ in range(MAX_STEPS):
-        why = (await tools.run(argv, within_s + ANSWER_WITHIN_S)).why
+        why = (await tools.run(argv, within_s + REQUEST_TIMEOUT_S)).why
         if not why:
             return ""
         now = (await rollout_of(binding)).ready

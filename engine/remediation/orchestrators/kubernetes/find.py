@@ -8,28 +8,36 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
-from engine.core.io.command_output import json_in
-from engine.remediation.orchestrators.discovered import Found, Looked, counted
-from engine.remediation.orchestrators.discovery_options import Context, Where
-from engine.remediation.orchestrators.discovery_tools import Tool, json_of, missing
-from engine.remediation.orchestrators.kubernetes import inventory as listed
+from engine.core.io.command_output import parse_json_output
+from engine.remediation.orchestrators.discovered import (
+    DiscoveredService,
+    DiscoveryResult,
+    pluralize,
+)
+from engine.remediation.orchestrators.discovery_options import DiscoveryOptions, KubeContext
+from engine.remediation.orchestrators.discovery_tools import (
+    DiscoveryTool,
+    missing,
+    parse_json_or_none,
+)
+from engine.remediation.orchestrators.kubernetes import inventory
 from engine.remediation.orchestrators.kubernetes.addresses import has_node_ports
 from engine.remediation.orchestrators.kubernetes.login import (
-    home_of,
-    objection_in,
-    refusals_in,
-    what_is_refused,
+    account_namespace,
+    describe_denials,
+    explain_kubectl_error,
+    parse_denials,
 )
 from engine.remediation.orchestrators.kubernetes.settings import (
     ConfigMaps,
     config_maps_in,
     uses_config_maps,
 )
-from engine.remediation.orchestrators.tool_query import Answer, Silent, ask
+from engine.remediation.orchestrators.tool_query import ToolOutput, ToolQueryError, query_tool
 
-__all__ = ["kubernetes_context", "look_at_kubernetes", "no_cluster", "questions"]
+__all__ = ["discover_workloads", "kubernetes_context", "no_cluster", "questions"]
 
-KUBECTL = Tool(
+KUBECTL = DiscoveryTool(
     "kubernetes",
     "kubectl",
     Path("~/.kube/config").expanduser(),
@@ -39,56 +47,60 @@ KUBECTL = Tool(
 )
 
 
-AT_ONCE = 4
+MAX_CONCURRENT_REQUESTS = 4
 """Maximum number of concurrent requests to one cluster."""
-MOST_NAMESPACES = 100
-MOST_NAMES = 100
+MAX_NAMESPACES = 100
+MAX_NAMES = 100
 """Maximum number of workloads whose permissions are checked individually."""
-MOST_SAID = 3
-_ONLY_LOOKS = "may look, and restart nothing"
+MAX_NAMES_SHOWN = 3
+_READ_ONLY_NOTE = "may look, and restart nothing"
 _UNLISTED = "which namespaces there are it may not read"
-_NAME_YOURS = "main.py connect --namespace NAME"
-_IN_PARTS = re.compile(r"forbidden|it prints", re.IGNORECASE)
+_NAMESPACE_HINT = "main.py connect --namespace NAME"
+_RETRY_PER_NAMESPACE = re.compile(r"forbidden|it prints", re.IGNORECASE)
 """Errors after which reading one namespace at a time may still work: forbidden, or too much output."""
 
 
-def questions(where: Where, tell: Callable[[Looked], None]) -> list[Awaitable[Looked]]:
+def questions(
+    where: DiscoveryOptions, tell: Callable[[DiscoveryResult], None]
+) -> list[Awaitable[DiscoveryResult]]:
     """Return the discovery queries: a single one for the selected context."""
     if where.context is None:
         tell(no_cluster())
         return []
-    return [look_at_kubernetes(where.context, where.namespaces)]
+    return [discover_workloads(where.context, where.namespaces)]
 
 
-def no_cluster() -> Looked:
+def no_cluster() -> DiscoveryResult:
     """Return the reason for skipping Kubernetes: ``kubectl`` is missing or has no context."""
     if shutil.which("kubectl") is None:
         return missing(KUBECTL)
-    return Looked("kubernetes", False, "kubectl has no context: it leads to no cluster")
+    return DiscoveryResult("kubernetes", False, "kubectl has no context: it leads to no cluster")
 
 
-async def kubernetes_context(name: str = "") -> Context | None:
+async def kubernetes_context(name: str = "") -> KubeContext | None:
     """Read a context from the kubeconfig without contacting the server.
 
     Return None if ``kubectl`` or the context is missing.
     """
     chosen = ("--context", name) if name else ()
     try:
-        answer = await ask("kubectl", *chosen, "config", "view", "--minify", "--output=json")
-        found = json_in(answer.text)
-    except (FileNotFoundError, Silent, ValueError):
+        answer = await query_tool("kubectl", *chosen, "config", "view", "--minify", "--output=json")
+        found = parse_json_output(answer.text)
+    except (FileNotFoundError, ToolQueryError, ValueError):
         return None
-    return listed.context_of({**found, **({"current-context": name} if name else {})})
+    return inventory.context_of({**found, **({"current-context": name} if name else {})})
 
 
-async def look_at_kubernetes(context: Context, namespaces: Sequence[str] = ()) -> Looked:
+async def discover_workloads(
+    context: KubeContext, namespaces: Sequence[str] = ()
+) -> DiscoveryResult:
     """Discover the workloads in ``namespaces``, or in all readable non-system namespaces."""
-    cluster = Cluster(context)
-    items, complaint = await cluster.everything(listed.KINDS, namespaces)
+    cluster = ClusterDiscoveryClient(context)
+    items, complaint = await cluster.everything(inventory.KINDS, namespaces)
     left_out = set()
     if not namespaces:
         there = {it["metadata"].get("namespace", "") for it in items}
-        left_out = {it for it in there if listed.is_of_the_cluster(it)} - {context.namespace}
+        left_out = {it for it in there if inventory.is_system_namespace(it)} - {context.namespace}
         items = [it for it in items if it["metadata"].get("namespace", "") not in left_out]
     maps: ConfigMaps = {}
     if uses_config_maps({"items": items}):
@@ -96,40 +108,42 @@ async def look_at_kubernetes(context: Context, namespaces: Sequence[str] = ()) -
         maps, complaint = config_maps_in({"items": held}), f"{complaint}\n{unread}"
     if any(map(has_node_ports, items)):
         items += await cluster.nodes()
-    services = listed.services({"items": items}, context, maps)
+    services = inventory.services({"items": items}, context, maps)
     if not services and complaint.strip():
-        said, mend = objection_in(complaint, context)
+        said, mend = explain_kubectl_error(complaint, context)
         if cluster.looked_in:
-            said, mend = f"{said} in {' or '.join(cluster.looked_in)}; {_UNLISTED}", _NAME_YOURS
-        return Looked("kubernetes", False, f"{context.name}: {said}", mend)
+            said, mend = f"{said} in {' or '.join(cluster.looked_in)}; {_UNLISTED}", _NAMESPACE_HINT
+        return DiscoveryResult("kubernetes", False, f"{context.name}: {said}", mend)
     if not services:
         names = ", ".join(namespaces or cluster.looked_in) or "any namespace that you may read"
         said, mend = f"{context.account}: no service of yours in {names}", ""
         if cluster.looked_in:
-            said, mend = f"{said}; {_UNLISTED}", _NAME_YOURS
-        return Looked("kubernetes", True, said, mend)
+            said, mend = f"{said}; {_UNLISTED}", _NAMESPACE_HINT
+        return DiscoveryResult("kubernetes", True, said, mend)
     places = {str(it.resource["namespace"]) for it in services}
     may, mend = await cluster.rights(services)
     beside = f"; left out: {', '.join(sorted(left_out))}" if left_out else ""
     if cluster.unseen:
-        beside += f"; {counted(cluster.unseen, 'namespace')} more: name yours with --namespace"
+        beside += f"; {pluralize(cluster.unseen, 'namespace')} more: name yours with --namespace"
     if cluster.looked_in:
         beside += f"; {_UNLISTED}: name others with --namespace"
     # Ignore denials in namespaces where nothing was found, which belong to other teams.
-    refused = [it for it in refusals_in(complaint) if it.place in places.union(namespaces)]
+    refused = [it for it in parse_denials(complaint) if it.place in places.union(namespaces)]
     if refused:
-        said, mend = what_is_refused(refused, context)
+        said, mend = describe_denials(refused, context)
         beside += f"; {said}"
-    found = f"{counted(len(services), 'service')} in {counted(len(places), 'namespace')}"
-    return Looked("kubernetes", True, f"{context.account}: {found}; {may}{beside}", mend, services)
+    found = f"{pluralize(len(services), 'service')} in {pluralize(len(places), 'namespace')}"
+    return DiscoveryResult(
+        "kubernetes", True, f"{context.account}: {found}; {may}{beside}", mend, services
+    )
 
 
-class Cluster:
+class ClusterDiscoveryClient:
     """A ``kubectl`` client for one context, with a limit on concurrent requests."""
 
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: KubeContext) -> None:
         self._context = context
-        self._few = asyncio.Semaphore(AT_ONCE)
+        self._few = asyncio.Semaphore(MAX_CONCURRENT_REQUESTS)
         self.unseen = 0
         """Number of namespaces that were skipped because there were too many."""
         self.looked_in: tuple[str, ...] = ()
@@ -142,12 +156,12 @@ class Cluster:
         found: list[dict[str, Any]] = []
         if not namespaces:
             found, complaint = await self._get(kinds, "--all-namespaces")
-            if not _IN_PARTS.search(complaint):
+            if not _RETRY_PER_NAMESPACE.search(complaint):
                 return found, complaint
-            kinds = ",".join(dict.fromkeys(it.asked for it in refusals_in(complaint))) or kinds
+            kinds = ",".join(dict.fromkeys(it.asked for it in parse_denials(complaint))) or kinds
             namespaces = await self._namespaces()
-            self.unseen = max(0, len(namespaces) - MOST_NAMESPACES)
-        places = [f"--namespace={it}" for it in namespaces[:MOST_NAMESPACES]]
+            self.unseen = max(0, len(namespaces) - MAX_NAMESPACES)
+        places = [f"--namespace={it}" for it in namespaces[:MAX_NAMESPACES]]
         answers = await asyncio.gather(*(self._get(kinds, it) for it in places))
         found += [it for items, _ in answers for it in items]
         return found, "\n".join(said for _, said in answers)
@@ -156,7 +170,7 @@ class Cluster:
         """Return the cluster's nodes, or an empty list if they cannot be read. They are optional."""
         return [it for it in (await self._get("nodes"))[0] if it.get("kind") == "Node"]
 
-    async def rights(self, services: Iterable[Found]) -> tuple[str, str]:
+    async def rights(self, services: Iterable[DiscoveredService]) -> tuple[str, str]:
         """Return a summary of the permissions on ``services``, and a command to get missing ones."""
         kinds: dict[tuple[str, str], list[str]] = defaultdict(list)
         for it in services:
@@ -171,44 +185,46 @@ class Cluster:
             for ((kind, place), names), may in zip(kinds.items(), all_of_them, strict=True)
             for name in names
             if not may
-        ][:MOST_NAMES]
+        ][:MAX_NAMES]
         named = await asyncio.gather(*(self._may_patch(*it) for it in rest))
         if all(named):
             return ("may look and restart" if kinds else "may look"), ""
         refused = [it for (it, _), may in zip(rest, named, strict=True) if not may]
         some = any(all_of_them) or any(named)
-        short = ", ".join(it.partition("/")[2] for it in refused[:MOST_SAID])
-        more = f" and {len(refused) - MOST_SAID} more" if len(refused) > MOST_SAID else ""
-        nothing = f"may look and restart, but not {short}{more}" if some else _ONLY_LOOKS
+        short = ", ".join(it.partition("/")[2] for it in refused[:MAX_NAMES_SHOWN])
+        more = (
+            f" and {len(refused) - MAX_NAMES_SHOWN} more" if len(refused) > MAX_NAMES_SHOWN else ""
+        )
+        nothing = f"may look and restart, but not {short}{more}" if some else _READ_ONLY_NOTE
         return nothing, "main.py connect --rights"
 
     async def _may_patch(self, what: str, namespace: str) -> bool:
         answer = await self._ask("auth", "can-i", "patch", what, f"--namespace={namespace}")
-        return isinstance(answer, Answer) and answer.text.startswith("yes")
+        return isinstance(answer, ToolOutput) and answer.text.startswith("yes")
 
     async def _namespaces(self) -> list[str]:
         items, complaint = await self._get("namespaces")
-        if not items and (refused := refusals_in(complaint)):
-            own = home_of(refused[0].user)
+        if not items and (refused := parse_denials(complaint)):
+            own = account_namespace(refused[0].user)
             self.looked_in = tuple(dict.fromkeys(filter(None, (own, self._context.namespace))))
             return [*self.looked_in]
         names = (str(it["metadata"]["name"]) for it in items)
-        wanted = [it for it in names if not listed.is_of_the_cluster(it)]
+        wanted = [it for it in names if not inventory.is_system_namespace(it)]
         return list(dict.fromkeys([self._context.namespace, *wanted]))
 
     async def _get(self, kinds: str, *where: str) -> tuple[list[dict[str, Any]], str]:
         answer = await self._ask("get", kinds, *where, "--output=json")
         if isinstance(answer, str):
             return [], answer
-        found = json_of(answer.text)
+        found = parse_json_or_none(answer.text)
         items = found.get("items") or [] if isinstance(found, dict) else []
         return items, answer.complaint if answer.code else ""
 
-    async def _ask(self, *words: str) -> Answer | str:
+    async def _ask(self, *words: str) -> ToolOutput | str:
         """Run ``kubectl`` and return its output, or an error message if it gave none."""
         where = ("--context", self._context.name, "--request-timeout=8s")
         async with self._few:
             try:
-                return await ask("kubectl", *where, *words)
-            except (Silent, FileNotFoundError) as error:
+                return await query_tool("kubectl", *where, *words)
+            except (ToolQueryError, FileNotFoundError) as error:
                 return str(error)

@@ -5,33 +5,41 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 from urllib.parse import urlsplit
 
-from engine.remediation.orchestrators.discovered import Found, kind_of
-from engine.remediation.orchestrators.discovery_options import Context
-from engine.remediation.orchestrators.kubernetes.addresses import addresses, leading_to, owners
-from engine.remediation.orchestrators.kubernetes.login import login_of
+from engine.remediation.orchestrators.discovered import DiscoveredService, kind_of
+from engine.remediation.orchestrators.discovery_options import KubeContext
+from engine.remediation.orchestrators.kubernetes.addresses import (
+    addresses,
+    count_address_owners,
+    service_endpoints,
+)
+from engine.remediation.orchestrators.kubernetes.login import login_command
 from engine.remediation.orchestrators.kubernetes.patches import owner_in
-from engine.remediation.orchestrators.kubernetes.settings import ConfigMaps, texts_in, told_in
-from engine.remediation.orchestrators.telemetry_names import names_in
+from engine.remediation.orchestrators.kubernetes.settings import (
+    ConfigMaps,
+    pod_startup_settings,
+    texts_in,
+)
+from engine.remediation.orchestrators.telemetry_names import find_telemetry_names
 
-__all__ = ["KINDS", "Context", "context_of", "is_near", "is_of_the_cluster", "services"]
+__all__ = ["KINDS", "KubeContext", "context_of", "is_local_host", "is_system_namespace", "services"]
 
 KINDS = (
     "deployments.apps,statefulsets.apps,daemonsets.apps,cronjobs.batch,jobs.batch,"
     "replicationcontrollers,services,ingresses.networking.k8s.io"
 )
 """The kinds that discovery reads. It also reads ConfigMaps, but never Secrets."""
-OURS = "incident-commander"
+OWN_DEPLOYMENT = "incident-commander"
 """The Deployment that ``main.py connect --keep`` creates. The swarm does not monitor itself."""
-_BEGIN = ("kube-", "openshift", "gke-", "gmp-", "aks-", "amazon-", "cattle-")
-_ITS_OWN = ("local-path-storage", "kubernetes-dashboard")
+_SYSTEM_PREFIXES = ("kube-", "openshift", "gke-", "gmp-", "aks-", "amazon-", "cattle-")
+_SYSTEM_NAMESPACES = ("local-path-storage", "kubernetes-dashboard")
 
-_WAYS = ("Service", "Ingress", "Node")
+_ROUTING_KINDS = ("Service", "Ingress", "Node")
 """Kinds that route traffic to workloads."""
-MORE_REPLICAS = 2
+EXTRA_REPLICAS = 2
 """How many replicas a Deployment may gain under overload, beyond its count at discovery."""
 
 
-def context_of(config: Mapping[str, Any]) -> Context | None:
+def context_of(config: Mapping[str, Any]) -> KubeContext | None:
     """Return the context in the output of ``kubectl config view --minify``, or None."""
     name = config.get("current-context") or ""
     contexts = config.get("contexts") or ()
@@ -45,10 +53,10 @@ def context_of(config: Mapping[str, Any]) -> Context | None:
     user = context.get("user") or ""
     users = {it.get("name"): it.get("user") or {} for it in config.get("users") or ()}
     namespace = context.get("namespace") or "default"
-    return Context(name, namespace, server, user, login_of(users.get(user, {})))
+    return KubeContext(name, namespace, server, user, login_command(users.get(user, {})))
 
 
-def is_near(host: str) -> bool:
+def is_local_host(host: str) -> bool:
     """Check whether ``host`` is this machine."""
     try:
         return ipaddress.ip_address(host).is_loopback
@@ -57,29 +65,33 @@ def is_near(host: str) -> bool:
 
 
 def services(
-    listed: Mapping[str, Any], context: Context, maps: ConfigMaps | None = None
-) -> tuple[Found, ...]:
+    listed: Mapping[str, Any], context: KubeContext, maps: ConfigMaps | None = None
+) -> tuple[DiscoveredService, ...]:
     """Return a service for each user workload in the output of ``kubectl get … -o json``.
 
     ``maps`` holds the ConfigMaps from which the workloads get their settings.
     """
     items = [it for it in listed.get("items") or () if isinstance(it, Mapping)]
-    ways = [it for it in items if it.get("kind") in _WAYS]
-    shared = owners(ways)
+    ways = [it for it in items if it.get("kind") in _ROUTING_KINDS]
+    shared = count_address_owners(ways)
     return tuple(
-        _service(it, ways, shared, context, maps or {}) for it in items if _is_of_people(it)
+        _service(it, ways, shared, context, maps or {}) for it in items if _is_user_workload(it)
     )
 
 
-def is_of_the_cluster(namespace: str) -> bool:
+def is_system_namespace(namespace: str) -> bool:
     """Check whether a namespace belongs to the cluster itself, by common naming conventions."""
-    return namespace in _ITS_OWN or namespace.startswith(_BEGIN) or namespace.endswith("-system")
+    return (
+        namespace in _SYSTEM_NAMESPACES
+        or namespace.startswith(_SYSTEM_PREFIXES)
+        or namespace.endswith("-system")
+    )
 
 
-def _is_of_people(item: Mapping[str, Any]) -> bool:
+def _is_user_workload(item: Mapping[str, Any]) -> bool:
     """Check whether an object is a top-level workload that has not completed."""
     metadata, kind = item["metadata"], item.get("kind")
-    if kind in _WAYS or metadata["name"] == OURS:
+    if kind in _ROUTING_KINDS or metadata["name"] == OWN_DEPLOYMENT:
         return False
     if kind == "ReplicationController":
         return not metadata.get(
@@ -95,9 +107,9 @@ def _service(
     workload: Mapping[str, Any],
     ways: Sequence[Mapping[str, Any]],
     shared: Mapping[str, int],
-    context: Context,
+    context: KubeContext,
     maps: ConfigMaps,
-) -> Found:
+) -> DiscoveredService:
     kind, name = str(workload.get("kind")), str(workload["metadata"]["name"])
     namespace = str(workload["metadata"].get("namespace", context.namespace))
     spec = workload["spec"]
@@ -114,26 +126,26 @@ def _service(
     }
     if kind != "Deployment":
         resource["kind"] = kind
-    elif _may_grow(workload, program):
-        resource["most_replicas"] = spec["replicas"] + MORE_REPLICAS
+    elif _is_safe_to_scale(workload, program):
+        resource["most_replicas"] = spec["replicas"] + EXTRA_REPLICAS
     fronts = [it for it in ways if _leads_to(it, namespace, labels)]
     names = (name, *(it["metadata"]["name"] for it in fronts))
-    return Found(
+    return DiscoveredService(
         name=name,
         place=f"kubernetes {namespace}",
         resource=resource,
-        state=_done(workload) if is_job else _state(workload),
+        state=_job_state(workload) if is_job else _state(workload),
         program=program,
         hosts=(*names, *(f"{it}.{namespace}" for it in names)),
-        told=told_in(template["spec"], namespace, maps),
-        aliases=names_in(texts_in(template["spec"], namespace, maps)),
+        told=pod_startup_settings(template["spec"], namespace, maps),
+        aliases=find_telemetry_names(texts_in(template["spec"], namespace, maps)),
         job=is_job,
         addresses=() if is_job else addresses(workload, fronts, ways),
-        leading=tuple(leading_to(fronts, shared)),
+        leading=tuple(service_endpoints(fronts, shared)),
     )
 
 
-def _may_grow(workload: Mapping[str, Any], program: str) -> bool:
+def _is_safe_to_scale(workload: Mapping[str, Any], program: str) -> bool:
     """Check whether adding a pod is safe: the workload has several, is stateless and not GitOps."""
     volumes = workload["spec"]["template"]["spec"].get("volumes") or ()
     keeps_data = any("persistentVolumeClaim" in it for it in volumes) or kind_of(program)[1]
@@ -149,7 +161,7 @@ def _leads_to(service: Mapping[str, Any], namespace: str, labels: Mapping[str, s
     return bool(selector) and all(labels.get(key) == value for key, value in selector.items())
 
 
-def _done(job: Mapping[str, Any]) -> str:
+def _job_state(job: Mapping[str, Any]) -> str:
     """Return a description of a job's state, or an empty string while it is running."""
     status = job.get("status") or {}
     if status.get("active"):

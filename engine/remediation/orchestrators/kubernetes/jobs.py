@@ -7,12 +7,12 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from engine.core.io.bounded_json import uncollected
-from engine.core.lifecycle import CLEAN, NOT_YET, Phase, Who
+from engine.core.io.bounded_json import gc_paused
+from engine.core.lifecycle import CLEAN_EXIT, NOT_RUN_YET, OrchestratorPhase, Who
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
-from engine.remediation.orchestrators.kubernetes.log_selection import speaker
+from engine.remediation.orchestrators.kubernetes.log_selection import choose_log_pod
 from engine.remediation.orchestrators.kubernetes.releases import release_of
-from engine.remediation.orchestrators.kubernetes.startup import is_hurt
+from engine.remediation.orchestrators.kubernetes.startup import has_failed_container
 from engine.remediation.orchestrators.kubernetes.state import (
     Condition,
     Metadata,
@@ -20,12 +20,12 @@ from engine.remediation.orchestrators.kubernetes.state import (
     Template,
     unix_ms,
 )
-from engine.remediation.orchestrators.observed_state import Look
+from engine.remediation.orchestrators.observed_state import ObservedState
 
-__all__ = ["ASKED", "CronJob", "Job", "look_from_jobs", "looks_in"]
+__all__ = ["JOB_KINDS", "CronJob", "Job", "parse_job_states", "state_from_jobs"]
 
-ASKED = "cronjobs.batch,jobs.batch,pods"
-_OF_ONE_RUN = frozenset({"controller-uid", "job-name"})
+JOB_KINDS = "cronjobs.batch,jobs.batch,pods"
+_PER_JOB_LABELS = frozenset({"controller-uid", "job-name"})
 """The labels that Kubernetes adds to the pods of each Job, without their prefix."""
 
 
@@ -54,7 +54,7 @@ class Job(msgspec.Struct, frozen=True, tag_field="kind", tag="Job"):
     status: JobStatus = JobStatus()
 
     def condition(self, kind: str) -> Condition | None:
-        """Return the condition ``kind`` (``Complete`` or ``Failed``) if it is true, else None."""
+        """Return the condition ``kind`` (``Complete`` or ``VerificationFailed``) if it is true, else None."""
         said = (it for it in self.status.conditions if (it.type, it.status) == (kind, "True"))
         return next(said, None)
 
@@ -65,18 +65,18 @@ class CronJob(msgspec.Struct, frozen=True, tag_field="kind", tag="CronJob"):
     metadata: Metadata
 
 
-class _Seen(msgspec.Struct, frozen=True):
+class _JobList(msgspec.Struct, frozen=True):
     items: tuple[Job | CronJob | Pod, ...]
 
 
-@uncollected()
-def looks_in(printed: str, bindings: Mapping[str, Kubernetes]) -> dict[str, Look]:
+@gc_paused()
+def parse_job_states(printed: str, bindings: Mapping[str, Kubernetes]) -> dict[str, ObservedState]:
     """Return the state of each of ``bindings`` that appears in the output of ``kubectl get``.
 
     Raises:
         DecodeError: The output cannot be parsed.
     """
-    items = msgspec.json.decode(printed, type=_Seen).items
+    items = msgspec.json.decode(printed, type=_JobList).items
     jobs = [it for it in items if isinstance(it, Job)]
     pods = [it for it in items if isinstance(it, Pod)]
     there = {(type(it).__name__, it.metadata.name): it for it in items if not isinstance(it, Pod)}
@@ -84,17 +84,17 @@ def looks_in(printed: str, bindings: Mapping[str, Kubernetes]) -> dict[str, Look
     for service, binding in bindings.items():
         bound = there.get((binding.kind, binding.deployment))
         if isinstance(bound, Job):
-            found[service] = look_from_jobs([bound], pods)
+            found[service] = state_from_jobs([bound], pods)
         elif bound is not None:
             own = [it for it in jobs if it.metadata.belongs_to(bound.metadata.uid)]
-            found[service] = look_from_jobs(own, pods)
+            found[service] = state_from_jobs(own, pods)
     return found
 
 
-def look_from_jobs(jobs: Sequence[Job], pods: Sequence[Pod]) -> Look:
+def state_from_jobs(jobs: Sequence[Job], pods: Sequence[Pod]) -> ObservedState:
     """Return the state of a service from its successive ``jobs`` and their ``pods``."""
     if not jobs:
-        return Look(alive=False, exit=NOT_YET, phase=Phase.ENDED)
+        return ObservedState(alive=False, exit=NOT_RUN_YET, phase=OrchestratorPhase.ENDED)
     newest = max(jobs, key=lambda it: it.metadata.creation_timestamp)
     status, uid = newest.status, newest.metadata.uid
     own = [it for it in pods if it.metadata.belongs_to(uid)]
@@ -102,28 +102,28 @@ def look_from_jobs(jobs: Sequence[Job], pods: Sequence[Pod]) -> Look:
     is_over = done is not None or failed is not None
     alive = not is_over and any(it.alive for it in own)
     ended = done or failed or Condition()
-    return Look(
+    return ObservedState(
         alive,
         uid,
         started_ms=unix_ms(status.start_time or newest.metadata.creation_timestamp),
-        release=release_of(_as_written(newest.spec.template)),
-        exit="" if alive else CLEAN if done else _why(own, failed),
+        release=release_of(_without_job_labels(newest.spec.template)),
+        exit="" if alive else CLEAN_EXIT if done else _exit_reason(own, failed),
         restarts=status.failed,
         phase=_phase(own, failed, done, alive=alive, tries=status.failed),
         ended_ms=unix_ms(status.completion_time or ended.last_transition_time or ""),
         # The cluster makes the retries within a Job. A new Job may come from a schedule or a
         # person.
         replaced_by=Who.ORCHESTRATOR if status.failed else Who.UNKNOWN,
-        speaks=speaker(sorted(own, key=lambda it: it.metadata.creation_timestamp)[-1:]),
+        speaks=choose_log_pod(sorted(own, key=lambda it: it.metadata.creation_timestamp)[-1:]),
     )
 
 
-def _as_written(template: Template) -> Template:
+def _without_job_labels(template: Template) -> Template:
     """Return a Job's template without the labels that differ from Job to Job."""
     metadata = dict(template.get("metadata") or {})
     labels = metadata.get("labels") or {}
     metadata["labels"] = {
-        name: it for name, it in labels.items() if name.rpartition("/")[2] not in _OF_ONE_RUN
+        name: it for name, it in labels.items() if name.rpartition("/")[2] not in _PER_JOB_LABELS
     }
     return {**template, "metadata": metadata}
 
@@ -135,17 +135,17 @@ def _phase(
     *,
     alive: bool,
     tries: int,
-) -> Phase:
+) -> OrchestratorPhase:
     if done is not None:
-        return Phase.ENDED
+        return OrchestratorPhase.ENDED
     if failed is not None or alive:
-        return Phase.NONE
+        return OrchestratorPhase.NONE
     # A pod may be reported as succeeded before its Job is.
-    broke = (it for it in pods if is_hurt(it) and it.status.phase != "Succeeded")
-    return Phase.RETRYING if tries or any(broke) else Phase.STARTING
+    broke = (it for it in pods if has_failed_container(it) and it.status.phase != "Succeeded")
+    return OrchestratorPhase.RETRYING if tries or any(broke) else OrchestratorPhase.STARTING
 
 
-def _why(pods: Sequence[Pod], failed: Condition | None) -> str:
+def _exit_reason(pods: Sequence[Pod], failed: Condition | None) -> str:
     """Return how the Job's last pod exited, and why the Job gave up."""
     ends = sorted((end for it in pods for end in _ends(it)), key=lambda it: it[0])
     given_up = failed.reason or "" if failed is not None else ""

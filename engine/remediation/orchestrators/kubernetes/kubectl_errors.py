@@ -2,14 +2,14 @@
 
 import re
 
-__all__ = ["has_no_login", "is_cut_short", "why_silent"]
+__all__ = ["explain_failure", "is_list_expired", "needs_login"]
 
 _LOGIN = (
     r"unauthorized|must be logged in|provide credentials|getting credentials|expired certificate"
     r"|token (has|is) expired|certificate has expired(?! or)|refresh token|invalid_grant"
 )
 """Authentication errors from the API server and from credential plugins."""
-_MEANS = (
+_EXPLANATIONS = (
     (_LOGIN, "its login has ended"),
     (r"too many requests|try again later", "it has too much to do"),
     (
@@ -21,17 +21,17 @@ _MEANS = (
 _TOO_OLD = re.compile(r"continue (parameter|token)|too old", re.IGNORECASE)
 
 
-def why_silent(said: str) -> str:
+def explain_failure(said: str) -> str:
     """Return why the cluster's state is unknown, based on the error output of ``kubectl``."""
-    found = (meant for words, meant in _MEANS if re.search(words, said, re.IGNORECASE))
+    found = (meant for words, meant in _EXPLANATIONS if re.search(words, said, re.IGNORECASE))
     return f"the cluster tells nothing: {next(found, 'kubectl fails')}; {said}"
 
 
-def has_no_login(said: str) -> bool:
+def needs_login(said: str) -> bool:
     """Check whether an error means that the user must log in again."""
     return re.search(_LOGIN, said, re.IGNORECASE) is not None
 
 
-def is_cut_short(errors: str) -> bool:
+def is_list_expired(errors: str) -> bool:
     """Check whether a paginated list failed because its continue token expired."""
     return bool(_TOO_OLD.search(errors))

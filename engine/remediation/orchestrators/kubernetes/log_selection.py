@@ -2,16 +2,16 @@
 
 from collections.abc import Sequence
 
-from engine.remediation.orchestrators.kubernetes.startup import is_hurt
+from engine.remediation.orchestrators.kubernetes.startup import has_failed_container
 from engine.remediation.orchestrators.kubernetes.state import ContainerStatus, Pod
 
-__all__ = ["speaker"]
+__all__ = ["choose_log_pod"]
 
 MAX_STREAMS = 5
 """Maximum number of containers that one ``kubectl logs`` follows, including init containers."""
 
 
-def speaker(pods: Sequence[Pod]) -> str:
+def choose_log_pod(pods: Sequence[Pod]) -> str:
     """Return the pod whose log to follow, or an empty string if none has started.
 
     A failing pod is preferred, and the choice among healthy pods is stable. If the pod has too many
@@ -20,7 +20,7 @@ def speaker(pods: Sequence[Pod]) -> str:
     begun = [it for it in pods if any(map(_has_begun, _containers(it)))]
     if not begun:
         return ""
-    pod = min(begun, key=lambda it: (it.serves, not is_hurt(it), it.metadata.name))
+    pod = min(begun, key=lambda it: (it.serves, not has_failed_container(it), it.metadata.name))
     containers = _containers(pod)
     if len(containers) <= MAX_STREAMS:
         return pod.metadata.name

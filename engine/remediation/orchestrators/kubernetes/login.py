@@ -6,10 +6,17 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from engine.remediation.orchestrators.discovered import UNREACHABLE
-from engine.remediation.orchestrators.discovery_options import Context
-from engine.remediation.orchestrators.kubernetes.kubectl_errors import has_no_login
+from engine.remediation.orchestrators.discovery_options import KubeContext
+from engine.remediation.orchestrators.kubernetes.kubectl_errors import needs_login
 
-__all__ = ["Refusal", "home_of", "login_of", "objection_in", "refusals_in", "what_is_refused"]
+__all__ = [
+    "AccessDenial",
+    "account_namespace",
+    "describe_denials",
+    "explain_kubectl_error",
+    "login_command",
+    "parse_denials",
+]
 
 _LOGINS = {
     "aws": "aws sso login",
@@ -23,7 +30,7 @@ _LOGINS = {
 }
 """The login command for each credential plugin that the cloud providers' tools put in a kubeconfig."""
 _NO_PLUGIN = re.compile(r"exec: executable ([\w.+-]+) not found")
-_AHEAD = re.compile(r"not yet valid: current time \S+ is before")
+_NOT_YET_VALID = re.compile(r"not yet valid: current time \S+ is before")
 _SLOW = re.compile(r"kubectl does not answer within \d+ s")
 """Matches Incident Commander's own timeout message."""
 _FORBIDDEN = re.compile(
@@ -33,13 +40,13 @@ _FORBIDDEN = re.compile(
 _ACCOUNT = "system:serviceaccount:"
 
 
-def login_of(user: Mapping[str, Any]) -> str:
+def login_command(user: Mapping[str, Any]) -> str:
     """Return the login command for a kubeconfig ``user``, or an empty string if it is unknown."""
     program = str((user.get("exec") or {}).get("command") or "").rpartition("/")[2]
     return _LOGINS.get(program, "")
 
 
-class Refusal(NamedTuple):
+class AccessDenial(NamedTuple):
     """A kind of resource that a user is not permitted to read."""
 
     user: str
@@ -54,24 +61,24 @@ class Refusal(NamedTuple):
         return f"{self.kind}.{self.group}" if self.group else self.kind
 
 
-def refusals_in(complaint: str) -> tuple[Refusal, ...]:
+def parse_denials(complaint: str) -> tuple[AccessDenial, ...]:
     """Return all permission denials in the error output of ``kubectl``."""
-    return tuple(Refusal(*it) for it in _FORBIDDEN.findall(complaint))
+    return tuple(AccessDenial(*it) for it in _FORBIDDEN.findall(complaint))
 
 
-def home_of(user: str) -> str:
+def account_namespace(user: str) -> str:
     """Return the namespace of a service account, or an empty string for a human user."""
     return user.removeprefix(_ACCOUNT).partition(":")[0] if user.startswith(_ACCOUNT) else ""
 
 
-def what_is_refused(refusals: Sequence[Refusal], context: Context) -> tuple[str, str]:
+def describe_denials(refusals: Sequence[AccessDenial], context: KubeContext) -> tuple[str, str]:
     """Return a description of the denials, and the command that grants the permission."""
     kinds = ", ".join(dict.fromkeys(it.kind for it in refusals))
     user, place = refusals[0].user, refusals[0].place or context.namespace
     return f"{user} may not read {kinds}", _grant(user, place)
 
 
-def objection_in(complaint: str, context: Context) -> tuple[str, str]:
+def explain_kubectl_error(complaint: str, context: KubeContext) -> tuple[str, str]:
     """Return an explanation of a ``kubectl`` error, and a command that fixes or diagnoses it."""
     asked = shlex.join(("kubectl", "--context", context.name, "get", "pods"))
     program = _NO_PLUGIN.search(complaint)
@@ -80,16 +87,16 @@ def objection_in(complaint: str, context: Context) -> tuple[str, str]:
             f"{program[1]} gives its tokens, and is not installed here",
             f"command -v {program[1]}",
         )
-    if _AHEAD.search(complaint):
+    if _NOT_YET_VALID.search(complaint):
         return (
             "its certificate is not valid yet: the clock of this machine is behind",
             "timedatectl",
         )
-    if has_no_login(complaint):
+    if needs_login(complaint):
         return "your login has ended: log in again", context.login or asked
-    refused = refusals_in(complaint)
+    refused = parse_denials(complaint)
     if refused:
-        return what_is_refused(refused, context)
+        return describe_denials(refused, context)
     slow = _SLOW.search(complaint)
     if slow:
         return f"{slow[0]}: it may be waiting for you to log in", context.login or asked

@@ -5,22 +5,27 @@ from typing import Any
 
 import msgspec
 
-from engine.core.types import Action, Deploy, RestartService
+from engine.core.types import Action, RedeployRelease, RestartService
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.remediation.orchestrators.kubernetes.releases import (
     RESTARTED,
     release_of,
-    without_marks,
+    without_template_hash,
 )
 from engine.remediation.orchestrators.kubernetes.rollouts import Rollout
-from engine.remediation.orchestrators.kubernetes.state import ORDER, Deployment, Template, unix_ms
+from engine.remediation.orchestrators.kubernetes.state import (
+    ACTION_ANNOTATION,
+    Deployment,
+    Template,
+    unix_ms,
+)
 
-OURS = "incident-commander"
+OWN_FIELD_MANAGER = "incident-commander"
 UNPROVEN_MS = 600_000
 """A release that is newer than this and has no working pod counts as never having worked."""
-FLUX = "flux-client-side-apply"
+FLUX_FIELD_MANAGER = "flux-client-side-apply"
 """Flux removes template fields of other managers, which would restart all pods a second time."""
-BY_LABEL = "app.kubernetes.io/instance"
+INSTANCE_LABEL = "app.kubernetes.io/instance"
 """Argo CD may track ownership by this label alone, but other tools set it too."""
 _OWNERS = {
     "argocd.argoproj.io/tracking-id": "Argo CD",
@@ -30,12 +35,15 @@ _OWNERS = {
 }
 
 
-def marked(deployment: Deployment, managers: Iterable[str]) -> Deployment:
+def with_argo_marker(deployment: Deployment, managers: Iterable[str]) -> Deployment:
     """Return ``deployment`` with Argo CD's annotation if Argo CD is among its field managers."""
     if not any(it.startswith("argocd") for it in managers):
         return deployment
     metadata = deployment.metadata
-    annotations = {**metadata.annotations, "argocd.argoproj.io/instance": metadata.labels[BY_LABEL]}
+    annotations = {
+        **metadata.annotations,
+        "argocd.argoproj.io/instance": metadata.labels[INSTANCE_LABEL],
+    }
     metadata = msgspec.structs.replace(metadata, annotations=annotations)
     return msgspec.structs.replace(deployment, metadata=metadata)
 
@@ -54,7 +62,7 @@ def owner_in(metadata: Mapping[str, Any]) -> str:
 
 def manager_for(deployment: Deployment) -> str:
     """Return the field manager name to use when patching ``deployment``."""
-    return FLUX if owner_of(deployment) == "Flux" else OURS
+    return FLUX_FIELD_MANAGER if owner_of(deployment) == "Flux" else OWN_FIELD_MANAGER
 
 
 def objection_to(
@@ -76,10 +84,10 @@ def objection_to(
         return f"another rollout is under way; see {rollouts} status {name}, or: {rollouts} undo {name}"
     live = release_of(rollout.deployment.spec.template)
     # A workload that never ran has no known release.
-    if not isinstance(action, Deploy) and action.generation.release not in ("", live):
+    if not isinstance(action, RedeployRelease) and action.generation.release not in ("", live):
         return "another release was put live just now"
     if isinstance(action, RestartService):
-        if now_ms is not None and _would_hide(rollout, now_ms):
+        if now_ms is not None and _restart_would_break_undo(rollout, now_ms):
             return f"its release is new, and has not worked; {rollouts} undo {name} leads to the one before"
         return ""
     owner = owner_of(rollout.deployment)
@@ -92,7 +100,7 @@ def objection_to(
     return ""
 
 
-def _would_hide(rollout: Rollout, now_ms: int) -> bool:
+def _restart_would_break_undo(rollout: Rollout, now_ms: int) -> bool:
     """Check whether a restart would make ``rollout undo`` return to a release that does not work.
 
     Each restart creates a revision, and operators usually go back by one.
@@ -109,7 +117,7 @@ def _would_hide(rollout: Rollout, now_ms: int) -> bool:
 def template_of(rollout: Rollout, release: str) -> Template | None:
     """Return the pod template of ``release``, or None if the cluster no longer has it."""
     templates = (it.spec.template for it in reversed(rollout.sets))
-    return next((without_marks(it) for it in templates if release_of(it) == release), None)
+    return next((without_template_hash(it) for it in templates if release_of(it) == release), None)
 
 
 def wanted_template(rollout: Rollout, action: Action, now: str) -> Template:
@@ -142,5 +150,5 @@ def patch(
         {"op": "test", "path": "/spec/template", "value": before},
         {"op": "replace", "path": "/spec/template", "value": after},
         *([] if deployment.metadata.annotations else none),
-        {"op": "add", "path": f"{marks}/{ORDER.replace('/', '~1')}", "value": order},
+        {"op": "add", "path": f"{marks}/{ACTION_ANNOTATION.replace('/', '~1')}", "value": order},
     ]

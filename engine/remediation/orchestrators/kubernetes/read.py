@@ -8,33 +8,36 @@ from datetime import UTC, datetime
 import msgspec
 import structlog
 
-from engine.consensus.cluster.findings import Complaint
-from engine.core.lifecycle import Phase
+from engine.consensus.cluster.findings import OrchestratorFinding
+from engine.core.lifecycle import OrchestratorPhase
 from engine.remediation.orchestrators import tools
-from engine.remediation.orchestrators.custom_parameters import replicas_dial
+from engine.remediation.orchestrators.custom_parameters import replicas_parameter
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
-from engine.remediation.orchestrators.kubernetes.diagnose.findings import complaints_in
-from engine.remediation.orchestrators.kubernetes.diagnose.objects import things_in
-from engine.remediation.orchestrators.kubernetes.jobs import ASKED, looks_in
-from engine.remediation.orchestrators.kubernetes.kubectl_errors import is_cut_short, why_silent
+from engine.remediation.orchestrators.kubernetes.diagnose.findings import diagnose_namespace
+from engine.remediation.orchestrators.kubernetes.diagnose.objects import parse_objects
+from engine.remediation.orchestrators.kubernetes.jobs import JOB_KINDS, parse_job_states
+from engine.remediation.orchestrators.kubernetes.kubectl_errors import (
+    explain_failure,
+    is_list_expired,
+)
 from engine.remediation.orchestrators.kubernetes.rollouts import (
     Rollout,
-    Unheeded,
-    look_from_kubernetes,
-    unheeded_in,
+    UnobservedChange,
+    find_unobserved_changes,
+    state_from_kubernetes,
     workloads_in,
 )
-from engine.remediation.orchestrators.kubernetes.startup import took_ms
-from engine.remediation.orchestrators.observed_state import Look, Unreadable
-from engine.remediation.orchestrators.tools import Refused
+from engine.remediation.orchestrators.kubernetes.startup import measured_startup_ms
+from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
+from engine.remediation.orchestrators.tools import ActionRefusedError
 
-__all__ = ["ANSWER_WITHIN_S", "Deployments", "rollout_of", "watch"]
+__all__ = ["REQUEST_TIMEOUT_S", "WorkloadReader", "rollout_of", "watch"]
 
-ANSWER_WITHIN_S = 15.0
+REQUEST_TIMEOUT_S = 15.0
 _JSON = "--output=json"
 _SETTINGS = "what programs are set to"
 _OTHERS = "whoever else works here, and who may refuse pods"
-AROUND = {
+CONTEXT_QUERIES = {
     "events": ("events", "--field-selector=type!=Normal", _JSON),
     "services and claims": ("services,persistentvolumeclaims", _JSON),
     "nodes": ("nodes", _JSON),
@@ -60,9 +63,9 @@ AROUND = {
     ),
 }
 """Additional queries for diagnosing failing pods. Secrets are never listed, because that would expose their values."""
-AROUND_EVERY_S = 60.0
+CONTEXT_INTERVAL_S = 60.0
 """Interval of the additional queries while all pods work. A Service may still lose its pods."""
-NEWS_S = 600.0
+NEW_FAILURE_S = 600.0
 """A failure that has lasted longer is queried at the normal interval, because it may last weeks."""
 _REFUSED = re.compile(r'cannot list resource "([a-z]{1,60})"')
 
@@ -74,12 +77,12 @@ def watch(binding: Kubernetes) -> tuple[str, ...]:
     return (*binding.kubectl, "get", "pods", "--watch-only", "--output=name")
 
 
-def source(binding: Kubernetes) -> tuple["Deployments", Sequence[str]]:
+def source(binding: Kubernetes) -> tuple["WorkloadReader", Sequence[str]]:
     """Return the reader for the binding's namespace and the command that watches for changes."""
-    return (Jobs() if binding.is_job else Deployments()), watch(binding)
+    return (JobReader() if binding.is_job else WorkloadReader()), watch(binding)
 
 
-class Deployments:
+class WorkloadReader:
     """Reads the state of all bound workloads of one namespace."""
 
     def __init__(self) -> None:
@@ -95,23 +98,25 @@ class Deployments:
         self._ailing_s = float("inf")
         """When the set of failing workloads last changed."""
         self._unread: set[str] = set()
-        self._unheeded: dict[str, Unheeded] = {}
+        self._unheeded: dict[str, UnobservedChange] = {}
         self._took_ms: dict[str, int] = {}
         """For each workload, how long its pods last took to start."""
-        self._said: dict[str, tuple[Complaint, ...]] | None = None
+        self._said: dict[str, tuple[OrchestratorFinding, ...]] | None = None
         """The latest findings, or None before the first poll."""
 
-    async def look(self, bindings: Mapping[str, Kubernetes]) -> dict[str, Look | Unreadable]:
+    async def look(
+        self, bindings: Mapping[str, Kubernetes]
+    ) -> dict[str, ObservedState | StateUnavailableError]:
         """Return the current state of each service in ``bindings``.
 
         Raises:
-            Unreadable: The cluster does not respond.
+            StateUnavailableError: The cluster does not respond.
         """
         one = next(iter(bindings.values()))
-        self._own = _without_groups(_asked(bindings.values()))
-        printed = await _printed(one, *bindings.values())
+        self._own = _without_groups(_kinds_to_query(bindings.values()))
+        printed = await _query_workloads(one, *bindings.values())
         found = _workloads_in(printed)
-        self._unheeded = unheeded_in(found, self._unheeded, _now_ms())
+        self._unheeded = find_unobserved_changes(found, self._unheeded, _now_ms())
         there = {name: it for name, it in bindings.items() if (it.kind, it.deployment) in found}
         ailing = frozenset(
             name for name, it in there.items() if not found[it.kind, it.deployment].is_complete
@@ -123,7 +128,11 @@ class Deployments:
         told = self._said
         # Report a workload that has just begun to start at once. If it still fails, the next poll
         # diagnoses it.
-        if told is None or not new or any(looks[it].phase is not Phase.STARTING for it in new):
+        if (
+            told is None
+            or not new
+            or any(looks[it].phase is not OrchestratorPhase.STARTING for it in new)
+        ):
             told = await self._complaints(one, printed, there, ail=bool(ailing))
             self._said = told
         return {
@@ -133,23 +142,23 @@ class Deployments:
             for name, binding in bindings.items()
         }
 
-    def _seen(self, binding: Kubernetes, rollout: Rollout) -> Look:
-        took = took_ms(rollout.pods) or self._took_ms.get(binding.workload, 0)
+    def _seen(self, binding: Kubernetes, rollout: Rollout) -> ObservedState:
+        took = measured_startup_ms(rollout.pods) or self._took_ms.get(binding.workload, 0)
         self._took_ms[binding.workload] = took
-        dials = replicas_dial(rollout.deployment.spec.replicas, binding.most_replicas)
-        return msgspec.structs.replace(look_from_kubernetes(rollout, took), dials=dials)
+        dials = replicas_parameter(rollout.deployment.spec.replicas, binding.most_replicas)
+        return msgspec.structs.replace(state_from_kubernetes(rollout, took), dials=dials)
 
     async def _complaints(
         self, one: Kubernetes, printed: str, bindings: Mapping[str, Kubernetes], *, ail: bool
-    ) -> dict[str, tuple[Complaint, ...]]:
+    ) -> dict[str, tuple[OrchestratorFinding, ...]]:
         """Return, for each service, why its pods do not work."""
         now_s = asyncio.get_running_loop().time()
-        due = [name for name in AROUND if self._is_due(name, now_s, ail=ail)]
+        due = [name for name in CONTEXT_QUERIES if self._is_due(name, now_s, ail=ail)]
         told = await asyncio.gather(*(self._ask_around(one, name) for name in due))
         for name, printed_now in zip(due, told, strict=True):
             if printed_now:
                 self._read_s[name] = now_s
-            if printed_now or now_s - self._read_s.get(name, now_s) >= AROUND_EVERY_S:
+            if printed_now or now_s - self._read_s.get(name, now_s) >= CONTEXT_INTERVAL_S:
                 self._around[name] = printed_now
             # A single failed query does not discard the previous result.
             self._around.setdefault(name, "")
@@ -162,7 +171,7 @@ class Deployments:
         unheeded = {title: it.since_ms for title, it in self._unheeded.items()}
         texts = [printed, *around]
         judged = asyncio.to_thread(
-            _judged, texts, services, _now_ms(), is_whole=is_whole, unheeded=unheeded
+            _diagnose_output, texts, services, _now_ms(), is_whole=is_whole, unheeded=unheeded
         )
         why, dropped = await judged
         self._say("objects", f"{dropped} of them are strange" if dropped else "")
@@ -175,19 +184,23 @@ class Deployments:
         Other workloads and webhooks are read only while pods fail, and at most once a minute.
         """
         if name == _OTHERS:
-            return ail and now_s - self._asked_s.get(name, -AROUND_EVERY_S) >= AROUND_EVERY_S
-        is_news = ail and now_s - self._ailing_s < NEWS_S
+            return (
+                ail and now_s - self._asked_s.get(name, -CONTEXT_INTERVAL_S) >= CONTEXT_INTERVAL_S
+            )
+        is_news = ail and now_s - self._ailing_s < NEW_FAILURE_S
         if is_news and not (self._ailed and name == _SETTINGS):
             return True
-        return now_s - self._asked_s.setdefault(name, now_s) >= AROUND_EVERY_S
+        return now_s - self._asked_s.setdefault(name, now_s) >= CONTEXT_INTERVAL_S
 
     async def _ask_around(self, one: Kubernetes, name: str) -> str:
         """Run an additional query. Return an empty string if it fails, since it is optional."""
-        asked, *flags = AROUND[name]
+        asked, *flags = CONTEXT_QUERIES[name]
         kinds = [it for it in asked.split(",") if _without_groups(it).isdisjoint(self._own)]
         try:
-            said = await tools.run((*one.kubectl, "get", ",".join(kinds), *flags), ANSWER_WITHIN_S)
-        except Unreadable as error:
+            said = await tools.run(
+                (*one.kubectl, "get", ",".join(kinds), *flags), REQUEST_TIMEOUT_S
+            )
+        except StateUnavailableError as error:
             self._say(name, str(error))
             return ""
         refused = ", ".join(dict.fromkeys(_REFUSED.findall(said.errors)))
@@ -202,44 +215,46 @@ class Deployments:
         (self._unread.add if why else self._unread.discard)(name)
 
 
-class Jobs(Deployments):
+class JobReader(WorkloadReader):
     """Reads the state of all bound Jobs and CronJobs of one namespace."""
 
     def __init__(self) -> None:
         super().__init__()
-        self._told: dict[str, tuple[Complaint, ...]] = {}
+        self._told: dict[str, tuple[OrchestratorFinding, ...]] = {}
         self._told_of: object = None
         self._told_s = 0.0
 
-    async def look(self, bindings: Mapping[str, Kubernetes]) -> dict[str, Look | Unreadable]:
+    async def look(
+        self, bindings: Mapping[str, Kubernetes]
+    ) -> dict[str, ObservedState | StateUnavailableError]:
         """Return the current state of each service in ``bindings``.
 
         Raises:
-            Unreadable: The cluster does not respond.
+            StateUnavailableError: The cluster does not respond.
         """
         one = next(iter(bindings.values()))
-        self._own = _without_groups(ASKED)
-        argv = (*one.kubectl, "get", ASKED)
-        said = await tools.run((*argv, "--output=json"), ANSWER_WITHIN_S)
+        self._own = _without_groups(JOB_KINDS)
+        argv = (*one.kubectl, "get", JOB_KINDS)
+        said = await tools.run((*argv, "--output=json"), REQUEST_TIMEOUT_S)
         if said.code:
-            raise Unreadable(why_silent(said.why), " ".join(argv))
-        looks = looks_in(said.output, bindings)
+            raise StateUnavailableError(explain_failure(said.why), " ".join(argv))
+        looks = parse_job_states(said.output, bindings)
         ill = {
             name: bindings[name]
             for name, it in looks.items()
-            if not it.alive and it.phase is not Phase.ENDED
+            if not it.alive and it.phase is not OrchestratorPhase.ENDED
         }
         # A Job stays failed until the next one runs, perhaps for a day, so do not diagnose it on
         # every poll.
         now_s, seen = asyncio.get_running_loop().time(), (hash(said.output), *ill)
-        if seen != self._told_of or now_s - self._told_s >= AROUND_EVERY_S:
+        if seen != self._told_of or now_s - self._told_s >= CONTEXT_INTERVAL_S:
             told = await self._complaints(one, said.output, ill, ail=True) if ill else {}
             # Findings about an earlier Job do not apply to a new one that is only starting.
             self._told = {
                 name: tuple(
                     it
                     for it in said
-                    if looks[name].phase is not Phase.STARTING
+                    if looks[name].phase is not OrchestratorPhase.STARTING
                     or it.since_ms >= looks[name].started_ms
                 )
                 for name, said in told.items()
@@ -257,26 +272,26 @@ def _now_ms() -> int:
     return round(datetime.now(UTC).timestamp() * 1_000)
 
 
-def _judged(
+def _diagnose_output(
     printed: Sequence[str],
     services: Mapping[str, str],
     now_ms: int,
     *,
     is_whole: bool,
     unheeded: Mapping[str, int],
-) -> tuple[dict[str, tuple[Complaint, ...]], int]:
+) -> tuple[dict[str, tuple[OrchestratorFinding, ...]], int]:
     """Return the findings for each service, and the number of objects that were skipped."""
     things = msgspec.structs.replace(
-        things_in(filter(None, printed)), is_whole=is_whole, unheeded=unheeded
+        parse_objects(filter(None, printed)), is_whole=is_whole, unheeded=unheeded
     )
     try:
-        return complaints_in(things, services, now_ms), things.dropped
+        return diagnose_namespace(things, services, now_ms), things.dropped
     except (AttributeError, KeyError, TypeError, ValueError):
         # An object has an unexpected structure. The state of the pods is still known.
         return {}, things.dropped + 1
 
 
-def _asked(bindings: Iterable[Kubernetes]) -> str:
+def _kinds_to_query(bindings: Iterable[Kubernetes]) -> str:
     """Return the kinds to query for the bound workloads, including their pods and revisions."""
     asked = "deployments,replicasets,pods"
     kinds = {it.kind for it in bindings}
@@ -290,17 +305,17 @@ def _without_groups(asked: str) -> frozenset[str]:
     return frozenset(it.partition(".")[0] for it in asked.split(","))
 
 
-async def _printed(one: Kubernetes, *bindings: Kubernetes) -> str:
+async def _query_workloads(one: Kubernetes, *bindings: Kubernetes) -> str:
     """Return the ``kubectl get`` output for the bound kinds of workload, with pods and revisions."""
-    argv = (*one.kubectl, "get", _asked(bindings or (one,)))
+    argv = (*one.kubectl, "get", _kinds_to_query(bindings or (one,)))
     try:
-        said = await tools.run((*argv, "--output=json"), ANSWER_WITHIN_S)
-        if said.code and is_cut_short(said.errors):
-            said = await tools.run((*argv, "--chunk-size=0", "--output=json"), ANSWER_WITHIN_S)
-    except Unreadable as error:
-        raise Unreadable(why_silent(str(error)), error.mend) from None
+        said = await tools.run((*argv, "--output=json"), REQUEST_TIMEOUT_S)
+        if said.code and is_list_expired(said.errors):
+            said = await tools.run((*argv, "--chunk-size=0", "--output=json"), REQUEST_TIMEOUT_S)
+    except StateUnavailableError as error:
+        raise StateUnavailableError(explain_failure(str(error)), error.mend) from None
     if said.code:
-        raise Unreadable(why_silent(said.why), " ".join(argv))
+        raise StateUnavailableError(explain_failure(said.why), " ".join(argv))
     return said.output
 
 
@@ -308,24 +323,26 @@ def _workloads_in(printed: str) -> dict[tuple[str, str], Rollout]:
     try:
         return workloads_in(printed)
     except msgspec.DecodeError as error:
-        raise Unreadable(f"kubectl says what cannot be read: {error}") from None
+        raise StateUnavailableError(f"kubectl says what cannot be read: {error}") from None
 
 
 async def rollout_of(binding: Kubernetes) -> Rollout:
     """Return the current state of a workload with its pods and revisions.
 
     Raises:
-        Refused: There is no such workload.
-        Unreadable: The cluster does not respond.
+        ActionRefusedError: There is no such workload.
+        StateUnavailableError: The cluster does not respond.
     """
-    found = _workloads_in(await _printed(binding))
+    found = _workloads_in(await _query_workloads(binding))
     if (binding.kind, binding.deployment) not in found:
-        raise Refused(str(_missing(binding, found)))
+        raise ActionRefusedError(str(_missing(binding, found)))
     return found[binding.kind, binding.deployment]
 
 
-def _missing(binding: Kubernetes, found: Mapping[tuple[str, str], Rollout]) -> Unreadable:
+def _missing(
+    binding: Kubernetes, found: Mapping[tuple[str, str], Rollout]
+) -> StateUnavailableError:
     kind, name = binding.kind, binding.deployment
     names = ", ".join(sorted(it for of, it in found if of == kind)[:20]) or "none"
     why = f"namespace {binding.namespace} has no {kind} {name!r}; it has {names}"
-    return Unreadable(why, " ".join((*binding.kubectl, "get", f"{kind.lower()}s")))
+    return StateUnavailableError(why, " ".join((*binding.kubectl, "get", f"{kind.lower()}s")))

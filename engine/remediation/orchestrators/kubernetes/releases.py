@@ -19,7 +19,7 @@ def release_of(template: Mapping[str, Any]) -> str:
     Changed settings make a new release, but a restart does not. The tag alone is not enough,
     because tags can move: ``latest`` would be rolled back to itself.
     """
-    plain = without_marks(template)
+    plain = without_template_hash(template)
     metadata = dict(plain.get("metadata") or {})
     annotations = {
         k: v for k, v in (metadata.pop("annotations", None) or {}).items() if k != RESTARTED
@@ -35,20 +35,20 @@ def release_of(template: Mapping[str, Any]) -> str:
     return f"{tag[: MAX_RELEASE - DIGEST_DIGITS - 1]}@{digest}"
 
 
-def without_marks(template: Mapping[str, Any]) -> Template:
+def without_template_hash(template: Mapping[str, Any]) -> Template:
     """Return a ReplicaSet's template as it was in the Deployment, without the hash label."""
     metadata = dict(template.get("metadata") or {})
     labels = {k: v for k, v in (metadata.get("labels") or {}).items() if k != "pod-template-hash"}
     return {**template, "metadata": {**metadata, "labels": labels}}
 
 
-def are_other_pods(before: Mapping[str, Any], after: Mapping[str, Any]) -> bool:
+def templates_differ(before: Mapping[str, Any], after: Mapping[str, Any]) -> bool:
     """Check whether two templates differ, even if only by a restart."""
     return _plain(before) != _plain(after)
 
 
 def _plain(template: Mapping[str, Any]) -> Template:
-    plain = without_marks(template)
+    plain = without_template_hash(template)
     # Some API versions write a null creation timestamp.
     metadata = {k: v for k, v in plain["metadata"].items() if k != "creationTimestamp"}
     return {**plain, "metadata": metadata}

@@ -5,7 +5,7 @@ import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
-from engine.remediation.orchestrators.permission import ACCOUNT, Right
+from engine.remediation.orchestrators.permission import ACCOUNT, RequiredPermission
 
 __all__ = ["rights", "role", "role_for", "without_rights"]
 
@@ -14,7 +14,7 @@ kind: ServiceAccount
 metadata: {{name: {account}, namespace: {home}}}
 ---
 """
-_IN_EACH = """apiVersion: rbac.authorization.k8s.io/v1
+_NAMESPACE_ROLE = """apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {{name: {account}, namespace: {namespace}}}
 rules:
@@ -35,7 +35,7 @@ roleRef: {{apiGroup: rbac.authorization.k8s.io, kind: Role, name: {account}}}
 subjects: [{{kind: ServiceAccount, name: {account}, namespace: {home}}}]
 ---
 """
-_OF_ALL = """# What belongs to no namespace. Without this right it is left out, and the rest works.
+_CLUSTER_ROLE = """# What belongs to no namespace. Without this right it is left out, and the rest works.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {{name: {account}}}
@@ -54,15 +54,17 @@ subjects: [{{kind: ServiceAccount, name: {account}, namespace: {home}}}]
 """
 
 
-_ON_EACH = """  - {{apiGroups: [apps], resources: [{kind}s], verbs: [get, list, watch]}}
+_WORKLOAD_RULES = """  - {{apiGroups: [apps], resources: [{kind}s], verbs: [get, list, watch]}}
   - {{apiGroups: [apps], resources: [{kind}s], resourceNames: {names}, verbs: [patch]}}"""
-_ON_COUNTED = "  - {apiGroups: [apps], resources: [controllerrevisions], verbs: [list]}"
-_ON_STUCK = '  - {{apiGroups: [""], resources: [pods], resourceNames: {names}, verbs: [delete]}}'
-MOST_NAMED = 10
+_REVISION_RULE = "  - {apiGroups: [apps], resources: [controllerrevisions], verbs: [list]}"
+_POD_DELETE_RULE = (
+    '  - {{apiGroups: [""], resources: [pods], resourceNames: {names}, verbs: [delete]}}'
+)
+MAX_DELETABLE_PODS = 10
 """Number of a StatefulSet's pods that may be deleted. It would wait forever for a failing one."""
 
 
-def rights(bindings: Iterable[Kubernetes], _user: str) -> Iterator[Right]:
+def rights(bindings: Iterable[Kubernetes], _user: str) -> Iterator[RequiredPermission]:
     """Yield the permissions needed in each cluster. One account covers all its namespaces."""
     found: dict[str, list[Kubernetes]] = {}
     for it in bindings:
@@ -76,7 +78,7 @@ def rights(bindings: Iterable[Kubernetes], _user: str) -> Iterator[Right]:
         # ``kubectl apply --namespace`` rejects objects of other namespaces.
         kubectl = here[0].kubectl if len(places) == 1 else here[0].anywhere
         what = f"{done} of {' and '.join(places)}"
-        yield Right(what, " ".join((*kubectl, "apply", "-f", "-")), role_for(here))
+        yield RequiredPermission(what, " ".join((*kubectl, "apply", "-f", "-")), role_for(here))
 
 
 def without_rights(bindings: Iterable[Kubernetes]) -> Iterator[str]:
@@ -115,23 +117,25 @@ def role_for(bindings: Sequence[Kubernetes], home: str = "") -> str:
 def _roles(places: Mapping[str, Mapping[str, Iterable[str]]], home: str) -> str:
     """Return the manifests for one account and its Role in each namespace of ``places``."""
     own = [
-        _IN_EACH.format(account=ACCOUNT, namespace=place, home=home, workloads=_rules(workloads))
+        _NAMESPACE_ROLE.format(
+            account=ACCOUNT, namespace=place, home=home, workloads=_rules(workloads)
+        )
         for place, workloads in places.items()
     ]
-    first, last = (it.format(account=ACCOUNT, home=home) for it in (_ACCOUNT, _OF_ALL))
+    first, last = (it.format(account=ACCOUNT, home=home) for it in (_ACCOUNT, _CLUSTER_ROLE))
     return "".join((first, *own, last))
 
 
 def _rules(workloads: Mapping[str, Iterable[str]]) -> str:
     """Return the RBAC rules for the workloads of one namespace, which are given by kind."""
     rules = [
-        _ON_EACH.format(kind=kind, names=json.dumps(sorted(set(names))))
+        _WORKLOAD_RULES.format(kind=kind, names=json.dumps(sorted(set(names))))
         for kind, names in workloads.items()
     ]
     if workloads.keys() - {"deployment"}:
-        rules.append(_ON_COUNTED)
+        rules.append(_REVISION_RULE)
     sets = sorted(set(workloads.get("statefulset", ())))
     if sets:
-        pods = [f"{name}-{number}" for name in sets for number in range(MOST_NAMED)]
-        rules.append(_ON_STUCK.format(names=json.dumps(pods)))
+        pods = [f"{name}-{number}" for name in sets for number in range(MAX_DELETABLE_PODS)]
+        rules.append(_POD_DELETE_RULE.format(names=json.dumps(pods)))
     return "".join(f"{it}\n" for it in rules)

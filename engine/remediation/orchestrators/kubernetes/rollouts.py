@@ -9,11 +9,15 @@ from typing import NamedTuple, TypeVar
 import msgspec
 
 from engine.consensus.cluster.fleet_manifest import ReleaseChange
-from engine.core.io.bounded_json import uncollected
-from engine.core.lifecycle import Phase, Who
-from engine.remediation.orchestrators.kubernetes.log_selection import speaker
-from engine.remediation.orchestrators.kubernetes.releases import are_other_pods, release_of
-from engine.remediation.orchestrators.kubernetes.startup import allowed_ms, is_hurt, took_ms
+from engine.core.io.bounded_json import gc_paused
+from engine.core.lifecycle import OrchestratorPhase, Who
+from engine.remediation.orchestrators.kubernetes.log_selection import choose_log_pod
+from engine.remediation.orchestrators.kubernetes.releases import release_of, templates_differ
+from engine.remediation.orchestrators.kubernetes.startup import (
+    has_failed_container,
+    measured_startup_ms,
+    startup_timeout_ms,
+)
 from engine.remediation.orchestrators.kubernetes.state import (
     Deployment,
     Pod,
@@ -21,31 +25,35 @@ from engine.remediation.orchestrators.kubernetes.state import (
     Terminated,
     unix_ms,
 )
-from engine.remediation.orchestrators.kubernetes.workloads import KINDS, Counted, as_rollouts
-from engine.remediation.orchestrators.observed_state import Look
+from engine.remediation.orchestrators.kubernetes.workloads import (
+    KINDS,
+    NonDeploymentObject,
+    as_rollouts,
+)
+from engine.remediation.orchestrators.observed_state import ObservedState
 
 __all__ = [
     "Rollout",
-    "Seen",
-    "Unheeded",
-    "look_from_kubernetes",
+    "UnobservedChange",
+    "WorkloadList",
+    "find_unobserved_changes",
     "rollouts_in",
-    "unheeded_in",
+    "state_from_kubernetes",
     "workloads_in",
 ]
 
 Owned = TypeVar("Owned", ReplicaSet, Pod)
-OVER = frozenset({"Failed", "Succeeded"})
+TERMINAL_PHASES = frozenset({"Failed", "Succeeded"})
 """Phases of pods that have stopped running and get replaced."""
 
 
-class Seen(msgspec.Struct, frozen=True):
+class WorkloadList(msgspec.Struct, frozen=True):
     """The workloads, revisions and pods that ``kubectl get`` lists for a namespace."""
 
-    items: tuple[Deployment | ReplicaSet | Pod | Counted, ...]
+    items: tuple[Deployment | ReplicaSet | Pod | NonDeploymentObject, ...]
 
 
-class Unheeded(NamedTuple):
+class UnobservedChange(NamedTuple):
     """A workload whose latest generation no controller has observed."""
 
     seen: int
@@ -85,7 +93,7 @@ class Rollout(msgspec.Struct, frozen=True):
         spec = self.deployment.spec
         if spec.paused or not self.sets or not self.deployment.status.observed_generation:
             return False
-        return are_other_pods(self.sets[-1].spec.template, spec.template)
+        return templates_differ(self.sets[-1].spec.template, spec.template)
 
     @property
     def is_unheeded(self) -> bool:
@@ -124,10 +132,10 @@ def rollouts_in(got: str) -> dict[str, Rollout]:
     return {name: it for (kind, name), it in found if kind == "Deployment"}
 
 
-@uncollected()
+@gc_paused()
 def workloads_in(got: str) -> dict[tuple[str, str], Rollout]:
     """Return the long-running workloads in the output of ``kubectl get``, by kind and name."""
-    items = msgspec.json.decode(got, type=Seen).items
+    items = msgspec.json.decode(got, type=WorkloadList).items
     pods = [it for it in items if isinstance(it, Pod) and not it.metadata.deletion_timestamp]
     sets = sorted(
         (it for it in items if isinstance(it, ReplicaSet)), key=lambda it: it.metadata.revision
@@ -141,7 +149,7 @@ def workloads_in(got: str) -> dict[tuple[str, str], Rollout]:
             found["Deployment", it.metadata.name] = Rollout(
                 it, own, tuple(pod for uid in theirs for pod in pods_of.get(uid, ()))
             )
-    counted = [it for it in items if isinstance(it, Counted)]
+    counted = [it for it in items if isinstance(it, NonDeploymentObject)]
     for kind in KINDS if counted else ():
         for one in as_rollouts(kind, counted, pods):
             found[kind, one.workload.metadata.name] = Rollout(*one)
@@ -157,9 +165,9 @@ def _by_owner(things: Iterable[Owned]) -> Mapping[str, Sequence[Owned]]:
     return found
 
 
-def unheeded_in(
-    found: Mapping[tuple[str, str], Rollout], before: Mapping[str, Unheeded], now_ms: int
-) -> dict[str, Unheeded]:
+def find_unobserved_changes(
+    found: Mapping[tuple[str, str], Rollout], before: Mapping[str, UnobservedChange], now_ms: int
+) -> dict[str, UnobservedChange]:
     """Return the workloads with an unobserved change, by title such as ``Deployment orders``.
 
     ``before`` is the result of the previous poll.
@@ -172,19 +180,25 @@ def unheeded_in(
             made_ms = 0 if seen else unix_ms(it.deployment.metadata.creation_timestamp)
             known = before.get(title)
             if known is None or known.seen != seen:
-                known = Unheeded(seen, made_ms or now_ms)
+                known = UnobservedChange(seen, made_ms or now_ms)
             now[title] = known
     return now
 
 
-def look_from_kubernetes(rollout: Rollout, usual_ms: int = 0) -> Look:
+def state_from_kubernetes(rollout: Rollout, usual_ms: int = 0) -> ObservedState:
     """Return the state of a workload's service. ``usual_ms`` is its pods' previous start time."""
     live, wanted = rollout.live, rollout.deployment.spec.replicas
     if live is None:
-        phase = Phase.STARTING if wanted and not rollout.is_given_up else Phase.NONE
-        return Look(alive=False, exit="no pod was ever made", on_purpose=not wanted, phase=phase)
+        phase = (
+            OrchestratorPhase.STARTING
+            if wanted and not rollout.is_given_up
+            else OrchestratorPhase.NONE
+        )
+        return ObservedState(
+            alive=False, exit="no pod was ever made", on_purpose=not wanted, phase=phase
+        )
     all_of_it = rollout.pods_of(live)
-    pods = [pod for pod in all_of_it if pod.status.phase not in OVER]
+    pods = [pod for pod in all_of_it if pod.status.phase not in TERMINAL_PHASES]
     containers = [it for pod in pods for it in pod.status.container_statuses]
     alive = [pod for pod in pods if pod.alive]
     ends = [it.last_state.terminated for it in containers if it.last_state.terminated]
@@ -196,7 +210,7 @@ def look_from_kubernetes(rollout: Rollout, usual_ms: int = 0) -> Look:
     ended = restarts and (last is None or not last.finished_at or last.finished_at >= newest)
     by_itself = ended or any(pod.status.phase == "Failed" for pod in all_of_it)
     made = min((it.metadata.creation_timestamp for it in pods), default="")
-    return Look(
+    return ObservedState(
         bool(alive),
         # Do not use the revision, which also increases if a change is reverted before any pod is
         # replaced.
@@ -212,17 +226,19 @@ def look_from_kubernetes(rollout: Rollout, usual_ms: int = 0) -> Look:
             ReleaseChange(release_of(it.spec.template), unix_ms(it.metadata.creation_timestamp))
             for it in rollout.sets[: rollout.sets.index(live)]
         ),
-        phase=_phase(rollout, pods) if wanted else Phase.NONE,
+        phase=_phase(rollout, pods) if wanted else OrchestratorPhase.NONE,
         ended_ms=unix_ms(last.finished_at or "") if last else 0,
         replaced_by=Who.ORCHESTRATOR if by_itself else Who.PERSON,
         replicas=wanted,
-        may_take_ms=allowed_ms(rollout.deployment.spec, pods, usual_ms or took_ms(pods)),
-        speaks=speaker(rollout.pods),
-        coming=_coming(rollout, live),
+        may_take_ms=startup_timeout_ms(
+            rollout.deployment.spec, pods, usual_ms or measured_startup_ms(pods)
+        ),
+        speaks=choose_log_pod(rollout.pods),
+        coming=_pending_release(rollout, live),
     )
 
 
-def _coming(rollout: Rollout, live: ReplicaSet) -> ReleaseChange | None:
+def _pending_release(rollout: Rollout, live: ReplicaSet) -> ReleaseChange | None:
     """Return a release that is being rolled out and has pods, but is not live yet."""
     newest = rollout.sets[-1]
     made = min((it.metadata.creation_timestamp for it in rollout.pods_of(newest)), default="")
@@ -232,15 +248,17 @@ def _coming(rollout: Rollout, live: ReplicaSet) -> ReleaseChange | None:
     return ReleaseChange(release, unix_ms(made))
 
 
-def _phase(rollout: Rollout, pods: Sequence[Pod]) -> Phase:
+def _phase(rollout: Rollout, pods: Sequence[Pod]) -> OrchestratorPhase:
     """Return the phase of a workload that has no ready pod: starting, retrying or none."""
     if any(pod.serves for pod in pods):
-        return Phase.NONE
-    if any(map(is_hurt, pods)):
-        return Phase.NONE if any(pod.alive for pod in pods) else Phase.RETRYING
+        return OrchestratorPhase.NONE
+    if any(map(has_failed_container, pods)):
+        return (
+            OrchestratorPhase.NONE if any(pod.alive for pod in pods) else OrchestratorPhase.RETRYING
+        )
     if not pods:
-        return Phase.NONE if rollout.is_given_up else Phase.STARTING
-    return Phase.STARTING
+        return OrchestratorPhase.NONE if rollout.is_given_up else OrchestratorPhase.STARTING
+    return OrchestratorPhase.STARTING
 
 
 def _since_ms(pods: Iterable[Pod]) -> int:

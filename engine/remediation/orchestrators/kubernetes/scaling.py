@@ -4,7 +4,7 @@ from typing import Any
 
 import msgspec
 
-from engine.core.types import Adjust
+from engine.core.types import SetParameter
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.remediation.orchestrators.kubernetes.patches import owner_of
 from engine.remediation.orchestrators.kubernetes.rollouts import Rollout
@@ -13,7 +13,7 @@ from engine.remediation.orchestrators.kubernetes.state import Deployment, Metada
 __all__ = ["Autoscaler", "autoscalers_in", "objection_to_scaling", "scaling_patch"]
 
 
-class Target(msgspec.Struct, frozen=True):
+class ScaleTargetRef(msgspec.Struct, frozen=True):
     """The workload that an autoscaler scales."""
 
     kind: str = ""
@@ -23,7 +23,7 @@ class Target(msgspec.Struct, frozen=True):
 class AutoscalerSpec(msgspec.Struct, frozen=True, rename="camel"):
     """``spec`` of a HorizontalPodAutoscaler."""
 
-    scale_target_ref: Target = Target()
+    scale_target_ref: ScaleTargetRef = ScaleTargetRef()
     max_replicas: int = 0
 
 
@@ -34,7 +34,7 @@ class Autoscaler(msgspec.Struct, frozen=True):
     spec: AutoscalerSpec = AutoscalerSpec()
 
 
-class _Listed(msgspec.Struct, frozen=True):
+class _AutoscalerList(msgspec.Struct, frozen=True):
     items: tuple[Autoscaler, ...] = ()
 
 
@@ -44,12 +44,12 @@ def autoscalers_in(printed: str) -> tuple[Autoscaler, ...]:
     Raises:
         DecodeError: The output cannot be parsed.
     """
-    return msgspec.json.decode(printed, type=_Listed).items
+    return msgspec.json.decode(printed, type=_AutoscalerList).items
 
 
 def objection_to_scaling(
     rollout: Rollout,
-    action: Adjust,
+    action: SetParameter,
     binding: Kubernetes,
     autoscalers: tuple[Autoscaler, ...] | None,
 ) -> str:
@@ -63,7 +63,7 @@ def objection_to_scaling(
     if autoscalers is None:
         return "an autoscaler may set the number, which we may not see; main.py connect --rights"
     for it in autoscalers:
-        if it.spec.scale_target_ref == Target(binding.kind, binding.deployment):
+        if it.spec.scale_target_ref == ScaleTargetRef(binding.kind, binding.deployment):
             scaler = f"hpa/{it.metadata.name}"
             return (
                 f"the autoscaler {it.metadata.name} sets the number, up to {it.spec.max_replicas}; "

@@ -7,15 +7,15 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from engine.remediation.orchestrators.discovered import Told
+from engine.remediation.orchestrators.discovered import StartupSettings
 
-__all__ = ["ConfigMaps", "config_maps_in", "told_in", "uses_config_maps"]
+__all__ = ["ConfigMaps", "config_maps_in", "pod_startup_settings", "uses_config_maps"]
 
 NODE = "_node"
 """A placeholder for the host of the pod's own node. No service can have this name."""
-_OF_NODE = ("status.hostIP", "spec.nodeName")
+_NODE_FIELD_PATHS = ("status.hostIP", "spec.nodeName")
 _REFERENCE = re.compile(r"\$\(([\w.-]+)\)")
-MOST_FILLED_IN = 253
+MAX_EXPANDED_CHARS = 253
 """Maximum length of a substituted value, which is that of a host name. It prevents exponential expansion."""
 
 ConfigMaps = Mapping[tuple[str, str], Mapping[str, str]]
@@ -48,33 +48,35 @@ def texts_in(pod: Mapping[str, Any], namespace: str, maps: ConfigMaps) -> Iterat
             known[str(variable.get("name"))] = _value(variable, namespace, maps, known)
         yield from (f"{name}={value}" for name, value in known.items())
         for key in ("command", "args"):
-            yield from (_filled(str(it), known) for it in container.get(key) or ())
+            yield from (_expand_variables(str(it), known) for it in container.get(key) or ())
 
 
 def _value(
     variable: Mapping[str, Any], namespace: str, maps: ConfigMaps, known: Mapping[str, str]
 ) -> str:
     source = variable.get("valueFrom") or {}
-    if (source.get("fieldRef") or {}).get("fieldPath") in _OF_NODE:
+    if (source.get("fieldRef") or {}).get("fieldPath") in _NODE_FIELD_PATHS:
         return NODE
     place = source.get("configMapKeyRef") or {}
     held = maps.get((namespace, str(place.get("name"))), {}).get(str(place.get("key")))
-    return _filled(str(variable.get("value") or ""), known) or held or ""
+    return _expand_variables(str(variable.get("value") or ""), known) or held or ""
 
 
-def _filled(text: str, known: Mapping[str, str]) -> str:
+def _expand_variables(text: str, known: Mapping[str, str]) -> str:
     """Expand variable references such as ``http://$(HOST):8080``, as Kubernetes does."""
 
     def value(found: re.Match[str]) -> str:
         held = known.get(found[1], found[0])
-        return held if len(held) <= MOST_FILLED_IN else found[0]
+        return held if len(held) <= MAX_EXPANDED_CHARS else found[0]
 
     return _REFERENCE.sub(value, text)
 
 
-def told_in(pod: Mapping[str, Any], namespace: str, maps: ConfigMaps) -> Told:
+def pod_startup_settings(
+    pod: Mapping[str, Any], namespace: str, maps: ConfigMaps
+) -> StartupSettings:
     """Return a pod's startup settings: its variables, arguments and mounted ConfigMap files."""
-    return Told(texts_in(pod, namespace, maps), _lines_in(pod, namespace, maps))
+    return StartupSettings(texts_in(pod, namespace, maps), _lines_in(pod, namespace, maps))
 
 
 def _lines_in(pod: Mapping[str, Any], namespace: str, maps: ConfigMaps) -> Iterator[str]:

@@ -3,18 +3,24 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from engine.core.lifecycle import LEAST_START_MS, SLOWER_TIMES, UNKNOWN_START_MS
+from engine.core.lifecycle import MIN_START_MS, START_TIME_FACTOR, UNKNOWN_START_MS
 from engine.remediation.orchestrators.kubernetes.state import ContainerStatus, Pod, Spec, unix_ms
 
-__all__ = ["allowed_ms", "is_hurt", "step_ms", "took_ms", "wished_ms"]
+__all__ = [
+    "configured_startup_ms",
+    "has_failed_container",
+    "measured_startup_ms",
+    "startup_timeout_ms",
+    "step_ms",
+]
 
-WAITS = frozenset({"", "ContainerCreating", "PodInitializing"})
+NORMAL_WAIT_REASONS = frozenset({"", "ContainerCreating", "PodInitializing"})
 """Waiting reasons that are normal for a container that is starting."""
 CORDONED = "unschedulable"
 """The word in a scheduler message that indicates cordoned nodes."""
 
 
-def is_hurt(pod: Pod) -> bool:
+def has_failed_container(pod: Pod) -> bool:
     """Check whether one of a pod's containers has exited or cannot be started."""
     status = pod.status
     ended = (it for it in status.container_statuses if it.state.terminated or it.restart_count)
@@ -29,7 +35,7 @@ def is_hurt(pod: Pod) -> bool:
 
 def _is_stuck(container: ContainerStatus) -> bool:
     waiting = container.state.waiting
-    return waiting is not None and waiting.reason not in WAITS
+    return waiting is not None and waiting.reason not in NORMAL_WAIT_REASONS
 
 
 def _containers(pod: Pod) -> Iterator[ContainerStatus]:
@@ -37,18 +43,18 @@ def _containers(pod: Pod) -> Iterator[ContainerStatus]:
     yield from pod.status.container_statuses
 
 
-def took_ms(pods: Sequence[Pod]) -> int:
+def measured_startup_ms(pods: Sequence[Pod]) -> int:
     """Return the shortest time from creation to readiness among ``pods``, or 0 if none is ready."""
     found = []
     for pod in pods:
         ready = pod.condition("Ready")
-        if ready is not None and pod.serves and not is_hurt(pod):
+        if ready is not None and pod.serves and not has_failed_container(pod):
             made_ms = unix_ms(pod.metadata.creation_timestamp)
             found.append(max(1, unix_ms(ready.last_transition_time or "") - made_ms))
     return min(found, default=0)
 
 
-def allowed_ms(spec: Spec, pods: Sequence[Pod], usual_ms: int) -> int:
+def startup_timeout_ms(spec: Spec, pods: Sequence[Pod], usual_ms: int) -> int:
     """Return how long ``pods`` may take to start, counted from their creation.
 
     While some pods serve, this is the workload's progress deadline. Otherwise the service is down,
@@ -58,8 +64,8 @@ def allowed_ms(spec: Spec, pods: Sequence[Pod], usual_ms: int) -> int:
     most_ms = spec.progress_deadline_seconds * 1_000
     if any(it.serves for it in pods):
         return most_ms
-    if any(map(_finds_no_place, pods)):
-        return min(LEAST_START_MS, most_ms)
+    if any(map(_is_unschedulable, pods)):
+        return min(MIN_START_MS, most_ms)
     running = [it for it in pods if it.alive]
     if not running:
         return min(most_ms, max(UNKNOWN_START_MS, step_ms(spec, usual_ms)))
@@ -74,16 +80,16 @@ def allowed_ms(spec: Spec, pods: Sequence[Pod], usual_ms: int) -> int:
 
 def step_ms(spec: Spec, usual_ms: int) -> int:
     """Return how long a running pod may take to get ready. ``usual_ms`` is 0 if unknown."""
-    known_ms = max(LEAST_START_MS, SLOWER_TIMES * usual_ms) if usual_ms else UNKNOWN_START_MS
-    return max(known_ms, wished_ms(spec))
+    known_ms = max(MIN_START_MS, START_TIME_FACTOR * usual_ms) if usual_ms else UNKNOWN_START_MS
+    return max(known_ms, configured_startup_ms(spec))
 
 
-def wished_ms(spec: Spec) -> int:
+def configured_startup_ms(spec: Spec) -> int:
     """Return the longest startup time that the probes of a pod's containers allow."""
-    return max(map(_wished_ms, spec.template.get("spec", {}).get("containers") or [{}]))
+    return max(map(_container_startup_ms, spec.template.get("spec", {}).get("containers") or [{}]))
 
 
-def _finds_no_place(pod: Pod) -> bool:
+def _is_unschedulable(pod: Pod) -> bool:
     """Check whether a pod fits no node for a reason other than cordoning."""
     placed = pod.condition("PodScheduled")
     if placed is None or placed.status != "False":
@@ -91,7 +97,7 @@ def _finds_no_place(pod: Pod) -> bool:
     return placed.reason == "Unschedulable" and CORDONED not in (placed.message or "")
 
 
-def _wished_ms(container: Mapping[str, Any]) -> int:
+def _container_startup_ms(container: Mapping[str, Any]) -> int:
     startup, *others = (
         container.get(f"{it}Probe") or {} for it in ("startup", "readiness", "liveness")
     )

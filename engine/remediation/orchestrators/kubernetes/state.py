@@ -6,20 +6,20 @@ from typing import Any
 
 import msgspec
 
-from engine.core.exit_codes import in_words
+from engine.core.exit_codes import describe_exit_code
 
 REVISION = "deployment.kubernetes.io/revision"
 """The revision annotation. Only a release, a rollback or a restart increases it."""
-ORDER = "incident-commander/order"
+ACTION_ANNOTATION = "incident-commander/order"
 DEADLINE_S = 600
 """Kubernetes' default progress deadline for a rollout."""
-MAX_TIMES = 16_384
+TIMESTAMP_CACHE_SIZE = 16_384
 """Number of parsed timestamps to cache. The same ones are parsed on every poll."""
 Template = dict[str, Any]
 """A raw pod template. It is compared and restored as a whole, not interpreted."""
 
 
-class Owner(msgspec.Struct, frozen=True, rename="camel"):
+class OwnerReference(msgspec.Struct, frozen=True, rename="camel"):
     """A reference to the owner of an object."""
 
     uid: str = ""
@@ -43,7 +43,7 @@ class Metadata(msgspec.Struct, frozen=True, rename="camel"):
     generation: int = 0
     labels: dict[str, str] = {}
     annotations: dict[str, str] = {}
-    owner_references: tuple[Owner, ...] = ()
+    owner_references: tuple[OwnerReference, ...] = ()
     creation_timestamp: str = ""
     deletion_timestamp: str = ""
     finalizers: tuple[str, ...] = ()
@@ -77,7 +77,7 @@ class Spec(msgspec.Struct, frozen=True, rename="camel"):
     """The configured time that each step of a rollout may take."""
 
 
-class Status(msgspec.Struct, frozen=True, rename="camel"):
+class WorkloadStatus(msgspec.Struct, frozen=True, rename="camel"):
     """``status`` of a Deployment or ReplicaSet."""
 
     observed_generation: int = 0
@@ -95,7 +95,7 @@ class Deployment(msgspec.Struct, frozen=True, tag_field="kind", tag="Deployment"
 
     metadata: Metadata
     spec: Spec
-    status: Status = Status()
+    status: WorkloadStatus = WorkloadStatus()
 
 
 class ReplicaSet(msgspec.Struct, frozen=True, tag_field="kind", tag="ReplicaSet"):
@@ -103,16 +103,16 @@ class ReplicaSet(msgspec.Struct, frozen=True, tag_field="kind", tag="ReplicaSet"
 
     metadata: Metadata
     spec: Spec
-    status: Status = Status()
+    status: WorkloadStatus = WorkloadStatus()
 
 
-class Running(msgspec.Struct, frozen=True, rename="camel"):
+class ContainerStateRunning(msgspec.Struct, frozen=True, rename="camel"):
     """The state of a running container, with its start time."""
 
     started_at: str = ""
 
 
-class Waiting(msgspec.Struct, frozen=True):
+class ContainerStateWaiting(msgspec.Struct, frozen=True):
     """The state of a container that is not running yet, with the reason."""
 
     reason: str = ""
@@ -129,14 +129,14 @@ class Terminated(msgspec.Struct, frozen=True, rename="camel"):
     @property
     def how(self) -> str:
         """A short description of the exit."""
-        return "out of memory" if self.reason == "OOMKilled" else in_words(self.exit_code)
+        return "out of memory" if self.reason == "OOMKilled" else describe_exit_code(self.exit_code)
 
 
 class ContainerState(msgspec.Struct, frozen=True):
     """A container's state: running, waiting or terminated."""
 
-    running: Running | None = None
-    waiting: Waiting | None = None
+    running: ContainerStateRunning | None = None
+    waiting: ContainerStateWaiting | None = None
     terminated: Terminated | None = None
 
 
@@ -218,7 +218,7 @@ class Pod(msgspec.Struct, frozen=True, dict=True, tag_field="kind", tag="Pod"):
         return next((it for it in self.status.conditions if it.type == kind), None)
 
 
-@lru_cache(MAX_TIMES)
+@lru_cache(TIMESTAMP_CACHE_SIZE)
 def unix_ms(at: str) -> int:
     """Convert a timestamp such as ``2026-12-20T07:00:00Z`` to Unix milliseconds, or 0 if invalid."""
     try:

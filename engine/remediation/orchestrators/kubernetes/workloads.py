@@ -12,27 +12,27 @@ from engine.remediation.orchestrators.kubernetes.state import (
     REVISION,
     Deployment,
     Metadata,
-    Owner,
+    OwnerReference,
     Pod,
     ReplicaSet,
     Spec,
-    Status,
     Template,
+    WorkloadStatus,
 )
 
 __all__ = [
     "KINDS",
     "ControllerRevision",
-    "Counted",
     "DaemonSet",
-    "InTheirForm",
+    "NonDeploymentObject",
+    "NormalizedWorkload",
     "ReplicationController",
     "StatefulSet",
     "as_rollouts",
 ]
 
 KINDS = ("StatefulSet", "DaemonSet", "ReplicationController")
-HASH = "controller-revision-hash"
+REVISION_HASH_LABEL = "controller-revision-hash"
 """The pod label that identifies the pod's revision."""
 
 
@@ -42,7 +42,7 @@ class Strategy(msgspec.Struct, frozen=True):
     type: str = "RollingUpdate"
 
 
-class CountedSpec(msgspec.Struct, frozen=True, rename="camel"):
+class ControllerSpec(msgspec.Struct, frozen=True, rename="camel"):
     """``spec`` of a StatefulSet or a DaemonSet."""
 
     replicas: int = 1
@@ -50,7 +50,7 @@ class CountedSpec(msgspec.Struct, frozen=True, rename="camel"):
     update_strategy: Strategy = Strategy()
 
 
-class CountedStatus(msgspec.Struct, frozen=True, rename="camel"):
+class ControllerStatus(msgspec.Struct, frozen=True, rename="camel"):
     """``status`` of a StatefulSet or a DaemonSet."""
 
     observed_generation: int = 0
@@ -61,8 +61,8 @@ class StatefulSet(msgspec.Struct, frozen=True, tag_field="kind", tag="StatefulSe
     """A StatefulSet, whose pods have stable names and their own volumes."""
 
     metadata: Metadata
-    spec: CountedSpec = CountedSpec()
-    status: CountedStatus = CountedStatus()
+    spec: ControllerSpec = ControllerSpec()
+    status: ControllerStatus = ControllerStatus()
 
     @property
     def wanted(self) -> int:
@@ -74,8 +74,8 @@ class DaemonSet(msgspec.Struct, frozen=True, tag_field="kind", tag="DaemonSet"):
     """A DaemonSet, which runs one pod on each node."""
 
     metadata: Metadata
-    spec: CountedSpec = CountedSpec()
-    status: CountedStatus = CountedStatus()
+    spec: ControllerSpec = ControllerSpec()
+    status: ControllerStatus = ControllerStatus()
 
     @property
     def wanted(self) -> int:
@@ -107,14 +107,14 @@ class ReplicationController(
     """A ReplicationController, the predecessor of Deployments. It has no revisions."""
 
     metadata: Metadata
-    spec: CountedSpec = CountedSpec()
-    status: CountedStatus = CountedStatus()
+    spec: ControllerSpec = ControllerSpec()
+    status: ControllerStatus = ControllerStatus()
 
 
-Counted = StatefulSet | DaemonSet | ReplicationController | ControllerRevision
+NonDeploymentObject = StatefulSet | DaemonSet | ReplicationController | ControllerRevision
 
 
-class InTheirForm(NamedTuple):
+class NormalizedWorkload(NamedTuple):
     """A workload of another kind, represented as a Deployment with ReplicaSets."""
 
     workload: Deployment
@@ -125,12 +125,16 @@ class InTheirForm(NamedTuple):
 
 
 def as_rollouts(
-    kind: str, counted: Iterable[Counted], pods: Sequence[Pod]
-) -> Iterator[InTheirForm]:
+    kind: str, counted: Iterable[NonDeploymentObject], pods: Sequence[Pod]
+) -> Iterator[NormalizedWorkload]:
     """Yield each workload of ``kind`` in ``counted`` as a Deployment with its revisions and pods."""
     things = list(counted)
     if kind == "ReplicationController":
-        yield from (_alone(it, pods) for it in things if isinstance(it, ReplicationController))
+        yield from (
+            _normalize_replication_controller(it, pods)
+            for it in things
+            if isinstance(it, ReplicationController)
+        )
         return
     revisions = [it for it in things if isinstance(it, ControllerRevision)]
     wanted = StatefulSet if kind == "StatefulSet" else DaemonSet
@@ -138,49 +142,51 @@ def as_rollouts(
         if isinstance(it, wanted):
             own = [one for one in revisions if one.metadata.belongs_to(it.metadata.uid)]
             theirs = [one for one in pods if one.metadata.belongs_to(it.metadata.uid)]
-            yield _in_their_form(it, sorted(own, key=lambda one: one.revision), theirs)
+            yield _normalize_workload(it, sorted(own, key=lambda one: one.revision), theirs)
 
 
-def _in_their_form(
+def _normalize_workload(
     it: StatefulSet | DaemonSet, revisions: Sequence[ControllerRevision], pods: Sequence[Pod]
-) -> InTheirForm:
+) -> NormalizedWorkload:
     sets, made = [], list[Pod]()
     for one in revisions:
-        own = [_part_of(one, pod) for pod in pods if _runs(it, one, pod)]
+        own = [_with_revision_owner(one, pod) for pod in pods if _is_of_revision(it, one, pod)]
         made += own
         annotations = {**one.metadata.annotations, REVISION: str(one.revision)}
         sets.append(
             ReplicaSet(
                 msgspec.structs.replace(one.metadata, annotations=annotations),
                 Spec(len(own), template=one.template),
-                Status(available_replicas=sum(pod.serves for pod in own)),
+                WorkloadStatus(available_replicas=sum(pod.serves for pod in own)),
             )
         )
     workload = Deployment(
         it.metadata,
         Spec(it.wanted, template=it.spec.template),
-        Status(it.status.observed_generation, sum(pod.serves for pod in made)),
+        WorkloadStatus(it.status.observed_generation, sum(pod.serves for pod in made)),
     )
     by_hand = it.spec.update_strategy.type == "OnDelete"
-    return InTheirForm(workload, tuple(sets), tuple(made), by_hand)
+    return NormalizedWorkload(workload, tuple(sets), tuple(made), by_hand)
 
 
-def _alone(it: ReplicationController, pods: Sequence[Pod]) -> InTheirForm:
+def _normalize_replication_controller(
+    it: ReplicationController, pods: Sequence[Pod]
+) -> NormalizedWorkload:
     """Convert a ReplicationController, which serves as its own single revision."""
     own = tuple(one for one in pods if one.metadata.belongs_to(it.metadata.uid))
     spec = Spec(it.spec.replicas, template=it.spec.template)
-    status = Status(it.status.observed_generation, sum(one.serves for one in own))
+    status = WorkloadStatus(it.status.observed_generation, sum(one.serves for one in own))
     release = ReplicaSet(it.metadata, spec, status)
-    return InTheirForm(Deployment(it.metadata, spec, status), (release,), own, by_hand=True)
+    return NormalizedWorkload(Deployment(it.metadata, spec, status), (release,), own, by_hand=True)
 
 
-def _runs(it: StatefulSet | DaemonSet, revision: ControllerRevision, pod: Pod) -> bool:
-    said, name = pod.metadata.labels.get(HASH, ""), revision.metadata.name
+def _is_of_revision(it: StatefulSet | DaemonSet, revision: ControllerRevision, pod: Pod) -> bool:
+    said, name = pod.metadata.labels.get(REVISION_HASH_LABEL, ""), revision.metadata.name
     return bool(said) and name in {said, f"{it.metadata.name}-{said}"}
 
 
-def _part_of(revision: ControllerRevision, pod: Pod) -> Pod:
+def _with_revision_owner(revision: ControllerRevision, pod: Pod) -> Pod:
     """Return ``pod`` with ``revision`` as its owner, as if that were a ReplicaSet."""
-    owner = Owner(revision.metadata.uid, "ReplicaSet", revision.metadata.name)
+    owner = OwnerReference(revision.metadata.uid, "ReplicaSet", revision.metadata.name)
     metadata = msgspec.structs.replace(pod.metadata, owner_references=(owner,))
     return msgspec.structs.replace(pod, metadata=metadata)

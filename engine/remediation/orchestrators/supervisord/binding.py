@@ -4,12 +4,12 @@ import shlex
 from typing import ClassVar
 
 from engine.core.types import Action, RestartService
-from engine.remediation.orchestrators.base_binding import Bound
+from engine.remediation.orchestrators.base_binding import OrchestratorBinding
 
 __all__ = ["Supervisord"]
 
 
-class Supervisord(Bound, frozen=True, forbid_unknown_fields=True, tag="supervisord"):
+class Supervisord(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="supervisord"):
     """A program that a local supervisord manages."""
 
     counts_restarts: ClassVar[bool] = False

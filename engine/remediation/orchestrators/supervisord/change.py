@@ -6,37 +6,37 @@ from contextlib import suppress
 from xmlrpc.client import Fault
 
 from engine.core.types import Action, RestartService
-from engine.remediation.orchestrators.action_context import Effect, PastRun
+from engine.remediation.orchestrators.action_context import ActionContext, PastInstance
 from engine.remediation.orchestrators.supervisord.binding import Supervisord
-from engine.remediation.orchestrators.supervisord.client import ask
+from engine.remediation.orchestrators.supervisord.client import call_supervisord
 from engine.remediation.orchestrators.supervisord.leftovers import end_leftovers
 from engine.remediation.orchestrators.supervisord.read import names_of
-from engine.remediation.orchestrators.tools import Refused
+from engine.remediation.orchestrators.tools import ActionRefusedError
 
 __all__ = ["change", "restart"]
 
 ALREADY_STARTED = 60
 NOT_RUNNING = 70
-LOOK_EVERY_S = 0.1
+POLL_INTERVAL_S = 0.1
 TO_STOP_S, TO_START_S = 60, 10
 """Fallbacks for ``stopwaitsecs`` and ``startsecs``, which old versions of supervisord do not report."""
 SPARE_S = 5.0
 
 
-async def change(binding: Supervisord, action: Action, effect: Effect) -> str:
+async def change(binding: Supervisord, action: Action, effect: ActionContext) -> str:
     """Execute ``action``. Return the failure reason, or an empty string on success.
 
     Raises:
-        Refused: The action needs releases, which supervisord does not have.
+        ActionRefusedError: The action needs releases, which supervisord does not have.
         Unreadable: supervisord does not respond.
     """
     if not isinstance(action, RestartService):
-        raise Refused("supervisord knows no releases")
+        raise ActionRefusedError("supervisord knows no releases")
     effect.begin()
     return await restart(binding, effect.runs)
 
 
-async def restart(binding: Supervisord, runs: Sequence[PastRun] = ()) -> str:
+async def restart(binding: Supervisord, runs: Sequence[PastInstance] = ()) -> str:
     """Stop and start the program. Return the failure reason, or an empty string on success.
 
     It is not an error if either step has already happened. supervisord kills a process that does
@@ -45,15 +45,15 @@ async def restart(binding: Supervisord, runs: Sequence[PastRun] = ()) -> str:
     Raises:
         Unreadable: supervisord does not respond.
     """
-    to_stop_s, to_start_s = await _patience(binding)
+    to_stop_s, to_start_s = await _program_timeouts(binding)
     try:
-        await ask(binding, "stopProcess", binding.program, False)
+        await call_supervisord(binding, "stopProcess", binding.program, False)
     except Fault as error:
         if error.faultCode != NOT_RUNNING:
             return f"supervisord could not stop it: {error.faultString}"
     with suppress(Fault):
         # A suspended process handles the stop signal only after SIGCONT. systemd does the same.
-        await ask(binding, "signalProcess", binding.program, "CONT")
+        await call_supervisord(binding, "signalProcess", binding.program, "CONT")
     try:
         async with asyncio.timeout(to_stop_s + SPARE_S):
             await _until_gone(binding)
@@ -61,7 +61,9 @@ async def restart(binding: Supervisord, runs: Sequence[PastRun] = ()) -> str:
         return "supervisord could not stop it in time"
     left_over = await end_leftovers(runs)
     try:
-        await ask(binding, "startProcess", binding.program, within_s=to_start_s + SPARE_S)
+        await call_supervisord(
+            binding, "startProcess", binding.program, within_s=to_start_s + SPARE_S
+        )
     except Fault as error:
         if error.faultCode != ALREADY_STARTED:
             return left_over or f"supervisord could not start it: {error.faultString}"
@@ -70,16 +72,16 @@ async def restart(binding: Supervisord, runs: Sequence[PastRun] = ()) -> str:
 
 async def _until_gone(binding: Supervisord) -> None:
     while True:
-        info = await ask(binding, "getProcessInfo", binding.program)
+        info = await call_supervisord(binding, "getProcessInfo", binding.program)
         if not info["pid"] and info["statename"] != "STOPPING":
             return
-        await asyncio.sleep(LOOK_EVERY_S)
+        await asyncio.sleep(POLL_INTERVAL_S)
 
 
-async def _patience(binding: Supervisord) -> tuple[int, int]:
+async def _program_timeouts(binding: Supervisord) -> tuple[int, int]:
     """Return the program's ``stopwaitsecs`` and ``startsecs``."""
     try:
-        programs = await ask(binding, "getAllConfigInfo")
+        programs = await call_supervisord(binding, "getAllConfigInfo")
     except Fault:
         programs = []
     for it in programs:

@@ -11,25 +11,25 @@ from xmlrpc.client import dumps, loads
 
 import aiohttp
 
-from engine.core.io.http_body import up_to
-from engine.remediation.orchestrators.observed_state import Unreadable
+from engine.core.io.http_body import read_up_to
+from engine.remediation.orchestrators.observed_state import StateUnavailableError
 from engine.remediation.orchestrators.supervisord.binding import Supervisord
 
-__all__ = ["MAX_ANSWER_BYTES", "ask", "said_in"]
+__all__ = ["MAX_ANSWER_BYTES", "call_supervisord", "parse_rpc_response"]
 
-ANSWER_WITHIN_S = 3.0
+REQUEST_TIMEOUT_S = 3.0
 MAX_ANSWER_BYTES = 2 << 20
 """Enough for a thousand programs with all their settings."""
 
 
-async def ask(
-    binding: Supervisord, method: str, *of: str | bool | int, within_s: float = ANSWER_WITHIN_S
+async def call_supervisord(
+    binding: Supervisord, method: str, *of: str | bool | int, within_s: float = REQUEST_TIMEOUT_S
 ) -> Any:  # noqa: ANN401 -- as XML-RPC has it
     """Call a supervisord method and return its result.
 
     Raises:
         Fault: supervisord rejects the call.
-        Unreadable: supervisord does not respond.
+        StateUnavailableError: supervisord does not respond.
     """
     body = dumps(of, f"supervisor.{method}")
     headers = {"Content-Type": "text/xml"}
@@ -44,17 +44,19 @@ async def ask(
         ):
             if response.status != HTTPStatus.OK:
                 raise _refused(binding, response.status)
-            answer = await up_to(MAX_ANSWER_BYTES + 1, response.content)
-        return said_in(answer)
+            answer = await read_up_to(MAX_ANSWER_BYTES + 1, response.content)
+        return parse_rpc_response(answer)
     except TimeoutError:
-        raise Unreadable(f"supervisord does not answer within {within_s:g} s") from None
+        raise StateUnavailableError(f"supervisord does not answer within {within_s:g} s") from None
     except (aiohttp.ClientError, OSError) as error:
         raise _unreachable(binding, error) from None
     except (ExpatError, IndexError, ValueError) as error:
-        raise Unreadable(f"{binding.socket} does not answer as supervisord does: {error}") from None
+        raise StateUnavailableError(
+            f"{binding.socket} does not answer as supervisord does: {error}"
+        ) from None
 
 
-def said_in(answer: bytes) -> Any:  # noqa: ANN401 -- as XML-RPC has it
+def parse_rpc_response(answer: bytes) -> Any:  # noqa: ANN401 -- as XML-RPC has it
     """Return the result in an XML-RPC response from supervisord.
 
     Raises:
@@ -68,23 +70,27 @@ def said_in(answer: bytes) -> Any:  # noqa: ANN401 -- as XML-RPC has it
     return loads(answer)[0][0]
 
 
-def _refused(binding: Supervisord, status: int) -> Unreadable:
+def _refused(binding: Supervisord, status: int) -> StateUnavailableError:
     if status == HTTPStatus.UNAUTHORIZED:
         why = "supervisord refuses the username or password"
-        return Unreadable(why, "grep -A5 unix_http_server /etc/supervisor/supervisord.conf")
-    return Unreadable(f"{binding.socket} answers with status {status}")
+        return StateUnavailableError(
+            why, "grep -A5 unix_http_server /etc/supervisor/supervisord.conf"
+        )
+    return StateUnavailableError(f"{binding.socket} answers with status {status}")
 
 
-def _unreachable(binding: Supervisord, error: Exception) -> Unreadable:
+def _unreachable(binding: Supervisord, error: Exception) -> StateUnavailableError:
     number = error.errno if isinstance(error, OSError) else None
     path = binding.socket
     if isinstance(error, PermissionError) or number in {1, 13}:
         who = pwd.getpwuid(os.geteuid()).pw_name
         why = f"{path}: permission denied; set chown={who} in [unix_http_server] to keep it so"
-        return Unreadable(why, f"sudo chown {who} {path}")
+        return StateUnavailableError(why, f"sudo chown {who} {path}")
     if not Path(path).exists():
-        return Unreadable(f"{path}: no such socket", "sudo systemctl start supervisor")
-    return Unreadable(f"{path}: nobody answers: {error}", "sudo systemctl restart supervisor")
+        return StateUnavailableError(f"{path}: no such socket", "sudo systemctl start supervisor")
+    return StateUnavailableError(
+        f"{path}: nobody answers: {error}", "sudo systemctl restart supervisor"
+    )
 
 
 def _password(path: Path) -> str:
@@ -92,7 +98,9 @@ def _password(path: Path) -> str:
         mode = path.stat().st_mode & 0o777
         password = path.read_text(encoding="utf-8-sig").strip("\r\n")
     except (OSError, UnicodeDecodeError) as error:
-        raise Unreadable(f"{path}: cannot read the password: {error}", f"ls -l {path}") from None
+        raise StateUnavailableError(
+            f"{path}: cannot read the password: {error}", f"ls -l {path}"
+        ) from None
     if mode & 0o077:
-        raise Unreadable(f"{path}: others can read this password", f"chmod 600 {path}")
+        raise StateUnavailableError(f"{path}: others can read this password", f"chmod 600 {path}")
     return password

@@ -5,31 +5,37 @@ from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
 from xmlrpc.client import Fault
 
-from engine.remediation.orchestrators.discovered import Looked, counted
-from engine.remediation.orchestrators.discovery_options import Where
-from engine.remediation.orchestrators.observed_state import Unreadable
-from engine.remediation.orchestrators.supervisord import inventory as listed
+from engine.remediation.orchestrators.discovered import DiscoveryResult, pluralize
+from engine.remediation.orchestrators.discovery_options import DiscoveryOptions
+from engine.remediation.orchestrators.observed_state import StateUnavailableError
+from engine.remediation.orchestrators.supervisord import inventory
 from engine.remediation.orchestrators.supervisord.binding import Supervisord
 
 __all__ = ["look", "questions", "sockets"]
 
-USUAL = ("/run/supervisor.sock", "/run/supervisor/supervisor.sock", "/tmp/supervisor.sock")  # noqa: S108
+DEFAULT_SOCKETS = (
+    "/run/supervisor.sock",
+    "/run/supervisor/supervisor.sock",
+    "/tmp/supervisor.sock",
+)  # noqa: S108
 """The socket paths that distributions and the example in supervisord's manual use."""
 NAME = "supervisord"
 
 
-def questions(where: Where, tell: Callable[[Looked], None]) -> list[Awaitable[Looked]]:
+def questions(
+    where: DiscoveryOptions, tell: Callable[[DiscoveryResult], None]
+) -> list[Awaitable[DiscoveryResult]]:
     """Return the discovery queries: one for each supervisord."""
     asked = where.supervisord or sockets()
     if not asked:
-        tell(Looked(NAME, False, "none runs here"))
+        tell(DiscoveryResult(NAME, False, "none runs here"))
     return [look(it) for it in asked]
 
 
 def sockets() -> tuple[str, ...]:
     """Return the sockets of all visible supervisord processes, and those at the default paths."""
-    found = [path for pid in _processes() for path in _listened(pid)]
-    found += [path for path in USUAL if Path(path).is_socket()]
+    found = [path for pid in _processes() for path in _listening_paths(pid)]
+    found += [path for path in DEFAULT_SOCKETS if Path(path).is_socket()]
     return tuple({os.path.realpath(it): it for it in found}.values())
 
 
@@ -46,7 +52,7 @@ def _processes() -> Iterator[Path]:
             yield folder
 
 
-def _listened(process: Path) -> Iterator[str]:
+def _listening_paths(process: Path) -> Iterator[str]:
     """Yield the paths of the Unix sockets on which a process listens."""
     try:
         held = {os.readlink(it.path) for it in os.scandir(process / "fd")}  # noqa: PTH115
@@ -61,24 +67,24 @@ def _listened(process: Path) -> Iterator[str]:
             yield path[0] if path[2].isdigit() else fields[7]
 
 
-async def look(socket: str) -> Looked:
+async def look(socket: str) -> DiscoveryResult:
     """Discover the programs of the supervisord at ``socket``."""
     # aiohttp takes a third of a second to import, so import it only when needed.
-    from engine.remediation.orchestrators.supervisord.client import ask
+    from engine.remediation.orchestrators.supervisord.client import call_supervisord
 
     try:
-        programs = await ask(Supervisord(socket, "all"), "getAllProcessInfo")
-    except Unreadable as error:
-        return Looked(NAME, False, str(error), error.mend)
+        programs = await call_supervisord(Supervisord(socket, "all"), "getAllProcessInfo")
+    except StateUnavailableError as error:
+        return DiscoveryResult(NAME, False, str(error), error.mend)
     except Fault as error:
-        return Looked(NAME, False, f"{socket}: it refuses: code {error.faultCode}")
+        return DiscoveryResult(NAME, False, f"{socket}: it refuses: code {error.faultCode}")
     try:
-        configured = await ask(Supervisord(socket, "all"), "getAllConfigInfo")
-    except (Fault, Unreadable):
+        configured = await call_supervisord(Supervisord(socket, "all"), "getAllConfigInfo")
+    except (Fault, StateUnavailableError):
         configured = []  # Old versions do not support this call.
-    services = listed.services(socket, programs, configured)
+    services = inventory.services(socket, programs, configured)
     idle = len(programs) - len(services)
     never = f", {idle} never started" if idle else ""
-    return Looked(
-        NAME, True, f"{socket}: {counted(len(services), 'service')}{never}", services=services
+    return DiscoveryResult(
+        NAME, True, f"{socket}: {pluralize(len(services), 'service')}{never}", services=services
     )

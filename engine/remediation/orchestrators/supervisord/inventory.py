@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
-from engine.remediation.orchestrators.discovered import Found
+from engine.remediation.orchestrators.discovered import DiscoveredService
 
 __all__ = ["services"]
 
@@ -16,7 +16,7 @@ _STATES = {
     "DONE": "has done its work",
 }
 
-LONG_S = 600
+MAX_JOB_DURATION_S = 600
 """Few jobs run for this long."""
 
 
@@ -24,7 +24,7 @@ def services(
     socket: str,
     programs: Iterable[Mapping[str, object]],
     configured: Iterable[Mapping[str, object]] = (),
-) -> tuple[Found, ...]:
+) -> tuple[DiscoveredService, ...]:
     """Return the services in a ``getAllProcessInfo`` result, except those never started.
 
     ``configured`` is the result of ``getAllConfigInfo``. A program with ``startsecs`` of 0 counts as a job.
@@ -32,14 +32,15 @@ def services(
     short = {(it.get("group"), it.get("name")) for it in configured if it.get("startsecs") == 0}
     return tuple(
         msgspec.structs.replace(
-            _service(socket, it), job=(it.get("group"), it.get("name")) in short or _is_done(it)
+            _service(socket, it),
+            job=(it.get("group"), it.get("name")) in short or _is_finished_job(it),
         )
         for it in programs
         if it.get("start") or it.get("statename") != "STOPPED"
     )
 
 
-def _is_done(info: Mapping[str, object]) -> bool:
+def _is_finished_job(info: Mapping[str, object]) -> bool:
     """Check whether a program is a finished job: it exited as expected after a short time.
 
     The time matters because a server that receives SIGTERM also exits as expected.
@@ -47,16 +48,16 @@ def _is_done(info: Mapping[str, object]) -> bool:
     start, stop = info.get("start"), info.get("stop")
     ran_s = stop - start if isinstance(start, int) and isinstance(stop, int) else 0
     has_exited = info.get("statename") == "EXITED" and not info.get("spawnerr")
-    return has_exited and ran_s < LONG_S
+    return has_exited and ran_s < MAX_JOB_DURATION_S
 
 
-def _service(socket: str, info: Mapping[str, object]) -> Found:
+def _service(socket: str, info: Mapping[str, object]) -> DiscoveredService:
     name, group = str(info.get("name")), str(info.get("group"))
     program = name if name == group else f"{group}:{name}"
-    state, pid = "DONE" if _is_done(info) else str(info.get("statename")), info.get("pid")
+    state, pid = "DONE" if _is_finished_job(info) else str(info.get("statename")), info.get("pid")
     written = str(info.get("stdout_logfile") or info.get("logfile") or "")
-    log, errors = _named(written), _named(str(info.get("stderr_logfile") or ""))
-    return Found(
+    log, errors = _stable_log_path(written), _stable_log_path(str(info.get("stderr_logfile") or ""))
+    return DiscoveredService(
         name=name if name.startswith(group) else program,
         place="supervisord",
         resource={"type": "supervisord", "socket": socket, "program": program},
@@ -69,7 +70,7 @@ def _service(socket: str, info: Mapping[str, object]) -> Found:
     )
 
 
-def _named(log: str) -> str:
+def _stable_log_path(log: str) -> str:
     """Return ``log`` if the user configured that file. Automatic names change at each start."""
     is_unnamed = "-stdout---" in log or "-stderr---" in log
     return log if log.startswith("/") and not log.startswith("/dev/") and not is_unnamed else ""

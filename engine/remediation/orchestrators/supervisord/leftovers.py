@@ -13,16 +13,16 @@ from pathlib import Path
 
 import msgspec
 
-from engine.remediation.orchestrators.action_context import PastRun
-from engine.remediation.orchestrators.user_commands import start_of
+from engine.remediation.orchestrators.action_context import PastInstance
+from engine.remediation.orchestrators.user_commands import process_start_time
 
 LISTENS = "0A"
 """The state of a listening socket in ``/proc/net/tcp``."""
-TO_END_S = 3.0
-LOOK_EVERY_S = 0.05
+KILL_GRACE_S = 3.0
+POLL_INTERVAL_S = 0.05
 
 
-class Process(msgspec.Struct, frozen=True):
+class LocalProcess(msgspec.Struct, frozen=True):
     """A process on this machine."""
 
     pid: int
@@ -30,7 +30,9 @@ class Process(msgspec.Struct, frozen=True):
     started_ms: int
 
 
-def left_by(runs: Iterable[PastRun], processes: Sequence[Process]) -> dict[int, list[int]]:
+def find_leftovers(
+    runs: Iterable[PastInstance], processes: Sequence[LocalProcess]
+) -> dict[int, list[int]]:
     """Return the leftover PIDs of the ``runs`` that have ended, by process group. No I/O."""
     alive = {it.pid for it in processes}
     found = {}
@@ -41,55 +43,57 @@ def left_by(runs: Iterable[PastRun], processes: Sequence[Process]) -> dict[int, 
     return found
 
 
-def worth_knowing(runs: Sequence[PastRun], most: int) -> list[PastRun]:
+def prune_instances(runs: Sequence[PastInstance], most: int) -> list[PastInstance]:
     """Return at most ``most`` of ``runs``: the newest, and older ones that still have leftovers."""
-    return _worth_knowing(runs, most, left_by(runs, _processes({run.pid for run in runs})))
+    return _prune_instances(runs, most, find_leftovers(runs, _processes({run.pid for run in runs})))
 
 
-def _worth_knowing(runs: Sequence[PastRun], most: int, left: Container[int]) -> list[PastRun]:
+def _prune_instances(
+    runs: Sequence[PastInstance], most: int, left: Container[int]
+) -> list[PastInstance]:
     newest = runs[-most // 2 :]
     return [it for it in runs if it in newest or it.pid in left][-most:]
 
 
-def are_there(runs: Sequence[PastRun]) -> bool:
+def has_leftovers(runs: Sequence[PastInstance]) -> bool:
     """Check whether any of the ``runs`` that have ended has leftover processes."""
-    return bool(left_by(runs, _processes({run.pid for run in runs})))
+    return bool(find_leftovers(runs, _processes({run.pid for run in runs})))
 
 
-async def end_leftovers(runs: Sequence[PastRun]) -> str:
+async def end_leftovers(runs: Sequence[PastInstance]) -> str:
     """Kill the leftover processes of ``runs``.
 
     If that is not permitted, return a message with the command that kills them. Otherwise return an
     empty string.
     """
-    for group, members in left_by(runs, _processes({run.pid for run in runs})).items():
+    for group, members in find_leftovers(runs, _processes({run.pid for run in runs})).items():
         for number in (signal.SIGTERM, signal.SIGKILL):
             try:
                 os.killpg(group, number)
             except ProcessLookupError:
                 break
             except PermissionError:
-                return _in_words(members)
+                return _describe_leftovers(members)
             if await _is_gone(group):
                 break
     return ""
 
 
 async def _is_gone(group: int) -> bool:
-    for _ in range(round(TO_END_S / LOOK_EVERY_S)):
+    for _ in range(round(KILL_GRACE_S / POLL_INTERVAL_S)):
         if not any(it.group == group for it in _processes({group})):
             return True
-        await asyncio.sleep(LOOK_EVERY_S)
+        await asyncio.sleep(POLL_INTERVAL_S)
     return False
 
 
-def _in_words(members: Sequence[int]) -> str:
+def _describe_leftovers(members: Sequence[int]) -> str:
     ports = sorted({port for pid in members for port in _ports_of(pid)})
     held = f"port {ports[0]} is held by pid {members[0]}" if ports else f"pid {members[0]} goes on"
     return f"{held}, left over from the run that died; run: sudo kill {' '.join(map(str, members))}"
 
 
-def _processes(groups: Container[int]) -> list[Process]:
+def _processes(groups: Container[int]) -> list[LocalProcess]:
     """Return the live leaders and members of the process ``groups``, without zombies."""
     found = []
     for entry in Path("/proc").iterdir():
@@ -101,7 +105,7 @@ def _processes(groups: Container[int]) -> list[Process]:
             continue
         pid = int(entry.name)
         if state not in {"Z", "X"} and (int(group) in groups or pid in groups):
-            found.append(Process(pid, int(group), start_of(pid)[1]))
+            found.append(LocalProcess(pid, int(group), process_start_time(pid)[1]))
     return found
 
 

@@ -2,15 +2,15 @@
 
 from collections.abc import Iterable, Iterator
 
-from engine.remediation.orchestrators.permission import Right
+from engine.remediation.orchestrators.permission import RequiredPermission
 from engine.remediation.orchestrators.supervisord.binding import Supervisord
 
 __all__ = ["rights"]
 
 
-def rights(bindings: Iterable[Supervisord], user: str) -> Iterator[Right]:
+def rights(bindings: Iterable[Supervisord], user: str) -> Iterator[RequiredPermission]:
     """Yield the setting that gives ``user`` the socket. supervisord has no finer permissions."""
     what = "restart programs of supervisord: whoever may use its socket may do everything there"
     for socket in sorted({it.socket for it in bindings}) if user != "root" else ():
         text = f"[unix_http_server]\nfile={socket}\nchmod=0700\nchown={user}\n"
-        yield Right(what, "supervisord.conf", text)
+        yield RequiredPermission(what, "supervisord.conf", text)

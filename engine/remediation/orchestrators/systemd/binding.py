@@ -4,7 +4,7 @@ import re
 import shlex
 
 from engine.core.types import Action, RestartService
-from engine.remediation.orchestrators.base_binding import Bound
+from engine.remediation.orchestrators.base_binding import OrchestratorBinding
 from engine.remediation.orchestrators.names import check_name
 
 __all__ = ["Systemd"]
@@ -12,7 +12,7 @@ __all__ = ["Systemd"]
 _UNIT = re.compile(r"[A-Za-z0-9_][A-Za-z0-9:_.@\\-]{0,255}")
 
 
-class Systemd(Bound, frozen=True, forbid_unknown_fields=True, tag="systemd"):
+class Systemd(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="systemd"):
     """A systemd unit on this machine."""
 
     unit: str

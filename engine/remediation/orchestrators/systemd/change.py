@@ -7,72 +7,74 @@ from pathlib import Path
 
 from engine.core.types import Action, RestartService
 from engine.remediation.orchestrators import tools
-from engine.remediation.orchestrators.action_context import Effect
+from engine.remediation.orchestrators.action_context import ActionContext
 from engine.remediation.orchestrators.systemd.binding import Systemd
-from engine.remediation.orchestrators.tools import Refused, Said
+from engine.remediation.orchestrators.tools import ActionRefusedError, CompletedTool
 
 __all__ = ["change"]
 
-RESTART_WITHIN_S = 180.0
+RESTART_TIMEOUT_S = 180.0
 """systemd itself waits 90 s for a unit to stop and another 90 s for it to start."""
 _DENIED = ("access denied", "authentication required", "permission denied", "not permitted")
 
 
-async def change(binding: Systemd, action: Action, effect: Effect) -> str:
+async def change(binding: Systemd, action: Action, effect: ActionContext) -> str:
     """Execute ``action``. Return the failure reason, or an empty string on success.
 
     Raises:
-        Refused: The action was refused and nothing was changed.
+        ActionRefusedError: The action was refused and nothing was changed.
         Unreadable: systemd does not respond.
     """
     link = Path(binding.release_link)
-    back = None if isinstance(action, RestartService) else _beside(link, action.to_release)
+    back = None if isinstance(action, RestartService) else _release_target(link, action.to_release)
     # Beyond StartLimitBurst, a restart stops the unit without starting it, so reset the counter.
     said = await _systemctl(binding, "reset-failed")
     if said.code and "not loaded" not in said.errors:
         right = "its user needs a right for that unit, see docs/orchestrators.md"
-        raise Refused(f"systemd refuses: {said.why}; {right}")
+        raise ActionRefusedError(f"systemd refuses: {said.why}; {right}")
     effect.begin()
     if back is None:
         return (await _systemctl(binding, "restart", effect.begun)).why
-    run, was = await _run_of(binding), link.readlink()
+    run, was = await _invocation_id(binding), link.readlink()
     try:
-        _lead(link, back)
+        _repoint_link(link, back)
     except OSError as error:
         return f"{link} cannot be changed: {(error.strerror or str(error)).lower()}"
     failure = (await _systemctl(binding, "restart", effect.begun)).why
-    if failure and await _run_of(binding) == run:
-        _lead(link, was)  # Nothing restarted, so restore the link for the next start.
+    if failure and await _invocation_id(binding) == run:
+        _repoint_link(link, was)  # Nothing restarted, so restore the link for the next start.
     return failure
 
 
-async def _run_of(binding: Systemd) -> str:
+async def _invocation_id(binding: Systemd) -> str:
     asked = (*binding.systemctl, "show", "--property=InvocationID", binding.unit)
-    return await tools.ask(asked)
+    return await tools.tool_stdout(asked)
 
 
 async def _systemctl(
     binding: Systemd, verb: str, begun: Callable[[int], None] | None = None
-) -> Said:
+) -> CompletedTool:
     """Run a ``systemctl`` verb on the unit. If permission is denied, retry with ``sudo``."""
     argv = (*binding.systemctl, "--no-ask-password", verb, binding.unit)
-    said = await tools.run(argv, RESTART_WITHIN_S, begun)
+    said = await tools.run(argv, RESTART_TIMEOUT_S, begun)
     denied = any(word in said.errors.lower() for word in _DENIED)
     if said.code and denied and not binding.user and os.geteuid() and shutil.which("sudo"):
         sudo = ("sudo", "--non-interactive", "systemctl", verb, binding.unit)
-        return await tools.run(sudo, RESTART_WITHIN_S, begun)
+        return await tools.run(sudo, RESTART_TIMEOUT_S, begun)
     return said
 
 
-def _beside(link: Path, release: str) -> Path:
+def _release_target(link: Path, release: str) -> Path:
     """Return the symlink target for ``release``, relative or absolute like the current target."""
     target = link.readlink().with_name(release)
     if release in {".", ".."} or not (link.parent / target).is_dir():
-        raise Refused(f"{link.parent / target} is not there any more: deploy {release} anew")
+        raise ActionRefusedError(
+            f"{link.parent / target} is not there any more: deploy {release} anew"
+        )
     return target
 
 
-def _lead(link: Path, target: Path) -> None:
+def _repoint_link(link: Path, target: Path) -> None:
     """Point ``link`` to ``target`` atomically, so that there is always a live release."""
     beside = link.with_name(f".{link.name}.new")
     beside.unlink(missing_ok=True)

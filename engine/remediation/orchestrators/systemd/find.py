@@ -4,36 +4,40 @@ import os
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
-from engine.remediation.orchestrators.discovered import Looked, counted
-from engine.remediation.orchestrators.discovery_options import Where
-from engine.remediation.orchestrators.systemd import inventory as listed
-from engine.remediation.orchestrators.tool_query import Silent, ask
+from engine.remediation.orchestrators.discovered import DiscoveryResult, pluralize
+from engine.remediation.orchestrators.discovery_options import DiscoveryOptions
+from engine.remediation.orchestrators.systemd import inventory
+from engine.remediation.orchestrators.tool_query import ToolQueryError, query_tool
 
 __all__ = ["questions"]
 
 
-def questions(_where: Where, _tell: Callable[[Looked], None]) -> list[Awaitable[Looked]]:
+def questions(
+    _where: DiscoveryOptions, _tell: Callable[[DiscoveryResult], None]
+) -> list[Awaitable[DiscoveryResult]]:
     """Return the discovery queries: one for the system's systemd, and one for the user's if any."""
     has_own = Path(os.environ.get("XDG_RUNTIME_DIR", "/nowhere"), "systemd", "private").exists()
     return [_units(), _units(of_user=True)] if has_own else [_units()]
 
 
-async def _units(*, of_user: bool = False) -> Looked:
+async def _units(*, of_user: bool = False) -> DiscoveryResult:
     """Discover the units of the system's systemd, or with ``of_user`` those of the user's."""
     tool = ("systemctl", "--user") if of_user else ("systemctl",)
-    properties = f"--property={','.join(listed.PROPERTIES)}"
+    properties = f"--property={','.join(inventory.PROPERTIES)}"
     try:
-        answer = await ask(*tool, "show", "--all", properties, "*.service")
+        answer = await query_tool(*tool, "show", "--all", properties, "*.service")
     except FileNotFoundError:
-        return Looked("systemd", False, "there is no systemctl here")
-    except Silent as error:
-        return Looked("systemd", False, str(error), f"{' '.join(tool)} status")
+        return DiscoveryResult("systemd", False, "there is no systemctl here")
+    except ToolQueryError as error:
+        return DiscoveryResult("systemd", False, str(error), f"{' '.join(tool)} status")
     if answer.code or not answer.text.strip():
         if not Path("/run/systemd/system").is_dir():
-            return Looked("systemd", False, "it does not run this machine")
-        return Looked("systemd", False, "it does not answer this user", f"{' '.join(tool)} status")
-    services = listed.services(answer.text, of_user=of_user)
+            return DiscoveryResult("systemd", False, "it does not run this machine")
+        return DiscoveryResult(
+            "systemd", False, "it does not answer this user", f"{' '.join(tool)} status"
+        )
+    services = inventory.services(answer.text, of_user=of_user)
     whose = "of your own" if of_user else "that people added"
-    return Looked(
-        "systemd", True, f"{counted(len(services), 'service')} {whose}", services=services
+    return DiscoveryResult(
+        "systemd", True, f"{pluralize(len(services), 'service')} {whose}", services=services
     )

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from engine.remediation.orchestrators.discovered import SERVERS, Found
+from engine.remediation.orchestrators.discovered import DATASTORE_PROGRAMS, DiscoveredService
 
 __all__ = ["PROPERTIES", "services"]
 
@@ -14,25 +14,25 @@ PROPERTIES = (
     "UnitFileState", "Requires", "Wants", "BindsTo", "TriggeredBy",
 )  # fmt: skip
 """The properties to query. The command line is left out because it may contain passwords."""
-_BY_PACKAGES = ("/lib/", "/usr/lib/", "/run/")
+_PACKAGE_UNIT_DIRS = ("/lib/", "/usr/lib/", "/run/")
 _WEB = {
     "nginx", "apache", "httpd", "caddy", "haproxy", "traefik", "varnish", "envoy", "tomcat", "php-fpm",
     "php", "squid", "lighttpd", "jetty", "grafana-server",
 }  # fmt: skip
-_DATA = {name for names in SERVERS.values() for name in names}
-_PLUMBING = re.compile(
+_DATA = {name for names in DATASTORE_PROGRAMS.values() for name in names}
+_INFRASTRUCTURE_UNITS = re.compile(
     r"(?:snap|cloud-|google-|amazon-|walinuxagent|systemd-|dbus|getty|ssh|cron|docker|containerd"
     r"|supervisor|kubelet|k3s|incident-commander)[\w.@-]*\.service"
 )
 
 
-def services(printed: str, *, of_user: bool = False) -> tuple[Found, ...]:
+def services(printed: str, *, of_user: bool = False) -> tuple[DiscoveredService, ...]:
     """Return the services in the output of ``systemctl show --property=… '*.service'``."""
-    found = (_service(unit) for unit in _units(printed) if _is_of_people(unit))
-    return tuple(_of_user(it) for it in found) if of_user else tuple(found)
+    found = (_service(unit) for unit in _units(printed) if _is_user_added(unit))
+    return tuple(_as_user_unit(it) for it in found) if of_user else tuple(found)
 
 
-def _of_user(service: Found) -> Found:
+def _as_user_unit(service: DiscoveredService) -> DiscoveredService:
     resource = {**service.resource, "user": True}
     return msgspec.structs.replace(service, place="systemd --user", resource=resource)
 
@@ -42,16 +42,16 @@ def _units(printed: str) -> Iterator[dict[str, str]]:
         yield dict(line.split("=", 1) for line in block.splitlines() if "=" in line)
 
 
-def _is_of_people(unit: dict[str, str]) -> bool:
+def _is_user_added(unit: dict[str, str]) -> bool:
     name, path = unit.get("Id", ""), unit.get("FragmentPath", "")
-    if unit.get("LoadState") != "loaded" or not path or _PLUMBING.fullmatch(name):
+    if unit.get("LoadState") != "loaded" or not path or _INFRASTRUCTURE_UNITS.fullmatch(name):
         return False
     if unit.get("Type") == "oneshot":
         # A one-shot unit that only sets up the machine is not a job to monitor.
-        return _is_timed(unit) and not path.startswith(_BY_PACKAGES)
-    if _was_never_wanted(unit):
+        return _is_timed(unit) and not path.startswith(_PACKAGE_UNIT_DIRS)
+    if _is_disabled(unit):
         return False
-    if not path.startswith(_BY_PACKAGES):
+    if not path.startswith(_PACKAGE_UNIT_DIRS):
         return True
     # A web server or a database comes from a package but was still installed on purpose.
     stem = name.removesuffix(".service").partition("@")[0]
@@ -63,15 +63,15 @@ def _is_timed(unit: dict[str, str]) -> bool:
     return ".timer" in unit.get("TriggeredBy", "")
 
 
-def _was_never_wanted(unit: dict[str, str]) -> bool:
+def _is_disabled(unit: dict[str, str]) -> bool:
     is_off = unit.get("UnitFileState") in {"disabled", "masked"}
     return is_off and unit.get("ActiveState") == "inactive"
 
 
-def _service(unit: dict[str, str]) -> Found:
+def _service(unit: dict[str, str]) -> DiscoveredService:
     name, pid = unit["Id"], unit.get("MainPID", "")
     wanted = " ".join(unit.get(it, "") for it in ("Requires", "Wants", "BindsTo")).split()
-    return Found(
+    return DiscoveredService(
         name=name.removesuffix(".service"),
         place="systemd",
         resource={"type": "systemd", "unit": name},

@@ -7,31 +7,31 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from engine.remediation.orchestrators import tools
-from engine.remediation.orchestrators.observed_state import Look, Unreadable
+from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
 from engine.remediation.orchestrators.systemd.binding import Systemd
 from engine.remediation.orchestrators.systemd.state import (
-    ENDED_WELL,
-    EXITED,
+    DEACTIVATED_MESSAGE_ID,
+    EXITED_MESSAGE_ID,
     PROPERTIES,
-    STOPPING,
+    STOPPING_MESSAGE_ID,
     ended_by_itself,
     has_ended_cleanly,
     is_trigger_down,
     last_exit_in,
-    look_from_systemd,
+    state_from_systemd,
     triggers_of,
     units_in,
 )
 
-__all__ = ["Units", "source"]
+__all__ = ["UnitReader", "source"]
 
 
-def source(_binding: Systemd) -> tuple["Units", Sequence[str]]:
+def source(_binding: Systemd) -> tuple["UnitReader", Sequence[str]]:
     """Return the reader and no watch command, so units are polled every second."""
-    return Units(), ()
+    return UnitReader(), ()
 
 
-class Units:
+class UnitReader:
     """Reads the state of all bound units of one systemd."""
 
     def __init__(self) -> None:
@@ -40,31 +40,33 @@ class Units:
         self._announced: dict[str, tuple[str, bool]] = {}
         """For each unit, its last invocation ID and whether that exited without a stop request."""
 
-    async def look(self, bindings: Mapping[str, Systemd]) -> dict[str, Look | Unreadable]:
+    async def look(
+        self, bindings: Mapping[str, Systemd]
+    ) -> dict[str, ObservedState | StateUnavailableError]:
         """Return the current state of each service in ``bindings``, which share one systemd.
 
         Raises:
-            Unreadable: systemd does not respond.
+            StateUnavailableError: systemd does not respond.
         """
         units = [binding.unit for binding in bindings.values()]
         systemctl = next(iter(bindings.values())).systemctl
         asked = (*systemctl, "show", f"--property={','.join(PROPERTIES)}", *units)
         by_hand = " ".join((*systemctl, "status", *units[:1]))
-        shown = units_in(await tools.ask(asked, mend=by_hand))
+        shown = units_in(await tools.tool_stdout(asked, mend=by_hand))
         if len(shown) != len(units):
-            raise Unreadable("systemctl tells of other units than it was asked for")
+            raise StateUnavailableError("systemctl tells of other units than it was asked for")
         down = await _triggers_down(systemctl, shown)
         booted_ms = (time.time_ns() - time.monotonic_ns()) // 1_000_000
-        found: dict[str, Look | Unreadable] = {}
+        found: dict[str, ObservedState | StateUnavailableError] = {}
         for (service, binding), properties in zip(bindings.items(), shown, strict=True):
             try:
-                seen = look_from_systemd(binding.unit, properties, booted_ms, down)
+                seen = state_from_systemd(binding.unit, properties, booted_ms, down)
                 found[service] = await self._complete(binding, seen)
-            except Unreadable as error:
+            except StateUnavailableError as error:
                 found[service] = error
         return found
 
-    async def _complete(self, binding: Systemd, seen: Look) -> Look:
+    async def _complete(self, binding: Systemd, seen: ObservedState) -> ObservedState:
         """Add the release from the symlink, and the exit details that systemd forgets at each start."""
         release = _live_release(binding, seen.started_ms) if binding.release_link else ""
         by_hand = seen.on_purpose and not await self._ended_by_itself(binding, seen)
@@ -75,22 +77,24 @@ class Units:
             on_purpose=by_hand,
         )
 
-    async def _last_exit(self, binding: Systemd, seen: Look) -> str:
+    async def _last_exit(self, binding: Systemd, seen: ObservedState) -> str:
         if not seen.restarts:
             return ""
         run, how = self._last_exits.get(binding.unit, ("", ""))
         if run != seen.run:
-            how = last_exit_in(await _journal(binding, 1, EXITED, ENDED_WELL))
+            how = last_exit_in(
+                await _journal(binding, 1, EXITED_MESSAGE_ID, DEACTIVATED_MESSAGE_ID)
+            )
             self._last_exits[binding.unit] = (seen.run, how)
         return how
 
-    async def _ended_by_itself(self, binding: Systemd, seen: Look) -> bool:
+    async def _ended_by_itself(self, binding: Systemd, seen: ObservedState) -> bool:
         """Check in the journal whether a unit stopped without a request. Cached per invocation."""
         if not seen.run:
             return False
         run, by_itself = self._announced.get(binding.unit, ("", False))
         if run != seen.run:
-            ids = (EXITED, ENDED_WELL, STOPPING)
+            ids = (EXITED_MESSAGE_ID, DEACTIVATED_MESSAGE_ID, STOPPING_MESSAGE_ID)
             said = await _journal(binding, 4, *ids, f"INVOCATION_ID={seen.run}")
             by_itself = ended_by_itself(said)
             self._announced[binding.unit] = (seen.run, by_itself)
@@ -101,12 +105,14 @@ async def _triggers_down(systemctl: Sequence[str], shown: Sequence[Mapping[str, 
     """Return the socket and path units of idle services that are down and cannot start them.
 
     Raises:
-        Unreadable: systemd does not respond.
+        StateUnavailableError: systemd does not respond.
     """
     triggers = [it for unit in shown if has_ended_cleanly(unit) for it in triggers_of(unit)]
     if not triggers:
         return set()
-    states = units_in(await tools.ask((*systemctl, "show", "--property=Id,ActiveState", *triggers)))
+    states = units_in(
+        await tools.tool_stdout((*systemctl, "show", "--property=Id,ActiveState", *triggers))
+    )
     return {it.get("Id", "") for it in states if is_trigger_down(it)}
 
 
@@ -116,8 +122,8 @@ async def _journal(binding: Systemd, lines: int, *wanted: str) -> str:
     fields = (it if "=" in it else f"MESSAGE_ID={it}" for it in wanted)
     options = ("--quiet", "--no-pager", "--output=json", f"--lines={lines}")
     try:
-        return await tools.ask(("journalctl", *options, f"{whose}={binding.unit}", *fields))
-    except Unreadable:
+        return await tools.tool_stdout(("journalctl", *options, f"{whose}={binding.unit}", *fields))
+    except StateUnavailableError:
         return ""  # Not every user may read the journal.
 
 
@@ -129,5 +135,5 @@ def _live_release(binding: Systemd, started_ms: int) -> str:
         target = link.readlink()
     except OSError as error:
         why = f"{link} is no link that can be read: {(error.strerror or str(error)).lower()}"
-        raise Unreadable(why, f"ls -l {link}") from None
+        raise StateUnavailableError(why, f"ls -l {link}") from None
     return "" if started_ms and changed_ms > started_ms else target.name

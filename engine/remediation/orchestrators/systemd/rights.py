@@ -4,7 +4,7 @@ import json
 import re
 from collections.abc import Iterable, Iterator
 
-from engine.remediation.orchestrators.permission import ACCOUNT, Right
+from engine.remediation.orchestrators.permission import ACCOUNT, RequiredPermission
 from engine.remediation.orchestrators.systemd.binding import Systemd
 
 __all__ = ["polkit_rule", "rights", "sudoers_line"]
@@ -21,14 +21,14 @@ _POLKIT = """polkit.addRule(function (action, subject) {{
 """
 
 
-def rights(bindings: Iterable[Systemd], user: str) -> Iterator[Right]:
+def rights(bindings: Iterable[Systemd], user: str) -> Iterator[RequiredPermission]:
     """Yield the permissions that ``user`` needs for system units. User units need none."""
     units = [it.unit for it in bindings if not it.user]
     if units and user != "root":
         place = f"/etc/polkit-1/rules.d/50-{ACCOUNT}.rules"
-        yield Right("restart units of systemd", place, polkit_rule(units, user))
+        yield RequiredPermission("restart units of systemd", place, polkit_rule(units, user))
         what = "the same where polkit is older than 0.106 and reads no rules"
-        yield Right(what, f"/etc/sudoers.d/{ACCOUNT}", sudoers_line(units, user))
+        yield RequiredPermission(what, f"/etc/sudoers.d/{ACCOUNT}", sudoers_line(units, user))
 
 
 def polkit_rule(units: Iterable[str], user: str) -> str:

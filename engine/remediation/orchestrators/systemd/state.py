@@ -4,8 +4,8 @@ from collections.abc import Collection, Mapping
 
 import msgspec
 
-from engine.core.lifecycle import CLEAN, ON_DEMAND, Phase
-from engine.remediation.orchestrators.observed_state import Look, Unreadable
+from engine.core.lifecycle import CLEAN_EXIT, ON_DEMAND, OrchestratorPhase
+from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
 
 PROPERTIES = (
     "LoadState",
@@ -26,17 +26,17 @@ PROPERTIES = (
     "StopWhenUnneeded",
     "UnitFileState",
 )
-EXITED = "98e322203f7a4ed290d09fe03c09fe15"
+EXITED_MESSAGE_ID = "98e322203f7a4ed290d09fe03c09fe15"
 """The journal's language-independent message ID for an unsuccessful exit of the main process."""
-ENDED_WELL = "7ad2d189f7e94e70a38c781354912448"
+DEACTIVATED_MESSAGE_ID = "7ad2d189f7e94e70a38c781354912448"
 """The journal's message ID for "deactivated successfully"."""
-STOPPING = "de5b426a63be47a7b6ac3eaac82e2f6f"
+STOPPING_MESSAGE_ID = "de5b426a63be47a7b6ac3eaac82e2f6f"
 """The journal's message ID for "stopping", which is logged only after a stop request."""
 _UP = {"active", "reloading", "refreshing"}
 _ENDED = {"exited": "code", "killed": "signal", "dumped": "signal"}
 _CODES = {"1": "code", "2": "signal", "3": "signal"}
 """``si_code`` of SIGCHLD: CLD_EXITED, CLD_KILLED, CLD_DUMPED."""
-_COMING = {"activating": Phase.STARTING}
+_COMING = {"activating": OrchestratorPhase.STARTING}
 _SERVERS = {"notify", "notify-reload", "forking", "dbus"}
 """Unit types that signal readiness. If such a unit exits by itself, it has failed, whatever its exit code."""
 _ON_DEMAND = (".socket", ".path")
@@ -77,20 +77,20 @@ def _starts_on_demand(shown: Mapping[str, str], down: Collection[str]) -> bool:
     return by_trigger or by_bus or shown.get("StopWhenUnneeded") == "yes"
 
 
-def look_from_systemd(
+def state_from_systemd(
     unit: str, shown: Mapping[str, str], booted_ms: int, triggers_down: Collection[str] = ()
-) -> Look:
+) -> ObservedState:
     """Return a service's state from its unit's properties.
 
     ``booted_ms`` is the Unix time at which systemd's monotonic clock was 0. ``triggers_down`` names
     the socket and path units that are stopped or have failed.
 
     Raises:
-        Unreadable: systemd has no such unit.
+        StateUnavailableError: systemd has no such unit.
     """
     if shown.get("LoadState") in {"not-found", "masked", "bad-setting", "error"}:
         why = f"systemd has no unit {unit!r} that it can run: it is {shown['LoadState']}"
-        raise Unreadable(why, f"systemctl status {unit}")
+        raise StateUnavailableError(why, f"systemctl status {unit}")
     state, pid = shown.get("ActiveState", ""), _number(shown, "MainPID")
     started_us = _number(shown, "ExecMainStartTimestampMonotonic")
     ended_us = _number(shown, "ExecMainExitTimestampMonotonic")
@@ -98,8 +98,10 @@ def look_from_systemd(
     is_beginning = state == "activating" and shown.get("SubState") in _BEFORE_MAIN
     if is_beginning and not alive and not _number(shown, "NRestarts"):
         # The times and the exit status may still be those of the previous process.
-        return Look(False, shown.get("InvocationID", ""), exit="starting", phase=Phase.STARTING)
-    look = Look(
+        return ObservedState(
+            False, shown.get("InvocationID", ""), exit="starting", phase=OrchestratorPhase.STARTING
+        )
+    look = ObservedState(
         alive,
         shown.get("InvocationID", ""),
         pid,
@@ -111,24 +113,28 @@ def look_from_systemd(
         ended_ms=booted_ms + ended_us // 1_000 if ended_us else 0,
     )
     if has_ended_cleanly(shown) and _starts_on_demand(shown, triggers_down):
-        return msgspec.structs.replace(look, exit=ON_DEMAND, on_purpose=False, phase=Phase.ENDED)
+        return msgspec.structs.replace(
+            look, exit=ON_DEMAND, on_purpose=False, phase=OrchestratorPhase.ENDED
+        )
     return look
 
 
-def _phase(shown: Mapping[str, str], *, alive: bool) -> Phase:
+def _phase(shown: Mapping[str, str], *, alive: bool) -> OrchestratorPhase:
     state = shown.get("ActiveState", "")
     if alive:
         # A unit that announces its own shutdown has no stop job.
         is_ordered = state == "deactivating" and shown.get("Job")
-        return Phase.STOPPING if is_ordered else _COMING.get(state, Phase.NONE)
+        return (
+            OrchestratorPhase.STOPPING if is_ordered else _COMING.get(state, OrchestratorPhase.NONE)
+        )
     returned = (shown.get("Result"), shown.get("ExecMainCode"), shown.get("ExecMainStatus"))
     is_clean = returned == ("success", "1", "0")
     if is_clean and (state == "activating" or shown.get("Type") not in _SERVERS):
-        return Phase.ENDED
+        return OrchestratorPhase.ENDED
     is_timed = any(it.endswith(".timer") for it in shown.get("TriggeredBy", "").split())
     if is_timed and has_ended_cleanly(shown):
-        return Phase.ENDED
-    return Phase.RETRYING if state == "activating" else Phase.NONE
+        return OrchestratorPhase.ENDED
+    return OrchestratorPhase.RETRYING if state == "activating" else OrchestratorPhase.NONE
 
 
 def last_exit_in(journal: str) -> str:
@@ -137,15 +143,17 @@ def last_exit_in(journal: str) -> str:
         how = _ENDED.get(str(said.get("EXIT_CODE")))
         if how:
             return f"{how} {said.get('EXIT_STATUS')}"
-        if said.get("MESSAGE_ID") == ENDED_WELL:
-            return CLEAN
+        if said.get("MESSAGE_ID") == DEACTIVATED_MESSAGE_ID:
+            return CLEAN_EXIT
     return ""
 
 
 def ended_by_itself(journal: str) -> bool:
     """Check whether the journal shows an exit but no stop request."""
     said = {str(it.get("MESSAGE_ID")) for it in _entries(journal)}
-    return bool(said & {EXITED, ENDED_WELL}) and STOPPING not in said
+    return (
+        bool(said & {EXITED_MESSAGE_ID, DEACTIVATED_MESSAGE_ID}) and STOPPING_MESSAGE_ID not in said
+    )
 
 
 def _entries(journal: str) -> list[dict[str, object]]:

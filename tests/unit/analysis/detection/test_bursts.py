@@ -2,8 +2,8 @@
 
 import random
 
-from engine.analysis.detection.bursts import LONGEST, MOST_OF_BIN, Bursts
-from engine.analysis.detection.cusum_table import FAILED, Row, Rows
+from engine.analysis.detection.bursts import MAX_BURST_BINS, MAX_NATS_PER_BIN, BurstLengths
+from engine.analysis.detection.cusum_table import FAILED, CusumKey, CusumTable
 from engine.telemetry.bins import BIN_S
 
 FINE = 40
@@ -15,11 +15,11 @@ def nats_after(bursts: list[int], last: int, kinds: int = 3) -> float:
 
     Each burst is of another kind of request, by turns.
     """
-    rows, place = Rows(), 0
+    rows, place = CusumTable(), 0
     for turn, length in enumerate([*bursts, last]):
         for bad in [False] * FINE + [True] * length:
             for kind in range(kinds):
-                row = Row("pay", FAILED, str(kind))
+                row = CusumKey("pay", FAILED, str(kind))
                 for _ in range(3):
                     rows.add(place * BIN_S, row, wrong=bad and kind == turn % kinds)
             place += 1
@@ -40,17 +40,17 @@ def test_an_incident_does_not_make_the_next_one_usual() -> None:
 
 
 def test_in_which_order_bursts_end_means_nothing() -> None:
-    lengths = [random.Random(3).randrange(1, 2 * LONGEST) for _ in range(50)]
-    one, other = Bursts(), Bursts()
+    lengths = [random.Random(3).randrange(1, 2 * MAX_BURST_BINS) for _ in range(50)]
+    one, other = BurstLengths(), BurstLengths()
     for length in lengths:
         one.end(length)
     for length in reversed(lengths):
         other.end(length)
-    known = [one.news(length) for length in range(2 * LONGEST)]
-    assert set(known) == {MOST_OF_BIN}, "nothing counts before it is learnt"
+    known = [one.news(length) for length in range(2 * MAX_BURST_BINS)]
+    assert set(known) == {MAX_NATS_PER_BIN}, "nothing counts before it is learnt"
     one.learn()
     other.learn()
 
-    said = [one.news(length) for length in range(2 * LONGEST)]
-    assert said == [other.news(length) for length in range(2 * LONGEST)]
-    assert all(0.0 <= nats <= MOST_OF_BIN for nats in said)
+    said = [one.news(length) for length in range(2 * MAX_BURST_BINS)]
+    assert said == [other.news(length) for length in range(2 * MAX_BURST_BINS)]
+    assert all(0.0 <= nats <= MAX_NATS_PER_BIN for nats in said)

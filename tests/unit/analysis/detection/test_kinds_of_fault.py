@@ -7,24 +7,24 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.analysis.diagnosis.finding import find
+from engine.analysis.diagnosis.finding import find_root_cause
 from engine.telemetry.history import History
-from engine.telemetry.recording import Recording, known_at_s
-from engine.telemetry.records import LogRecord, Point, Span
-from lab.evaluation.method_types import Alarm
-from lab.evaluation.own_detector import System
+from engine.telemetry.recording import TelemetryRecording, known_at_s
+from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
+from lab.evaluation.method_types import ReplayAlarm
+from lab.evaluation.own_detector import MultiServiceDetector
 from tests.little_system import CALLS, END_S, ONSET_S, SERVICES, STEP_S, Record, Trouble, records
 
 Told = Iterable[Record]
 
 
-def noticed(told: Told) -> tuple[list[Alarm], str]:
+def noticed(told: Told) -> tuple[list[ReplayAlarm], str]:
     """The alarms, and whom diagnosis suspects first five minutes after the first of them."""
-    recording = Recording(
+    recording = TelemetryRecording(
         Path(), "made", STEP_S, 0.0, END_S, SERVICES, CALLS, page=None, changes=(), limits=()
     )
-    system, history = System(recording), History(SERVICES, CALLS)
-    alarms: list[Alarm] = []
+    system, history = MultiServiceDetector(recording), History(SERVICES, CALLS)
+    alarms: list[ReplayAlarm] = []
     for record in told:
         history.add(record)
         system.take(record)
@@ -33,7 +33,7 @@ def noticed(told: Told) -> tuple[list[Alarm], str]:
         return [], ""
     first = alarms[0]
     since_s = first.at_s if first.since_s is None else first.since_s
-    found = find(history, since_s, END_S, None, told=True)
+    found = find_root_cause(history, since_s, END_S, None, told=True)
     return alarms, found.ranking.suspects[0].service if found.conclusive else ""
 
 
@@ -42,7 +42,9 @@ def crying(service: str, severity: str, lines: tuple[str, ...]) -> Iterator[Reco
     rng = random.Random(3)
     for record in records():
         yield record
-        is_hit = isinstance(record, Span) and record.service == service and record.name == "serve"
+        is_hit = (
+            isinstance(record, TraceSpan) and record.service == service and record.name == "serve"
+        )
         if is_hit and record.t >= ONSET_S and rng.random() < 0.7:
             for line in lines:
                 yield LogRecord(known_at_s(record), service, severity, line)
@@ -54,7 +56,7 @@ def killed(service: str) -> Iterator[Record]:
     for record in records():
         if record.t < ONSET_S:
             yield record
-        elif isinstance(record, Span) and record.name == f"call {service}":
+        elif isinstance(record, TraceSpan) and record.name == f"call {service}":
             yield replace(record, error=True)
         elif record.service != service and record.service not in below:
             yield record
@@ -65,7 +67,7 @@ def using_up(service: str, metric: str) -> Iterator[Record]:
     rng = random.Random(4)
     for record in records(spans=False, logs=False):
         yield record
-        if isinstance(record, Point) and record.metric == "cpu_pct":
+        if isinstance(record, MetricPoint) and record.metric == "cpu_pct":
             more = 3.0 if record.service == service and record.t >= ONSET_S else 1.0
             value = 400.0 * more * rng.uniform(0.95, 1.05)
             yield replace(record, metric=metric, value=value)
@@ -152,7 +154,11 @@ def test_words_that_users_write_raise_no_alarm(line: str) -> None:
 
 def test_that_more_is_asked_is_no_fault() -> None:
     def busier(record: Record) -> Record:
-        if isinstance(record, Point) and record.metric == "requests_total" and record.t >= ONSET_S:
+        if (
+            isinstance(record, MetricPoint)
+            and record.metric == "requests_total"
+            and record.t >= ONSET_S
+        ):
             return replace(record, value=4.0 * record.value)
         return record
 
@@ -172,8 +178,8 @@ def counters(reset_step: int, fault: bool) -> Iterator[Record]:
             asked += 300.0 * rng.uniform(0.95, 1.05)
             failed += (90.0 if is_bad else 3.0) * rng.uniform(0.9, 1.1)
             counted[service] = asked, failed
-            yield Point(at_s, service, "requests_total", asked)
-            yield Point(at_s, service, "errors_total", failed)
+            yield MetricPoint(at_s, service, "requests_total", asked)
+            yield MetricPoint(at_s, service, "errors_total", failed)
 
 
 def test_a_counter_that_begins_again_is_no_fault_and_one_that_runs_away_is() -> None:

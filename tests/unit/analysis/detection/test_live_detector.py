@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from engine.analysis.detection.live_detector import LiveDetector
-from engine.analysis.detection.metric_groups import MOST_OF_GROUP, MetricGroups
+from engine.analysis.detection.metric_groups import MAX_GROUP_SIGNALS, MetricGroups
 from engine.core.types import SignalKind
-from engine.telemetry.records import Kind, LogRecord, Point, Span
+from engine.telemetry.records import LogRecord, MetricKind, MetricPoint, TraceSpan
 
 STEP_S = 15.0
 NAMES = [f"s{number}" for number in range(6)]
@@ -16,7 +16,7 @@ BELIEVED = 0.95
 
 
 def watched(
-    told: Callable[[random.Random, str, int], Iterator[Point]], steps: int, seed: int = 1
+    told: Callable[[random.Random, str, int], Iterator[MetricPoint]], steps: int, seed: int = 1
 ) -> list[tuple[int, str, SignalKind]]:
     """What is believed after each step: (step, service, kind)."""
     watch, rng = LiveDetector(NAMES, ()), random.Random(seed)
@@ -31,15 +31,17 @@ def watched(
     return found
 
 
-def ordinary(rng: random.Random, name: str, step: int, metric: str = "latency_p95_ms") -> Point:
-    return Point(step * STEP_S, name, metric, 80.0 * rng.lognormvariate(0.0, 0.2))
+def ordinary(
+    rng: random.Random, name: str, step: int, metric: str = "latency_p95_ms"
+) -> MetricPoint:
+    return MetricPoint(step * STEP_S, name, metric, 80.0 * rng.lognormvariate(0.0, 0.2))
 
 
 def test_time_that_is_lost_for_minutes_is_believed_and_soon_over() -> None:
-    def told(rng: random.Random, name: str, step: int) -> Iterator[Point]:
+    def told(rng: random.Random, name: str, step: int) -> Iterator[MetricPoint]:
         point = ordinary(rng, name, step)
         is_slow = name == "s2" and 60 <= step < 90
-        yield Point(point.t, name, point.metric, point.value * (10.0 if is_slow else 1.0))
+        yield MetricPoint(point.t, name, point.metric, point.value * (10.0 if is_slow else 1.0))
 
     found = watched(told, 110)
 
@@ -49,13 +51,15 @@ def test_time_that_is_lost_for_minutes_is_believed_and_soon_over() -> None:
     assert steps[-1] <= 91
 
 
-def bursts(rng: random.Random, name: str, step: int) -> Iterator[Point]:
+def bursts(rng: random.Random, name: str, step: int) -> Iterator[MetricPoint]:
     """A nightly job takes all of the processor, and somebody tries addresses that do not exist."""
     busy = name == "s1" and step % 200 > 160
-    yield Point(step * STEP_S, name, "cpu_usage", (90.0 if busy else 8.0) + rng.random())
-    yield Point(step * STEP_S, name, "requests_per_second", 900.0 if busy else 30.0 + rng.random())
+    yield MetricPoint(step * STEP_S, name, "cpu_usage", (90.0 if busy else 8.0) + rng.random())
+    yield MetricPoint(
+        step * STEP_S, name, "requests_per_second", 900.0 if busy else 30.0 + rng.random()
+    )
     tried = 3.0 if name == "s3" and step % 150 > 142 else 0.0
-    yield Point(step * STEP_S, name, "errors", tried)
+    yield MetricPoint(step * STEP_S, name, "errors", tried)
     yield ordinary(rng, name, step)
 
 
@@ -67,18 +71,20 @@ def test_what_a_healthy_fleet_does_now_and_then_is_not_believed(seed: int) -> No
 def test_a_storm_of_failures_is_believed_whatever_counts_them() -> None:
     counted = dict.fromkeys(NAMES, 0.0)
 
-    def told(rng: random.Random, name: str, step: int) -> Iterator[Point]:
+    def told(rng: random.Random, name: str, step: int) -> Iterator[MetricPoint]:
         counted[name] += 400.0 if name == "s4" and step >= 60 else rng.randrange(3)
-        yield Point(step * STEP_S, name, "payments.declined.errors", counted[name], Kind.COUNTER)
+        yield MetricPoint(
+            step * STEP_S, name, "payments.declined.errors", counted[name], MetricKind.COUNTER
+        )
 
     found = watched(told, 70)
 
     assert {(service, kind) for _, service, kind in found} == {("s4", SignalKind.ERRORS)}
 
 
-def served(step: int, second: float, *, failed: bool) -> Span:
+def served(step: int, second: float, *, failed: bool) -> TraceSpan:
     at_s = step * STEP_S + second
-    return Span(at_s, "s0", "GET /", f"{at_s}", "1", "", 20.0, error=failed)
+    return TraceSpan(at_s, "s0", "GET /", f"{at_s}", "1", "", 20.0, error=failed)
 
 
 def test_requests_that_fail_are_no_news_once_nobody_asks() -> None:
@@ -117,7 +123,7 @@ def test_many_series_are_judged_in_groups_and_too_many_are_counted() -> None:
     groups = MetricGroups(names, (), STEP_S)
     for step in range(2):
         for place, name in enumerate(names):
-            for number in range(400 if place else MOST_OF_GROUP + 50):
+            for number in range(400 if place else MAX_GROUP_SIGNALS + 50):
                 groups.add(step * STEP_S, (name, f"latency_{number}"), 1.0)
 
     judged = list(groups.judged())
@@ -127,10 +133,10 @@ def test_many_series_are_judged_in_groups_and_too_many_are_counted() -> None:
 
 
 def test_trouble_stands_until_it_eases_though_it_becomes_a_habit() -> None:
-    def told(rng: random.Random, name: str, step: int) -> Iterator[Point]:
+    def told(rng: random.Random, name: str, step: int) -> Iterator[MetricPoint]:
         point = ordinary(rng, name, step)
         is_slow = name == "s2" and 60 <= step < 130
-        yield Point(point.t, name, point.metric, point.value * (10.0 if is_slow else 1.0))
+        yield MetricPoint(point.t, name, point.metric, point.value * (10.0 if is_slow else 1.0))
 
     steps = [step for step, _, _ in watched(told, 150)]
 

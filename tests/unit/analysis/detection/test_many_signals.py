@@ -4,10 +4,14 @@ import random
 
 import pytest
 
-from engine.analysis.detection.bursts import MOST_OF_BIN
-from engine.analysis.detection.incidents import MOST_OPEN, Incidents
-from engine.analysis.detection.multivariate import WARM_UP, Crowd, Standout
-from lab.evaluation.own_detector import CROWD_NATS
+from engine.analysis.detection.bursts import MAX_NATS_PER_BIN
+from engine.analysis.detection.incidents import MAX_OPEN, IncidentGrouper
+from engine.analysis.detection.multivariate import (
+    WARM_UP_STEPS,
+    MultivariateDetector,
+    ServiceOutlier,
+)
+from lab.evaluation.own_detector import METRIC_THRESHOLD_NATS
 
 SERVICES = ("cart", "pay", "mail", "stock", "web")
 METRICS = ("cpu", "p50", "memory", "ops")
@@ -21,8 +25,8 @@ def rows(count: int, seed: int = 1) -> list[dict[tuple[str, str], float]]:
     ]
 
 
-def crowd(told: list[dict[tuple[str, str], float]]) -> list[list[Standout]]:
-    judge = Crowd(SERVICES)
+def crowd(told: list[dict[tuple[str, str], float]]) -> list[list[ServiceOutlier]]:
+    judge = MultivariateDetector(SERVICES)
     return [judge.step(row) for row in told]
 
 
@@ -36,7 +40,7 @@ def test_the_service_whose_metrics_leave_their_habit_stands_out() -> None:
 
     loudest = max((said[0] for said in found[50:56] if said), key=lambda said: said.nats)
     assert loudest.service == "pay"
-    assert loudest.nats > CROWD_NATS
+    assert loudest.nats > METRIC_THRESHOLD_NATS
     assert all(not said or said[0].nats < 3.0 for said in found[:50])
 
 
@@ -45,7 +49,7 @@ def test_one_wild_sample_is_no_standout() -> None:
     for metric in METRICS:
         told[50]["pay", metric] = 10_000.0
 
-    assert all(not said or said[0].nats <= MOST_OF_BIN for said in crowd(told))
+    assert all(not said or said[0].nats <= MAX_NATS_PER_BIN for said in crowd(told))
 
 
 @pytest.mark.parametrize("value", [float("inf"), -1.7e308, 1e150])
@@ -68,12 +72,12 @@ def test_kinds_of_measure_say_more_together_than_one_alone() -> None:
                 row["pay", metric] *= 3.3
         return max((said.nats for said in crowd(told)[53] if said.service == "pay"), default=0.0)
 
-    assert nats("cpu", "p50") > CROWD_NATS > nats("cpu")
+    assert nats("cpu", "p50") > METRIC_THRESHOLD_NATS > nats("cpu")
     assert nats("cpu", "memory") == pytest.approx(nats("cpu"), abs=0.5)
 
 
 def test_nothing_is_said_before_there_is_a_past() -> None:
-    assert not any(crowd(rows(WARM_UP)))
+    assert not any(crowd(rows(WARM_UP_STEPS)))
 
 
 def test_units_order_and_gaps_do_not_matter() -> None:
@@ -100,7 +104,7 @@ def test_a_metric_that_names_another_service_speaks_for_the_one_that_is_called()
         row["web", "edge_s.to.pay"] = loud * (10.0 + place % 3)
         row["stock", "edge_s.to.cart"] = 10.0 + place % 3
 
-    judge = Crowd(SERVICES, [("web", "pay"), ("stock", "cart")])
+    judge = MultivariateDetector(SERVICES, [("web", "pay"), ("stock", "cart")])
     early = [said for row in told for said in judge.step(row)][-40:]
 
     assert {said.service for said in early if said.nats > 5.0} == {"pay"}
@@ -113,7 +117,9 @@ def test_the_incident_of_half_an_hour_ago_does_not_hide_the_next() -> None:
     for row in told[80:84]:
         row["pay", "p50"] *= 5.0
 
-    assert max(said.nats for said in crowd(told)[83] if said.service == "pay") > CROWD_NATS
+    assert (
+        max(said.nats for said in crowd(told)[83] if said.service == "pay") > METRIC_THRESHOLD_NATS
+    )
 
 
 def test_a_new_level_becomes_habit() -> None:
@@ -137,7 +143,7 @@ def test_only_the_direction_that_hurts_speaks(metric: str, factor: float, speaks
 
 
 def test_evidence_near_an_open_incident_joins_it() -> None:
-    incidents = Incidents([("web", "cart"), ("cart", "stock"), ("pay", "bank")], step_s=10.0)
+    incidents = IncidentGrouper([("web", "cart"), ("cart", "stock"), ("pay", "bank")], step_s=10.0)
 
     assert incidents.opens(0.0, "stock")
     assert not incidents.opens(30.0, "web")
@@ -149,7 +155,7 @@ def test_evidence_near_an_open_incident_joins_it() -> None:
 
 
 def test_what_breaks_next_door_after_a_lull_is_an_incident_of_its_own() -> None:
-    incidents = Incidents([("web", "cart"), ("cart", "stock")], step_s=10.0)
+    incidents = IncidentGrouper([("web", "cart"), ("cart", "stock")], step_s=10.0)
 
     assert incidents.opens(0.0, "stock")
     assert not incidents.opens(120.0, "stock")
@@ -158,16 +164,16 @@ def test_what_breaks_next_door_after_a_lull_is_an_incident_of_its_own() -> None:
 
 
 def test_a_storm_is_counted_and_not_opened() -> None:
-    incidents = Incidents([(f"a{n}", f"b{n}") for n in range(20)], step_s=10.0)
+    incidents = IncidentGrouper([(f"a{n}", f"b{n}") for n in range(20)], step_s=10.0)
 
     opened = sum(incidents.opens(float(n), f"a{n}") for n in range(20))
 
-    assert opened == MOST_OPEN
-    assert incidents.held_back == 20 - MOST_OPEN
+    assert opened == MAX_OPEN
+    assert incidents.held_back == 20 - MAX_OPEN
 
 
 def test_without_a_topology_everything_is_near() -> None:
-    incidents = Incidents([], step_s=10.0)
+    incidents = IncidentGrouper([], step_s=10.0)
 
     assert incidents.opens(0.0, "stock")
     assert not incidents.opens(60.0, "mail")

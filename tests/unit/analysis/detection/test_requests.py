@@ -8,22 +8,27 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from engine.analysis.detection.cusum_table import (
+    ERROR_LOG_SPIKE,
     FAILED,
-    OUTCRY,
     WARM_UP_S,
-    Row,
-    Rows,
+    CusumKey,
+    CusumTable,
 )
 from engine.analysis.detection.log_surges import LogSurges
-from engine.analysis.detection.persistence import LEAST_BINS, LEAST_TRIALS, THRESHOLD, Persistence
+from engine.analysis.detection.persistence import (
+    MIN_BINS,
+    MIN_OBSERVATIONS,
+    THRESHOLD,
+    FailureCusum,
+)
 from engine.analysis.detection.requests import (
     LATE_IN,
     LATE_WORK,
     MISSING,
-    Requests,
+    RequestMonitor,
 )
 from engine.telemetry.bins import BIN_S
-from engine.telemetry.records import LogRecord, Span
+from engine.telemetry.records import LogRecord, TraceSpan
 
 BROKEN_S = WARM_UP_S + 300.0
 END_S = BROKEN_S + 120.0
@@ -36,23 +41,25 @@ def request(
     work_ms: float = 0.0,
     error: bool = False,
     calls_bank: bool = True,
-) -> Iterator[Span]:
+) -> Iterator[TraceSpan]:
     """A page of ``web``, which asks ``pay``, which asks ``bank``; children end first."""
     trace, own = f"t{at_s}", 20.0 * rng.lognormvariate(0.0, 0.2) + work_ms
     bank_ms = 10.0 * rng.lognormvariate(0.0, 0.2)
     if calls_bank:
-        yield Span(at_s, "bank", "debit", trace, "4", "3", bank_ms, error=False)
-        yield Span(at_s, "pay", "call bank", trace, "3", "2", bank_ms + 4.0, error=False)
+        yield TraceSpan(at_s, "bank", "debit", trace, "4", "3", bank_ms, error=False)
+        yield TraceSpan(at_s, "pay", "call bank", trace, "3", "2", bank_ms + 4.0, error=False)
     pay_ms = own + (bank_ms + 4.0 if calls_bank else 0.0)
-    yield Span(at_s, "pay", "pay", trace, "2", "1", pay_ms, error=error)
+    yield TraceSpan(at_s, "pay", "pay", trace, "2", "1", pay_ms, error=error)
     web_ms = pay_ms + 5.0 + way_ms
-    yield Span(at_s, "web", "call pay", trace, "1", "0", web_ms, error=False)
-    yield Span(at_s, "web", "GET /", trace, "0", "", web_ms + 3.0, error=False)
+    yield TraceSpan(at_s, "web", "call pay", trace, "1", "0", web_ms, error=False)
+    yield TraceSpan(at_s, "web", "GET /", trace, "0", "", web_ms + 3.0, error=False)
 
 
-def broken(fault: dict[str, float | bool], from_s: float = BROKEN_S, every: int = 1) -> list[Row]:
-    rows, rng = Rows(), random.Random(1)
-    requests, found, place = Requests(rows), [], 0
+def broken(
+    fault: dict[str, float | bool], from_s: float = BROKEN_S, every: int = 1
+) -> list[CusumKey]:
+    rows, rng = CusumTable(), random.Random(1)
+    requests, found, place = RequestMonitor(rows), [], 0
     at_s = 0.0
     while at_s < END_S:
         place += 1
@@ -67,13 +74,15 @@ def broken(fault: dict[str, float | bool], from_s: float = BROKEN_S, every: int 
 @pytest.mark.parametrize(
     ("fault", "row"),
     [
-        ({"way_ms": 300.0}, Row("pay", LATE_IN)),
-        ({"work_ms": 900.0}, Row("pay", LATE_WORK)),
-        ({"error": True}, Row("pay", FAILED, "pay")),
-        ({"calls_bank": False}, Row("pay", MISSING, "pay to bank")),
+        ({"way_ms": 300.0}, CusumKey("pay", LATE_IN)),
+        ({"work_ms": 900.0}, CusumKey("pay", LATE_WORK)),
+        ({"error": True}, CusumKey("pay", FAILED, "pay")),
+        ({"calls_bank": False}, CusumKey("pay", MISSING, "pay to bank")),
     ],
 )
-def test_what_goes_wrong_nearly_always_is_broken(fault: dict[str, float | bool], row: Row) -> None:
+def test_what_goes_wrong_nearly_always_is_broken(
+    fault: dict[str, float | bool], row: CusumKey
+) -> None:
     assert row in broken(fault)
 
 
@@ -91,7 +100,7 @@ def test_what_was_always_so_is_habit() -> None:
 
 def bins(wrong: list[float], trials: int = 6) -> list[float]:
     """The nats after each bin of so many trials, of which so large a share went wrong."""
-    row, said = Persistence(), []
+    row, said = FailureCusum(), []
     for share in wrong:
         for place in range(trials):
             row.add(wrong=place < share * trials)
@@ -112,22 +121,22 @@ def test_a_new_habit_is_accepted_in_the_end() -> None:
 
 @given(st.lists(st.tuples(st.integers(0, 50), st.integers(0, 50)), max_size=300))
 def test_nats_stay_in_bounds_whatever_comes(told: list[tuple[int, int]]) -> None:
-    row = Persistence()
+    row = FailureCusum()
     for judged, (wrong, fine) in enumerate(told, start=1):
         for _ in range(wrong):
             row.add(wrong=True)
         for _ in range(fine):
             row.add(wrong=False)
         nats = row.close()
-        assert 0.0 <= nats <= 2.5 * max(0, judged - LEAST_BINS)
+        assert 0.0 <= nats <= 2.5 * max(0, judged - MIN_BINS)
     assert row.trials == row.wrong == 0
-    assert LEAST_TRIALS > 0
+    assert MIN_OBSERVATIONS > 0
 
 
 def crying(
     loud_from_s: float, template: str = "request {} failed", usual: float = 0.0
-) -> list[Row]:
-    rows, rng, found = Rows(), random.Random(2), []
+) -> list[CusumKey]:
+    rows, rng, found = CusumTable(), random.Random(2), []
     surges, at_s = LogSurges(rows), 0.0
     while at_s < END_S:
         surges.add(LogRecord(at_s, "pay", "INFO", f"paid {rng.randrange(10**6)}"))
@@ -142,11 +151,11 @@ def crying(
 
 
 def test_a_log_that_starts_to_cry_out_is_heard() -> None:
-    assert Row("pay", OUTCRY) in crying(BROKEN_S)
+    assert CusumKey("pay", ERROR_LOG_SPIKE) in crying(BROKEN_S)
 
 
 def test_new_words_are_heard_in_a_log_that_was_always_loud() -> None:
-    assert Row("pay", OUTCRY) in crying(BROKEN_S, usual=0.9)
+    assert CusumKey("pay", ERROR_LOG_SPIKE) in crying(BROKEN_S, usual=0.9)
 
 
 def test_a_log_that_was_always_loud_is_not() -> None:
@@ -155,9 +164,9 @@ def test_a_log_that_was_always_loud_is_not() -> None:
 
 
 def test_two_rows_that_are_not_quite_sure_are_no_surer_together() -> None:
-    rows = Rows()
+    rows = CusumTable()
     for place in range(44):
-        for signal in (FAILED, OUTCRY):
-            rows.add(place * BIN_S, Row("pay", signal), wrong=place >= 40)
+        for signal in (FAILED, ERROR_LOG_SPIKE):
+            rows.add(place * BIN_S, CusumKey("pay", signal), wrong=place >= 40)
 
     assert not rows.broken(44 * BIN_S)

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from engine.analysis.detection.row_assembly import Gathering, Row
+from engine.analysis.detection.row_assembly import Row, RowAssembler
 
 STEP_S = 60.0
 SIGNALS = [(service, metric) for service in "abc" for metric in ("cpu", "p50", "memory", "ops")]
@@ -12,7 +12,7 @@ SIGNALS = [(service, metric) for service in "abc" for metric in ("cpu", "p50", "
 
 def rows_of(samples: list[tuple[float, tuple[str, str]]], every_s: float = 5.0) -> list[Row]:
     """The rows, asked for every so many seconds."""
-    gathering, found, asked_s = Gathering(STEP_S), [], 0.0
+    gathering, found, asked_s = RowAssembler(STEP_S), [], 0.0
     for at_s, signal in sorted(samples):
         if at_s // every_s != asked_s:
             found += [row for _, row in gathering.done()]
@@ -35,7 +35,7 @@ def test_every_row_holds_every_signal_once(spread_s: float) -> None:
 
 
 def test_a_row_that_is_whole_is_done_before_the_next_step() -> None:
-    gathering, done = Gathering(STEP_S), []
+    gathering, done = RowAssembler(STEP_S), []
     for step in range(10):
         for signal in SIGNALS:
             gathering.add(step * STEP_S, signal, 1.0)
@@ -45,7 +45,7 @@ def test_a_row_that_is_whole_is_done_before_the_next_step() -> None:
 
 
 def test_signals_that_come_seldom_or_fall_silent_hold_nothing_up() -> None:
-    gathering, done = Gathering(STEP_S), []
+    gathering, done = RowAssembler(STEP_S), []
     for step in range(40):
         told = [s for s in SIGNALS if step < 20 or s[0] != "c"]
         told += [("a", "hourly")] if step % 7 == 3 else []

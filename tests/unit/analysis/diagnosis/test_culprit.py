@@ -3,31 +3,33 @@
 import pytest
 
 from engine.analysis.diagnosis.culprit import NONE, blame
-from engine.analysis.diagnosis.diffs import Risk, changed_lines, read_diff
-from engine.analysis.diagnosis.finding import find
+from engine.analysis.diagnosis.diffs import ChangeRisk, changed_lines, read_diff
+from engine.analysis.diagnosis.finding import find_root_cause
 from engine.analysis.diagnosis.onset import onset_s
-from engine.telemetry.context import Change, Page
+from engine.telemetry.context import ChangeEvent, ExternalPage
 from engine.telemetry.history import History
 from tests.little_system import END_S, ONSET_S, Trouble, history
 
 POOL = "@@ pool.py @@\n-    max_connections = 50\n+    max_connections = 2\n-    timeout = 5\n+    timeout = 1"
 TIDY = "@@ view.py @@\n-    total = cart.total()\n-    return render(total)\n+    shown = cart.total()\n+    return render(shown)"
-PAGE = Page(ONSET_S + 90, "shop", "request_latency_ms", "shop is slow, calls time out waiting")
+PAGE = ExternalPage(
+    ONSET_S + 90, "shop", "request_latency_ms", "shop is slow, calls time out waiting"
+)
 
 
 def deploy(
     at_s: float, service: str, ref: str, diff: str = TIDY, file: str = "a.py"
-) -> list[Change]:
+) -> list[ChangeEvent]:
     return [
-        Change(at_s - 60, "commit", ref, summary="change", files=(file,), diff=diff),
-        Change(at_s, "deploy", ref, service, "deploy of change"),
+        ChangeEvent(at_s - 60, "commit", ref, summary="change", files=(file,), diff=diff),
+        ChangeEvent(at_s, "deploy", ref, service, "deploy of change"),
     ]
 
 
-def blamed(*changes: list[Change], trouble: Trouble | None = None) -> str | None:
+def blamed(*changes: list[ChangeEvent], trouble: Trouble | None = None) -> str | None:
     seen = history(trouble or Trouble("pay", "slow"))
     seen.changes = tuple(change for pair in changes for change in pair)
-    found = find(seen, PAGE.at_s, END_S, PAGE, told=False)
+    found = find_root_cause(seen, PAGE.at_s, END_S, PAGE, told=False)
     began_s = onset_s(seen, found.ranking.suspects, PAGE, found.stretch)
     return blame(seen, found.ranking, PAGE, began_s).ref
 
@@ -61,16 +63,16 @@ def test_there_is_no_answer_where_no_change_is_told() -> None:
 @pytest.mark.parametrize(
     ("diff", "risk"),
     [
-        ("-  timeout = 5000\n+  timeout = 50", Risk.BOUND),
-        ("-  if user is None:\n-    return\n   charge(user)", Risk.GUARD),
-        ("-  retry(backoff=jitter)\n+  call()", Risk.RETRY),
-        ("+  for item in items:\n+    rows = db.query(item)", Risk.QUERY),
-        ("-  tls.verify(cert)\n+  connect()", Risk.TRUST),
-        ("+  seen.append(request)", Risk.GROWTH),
-        ("-  row['meta']\n+  row['metadata']", Risk.NAME),
+        ("-  timeout = 5000\n+  timeout = 50", ChangeRisk.BOUND),
+        ("-  if user is None:\n-    return\n   charge(user)", ChangeRisk.GUARD),
+        ("-  retry(backoff=jitter)\n+  call()", ChangeRisk.RETRY),
+        ("+  for item in items:\n+    rows = db.query(item)", ChangeRisk.QUERY),
+        ("-  tls.verify(cert)\n+  connect()", ChangeRisk.TRUST),
+        ("+  seen.append(request)", ChangeRisk.GROWTH),
+        ("-  row['meta']\n+  row['metadata']", ChangeRisk.NAME),
     ],
 )
-def test_what_a_diff_risks_is_read_from_what_it_really_changes(diff: str, risk: Risk) -> None:
+def test_what_a_diff_risks_is_read_from_what_it_really_changes(diff: str, risk: ChangeRisk) -> None:
     assert risk in read_diff(diff, ["a.py"], "").risks
 
 
@@ -84,12 +86,12 @@ def test_looks_words_tests_and_patches_change_no_behaviour(file: str) -> None:
 def test_moving_code_is_no_risk() -> None:
     moved = "-  return a.load(key).timeout\n+def helper(a, key):\n+  return a.load(key).timeout"
 
-    assert Risk.BOUND not in read_diff(moved, ["a.py"], "").risks
+    assert ChangeRisk.BOUND not in read_diff(moved, ["a.py"], "").risks
 
 
 def test_new_code_with_numbers_tightens_nothing_that_was_there() -> None:
-    assert Risk.BOUND not in read_diff("+  cache = lru(max=256)", ["a.py"], "").risks
-    assert Risk.GROWTH not in read_diff("+  cache = lru(max=256).add(x)", ["a.py"], "").risks
+    assert ChangeRisk.BOUND not in read_diff("+  cache = lru(max=256)", ["a.py"], "").risks
+    assert ChangeRisk.GROWTH not in read_diff("+  cache = lru(max=256).add(x)", ["a.py"], "").risks
 
 
 def test_of_two_that_may_both_be_it_neither_is_blamed() -> None:
@@ -105,8 +107,8 @@ def test_another_release_of_a_library_is_blamed_where_trouble_names_it() -> None
     def with_page(summary: str) -> str | None:
         seen = history(Trouble("pay", "slow"))
         seen.changes = tuple(deploy(ONSET_S - 40, "pay", "bump", bump, "go.mod"))
-        page = Page(PAGE.at_s, PAGE.service, PAGE.metric, summary)
-        found = find(seen, page.at_s, END_S, page, told=False)
+        page = ExternalPage(PAGE.at_s, PAGE.service, PAGE.metric, summary)
+        found = find_root_cause(seen, page.at_s, END_S, page, told=False)
         return blame(seen, found.ranking, page, ONSET_S).ref
 
     assert with_page("pay fails to load protobuf") == "bump"
@@ -123,7 +125,7 @@ def test_a_removed_flag_is_a_change_and_the_name_of_a_file_is_none() -> None:
     )
 
     assert [it.number for it in changed_lines(diff)] == [4, 5]
-    assert Risk.BOUND in read_diff(diff, ["flags"], "").risks
+    assert ChangeRisk.BOUND in read_diff(diff, ["flags"], "").risks
 
 
 @pytest.mark.parametrize(
@@ -142,10 +144,10 @@ def test_a_removed_flag_is_a_change_and_the_name_of_a_file_is_none() -> None:
 def test_another_bound_is_seen_whatever_stands_beside_it(
     file: str, before: str, after: str
 ) -> None:
-    assert Risk.BOUND in read_diff(f"-{before}\n+{after}", [file], "").risks
+    assert ChangeRisk.BOUND in read_diff(f"-{before}\n+{after}", [file], "").risks
 
 
 def test_a_release_that_is_listed_for_two_regions_does_not_compete_with_itself() -> None:
-    rows = [Change(ONSET_S - ago_s, "deploy", "v2", "pay") for ago_s in (50, 40)]
+    rows = [ChangeEvent(ONSET_S - ago_s, "deploy", "v2", "pay") for ago_s in (50, 40)]
 
     assert blamed(rows) == blamed(rows[1:]) == "v2"

@@ -3,22 +3,22 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.analysis.diagnosis.evidence import Ground
-from engine.analysis.diagnosis.finding import Finding, find
+from engine.analysis.diagnosis.evidence import EvidenceKind
+from engine.analysis.diagnosis.finding import RootCauseResult, find_root_cause
 from engine.analysis.diagnosis.skipped_work import LINES
-from engine.telemetry.context import Page
-from engine.telemetry.records import LogRecord, Point
+from engine.telemetry.context import ExternalPage
+from engine.telemetry.records import LogRecord, MetricPoint
 from tests.little_system import END_S, ONSET_S, SERVICES, STEP_S, Record, Trouble, history
 
 BELOW = [name for name in SERVICES if name != "front"]
 CALLING = ["front", "shop"]
 
 
-def found(trouble: Trouble, seed: int = 1) -> Finding:
-    return find(history(trouble, seed), ONSET_S, END_S, None, told=True)
+def found(trouble: Trouble, seed: int = 1) -> RootCauseResult:
+    return find_root_cause(history(trouble, seed), ONSET_S, END_S, None, told=True)
 
 
-def grounds(finding: Finding) -> set[Ground]:
+def grounds(finding: RootCauseResult) -> set[EvidenceKind]:
     return {reason.ground for reason in finding.ranking.suspects[0].reasons if reason.weight > 0.5}
 
 
@@ -28,7 +28,7 @@ def test_a_slow_service_is_the_cause_and_not_those_who_wait_for_it(service: str,
     finding = found(Trouble(service, "slow"), seed)
 
     assert finding.ranking.suspects[0].service == service
-    assert Ground.TIME in grounds(finding)
+    assert EvidenceKind.TIME in grounds(finding)
     assert finding.confidence > 0.5
 
 
@@ -36,7 +36,10 @@ def test_a_slow_service_is_the_cause_and_not_those_who_wait_for_it(service: str,
 def test_metrics_alone_show_who_is_slow(service: str) -> None:
     seen = history(Trouble(service, "hot"), spans=False, logs=False)
 
-    assert find(seen, ONSET_S, END_S, None, told=True).ranking.suspects[0].service == service
+    assert (
+        find_root_cause(seen, ONSET_S, END_S, None, told=True).ranking.suspects[0].service
+        == service
+    )
 
 
 @pytest.mark.parametrize("service", BELOW)
@@ -49,8 +52,10 @@ def test_a_failing_service_is_told_by_its_errors_and_its_log(service: str) -> No
     finding = found(Trouble(service, "failing"))
 
     assert finding.ranking.suspects[0].service == service
-    assert {Ground.FAILURES, Ground.LINES} <= grounds(finding)
-    templates = {r.signal for r in finding.ranking.suspects[0].reasons if r.ground is Ground.LINES}
+    assert {EvidenceKind.FAILURES, EvidenceKind.LINES} <= grounds(finding)
+    templates = {
+        r.signal for r in finding.ranking.suspects[0].reasons if r.ground is EvidenceKind.LINES
+    }
     assert templates == {"ledger <number> is out of balance"}
 
 
@@ -59,23 +64,23 @@ def test_a_service_that_stops_calling_is_told_by_what_is_missing(service: str) -
     finding = found(Trouble(service, "mute"))
 
     assert finding.ranking.suspects[0].service == service
-    assert Ground.MISSING in grounds(finding)
+    assert EvidenceKind.MISSING in grounds(finding)
 
 
 @pytest.mark.parametrize("seed", range(4))
 def test_a_page_about_nothing_finds_nothing(seed: int) -> None:
-    page = Page(ONSET_S + 60, "shop", "request_latency_ms")
+    page = ExternalPage(ONSET_S + 60, "shop", "request_latency_ms")
 
-    finding = find(history(None, seed), page.at_s, END_S, page, told=False)
+    finding = find_root_cause(history(None, seed), page.at_s, END_S, page, told=False)
 
     assert finding.ranking.suspects == ()
     assert finding.confidence == 0.0
 
 
 def test_a_page_is_answered_with_what_the_paged_service_depends_on() -> None:
-    page = Page(ONSET_S + 60, "front", "request_latency_ms")
+    page = ExternalPage(ONSET_S + 60, "front", "request_latency_ms")
 
-    finding = find(history(Trouble("store", "slow")), page.at_s, END_S, page, told=False)
+    finding = find_root_cause(history(Trouble("store", "slow")), page.at_s, END_S, page, told=False)
 
     assert finding.ranking.suspects[0].service == "store"
     assert finding.ranking.suspects[0].reasons[0].signal
@@ -83,13 +88,17 @@ def test_a_page_is_answered_with_what_the_paged_service_depends_on() -> None:
 
 def test_an_availability_that_drops_is_seen_as_one_that_rises_is() -> None:
     def as_availability(record: Record) -> Record:
-        if isinstance(record, Point) and record.metric == "error_ratio":
-            return Point(record.t, record.service, "availability", 100.0 * (1.0 - record.value))
+        if isinstance(record, MetricPoint) and record.metric == "error_ratio":
+            return MetricPoint(
+                record.t, record.service, "availability", 100.0 * (1.0 - record.value)
+            )
         return record
 
     seen = history(Trouble("pay", "failing"), 1, as_availability, spans=False, logs=False)
 
-    assert find(seen, ONSET_S, END_S, None, told=True).ranking.suspects[0].service == "pay"
+    assert (
+        find_root_cause(seen, ONSET_S, END_S, None, told=True).ranking.suspects[0].service == "pay"
+    )
 
 
 def test_those_who_only_suffer_are_ruled_out() -> None:
@@ -103,15 +112,15 @@ def test_counters_that_nobody_declared_are_judged_by_how_fast_they_rise() -> Non
     counted = dict.fromkeys(SERVICES, 0.0)
 
     def counting(record: Record) -> Record:
-        if isinstance(record, Point) and record.metric == "error_ratio":
+        if isinstance(record, MetricPoint) and record.metric == "error_ratio":
             is_worse = record.service == "store" and record.t >= ONSET_S
             counted[record.service] += 40.0 if is_worse else 4.0
             value = counted[record.service]
-            return Point(record.t, record.service, "io_errors_total", value)
+            return MetricPoint(record.t, record.service, "io_errors_total", value)
         return record
 
     seen = history(Trouble(), 1, counting, spans=False, logs=False)
-    ranking = find(seen, ONSET_S, END_S, None, told=True).ranking
+    ranking = find_root_cause(seen, ONSET_S, END_S, None, told=True).ranking
 
     errors = [s.service for s in ranking.suspects if any("errors" in r.signal for r in s.reasons)]
     assert ranking.suspects[0].service == "store"
@@ -122,20 +131,20 @@ def test_what_does_not_move_with_the_page_is_not_blamed_for_it() -> None:
     """``search`` is slow as well, and worse, but by turns: the paged signal does not follow it."""
 
     def restless(record: Record) -> Record:
-        if isinstance(record, Point) and record.service == "search" and record.t >= ONSET_S:
+        if isinstance(record, MetricPoint) and record.service == "search" and record.t >= ONSET_S:
             turn = int(record.t / STEP_S) % 4 < 2
             if record.metric == "request_latency_ms":
-                return Point(record.t, "search", record.metric, 9_000.0 if turn else 30.0)
-        if isinstance(record, Point) and record.service in ("front", "shop", "store"):
+                return MetricPoint(record.t, "search", record.metric, 9_000.0 if turn else 30.0)
+        if isinstance(record, MetricPoint) and record.service in ("front", "shop", "store"):
             steps = (record.t - ONSET_S) / STEP_S
             if record.metric == "request_latency_ms" and steps >= 0:
-                return Point(record.t, record.service, record.metric, 100.0 + 40.0 * steps)
+                return MetricPoint(record.t, record.service, record.metric, 100.0 + 40.0 * steps)
         return record
 
     seen = history(Trouble(), 1, restless, spans=False, logs=False)
-    page = Page(ONSET_S + 60, "front", "request_latency_ms")
+    page = ExternalPage(ONSET_S + 60, "front", "request_latency_ms")
 
-    suspects = find(seen, page.at_s, END_S, page, told=False).ranking.suspects
+    suspects = find_root_cause(seen, page.at_s, END_S, page, told=False).ranking.suspects
 
     assert suspects[0].service == "store"
 
@@ -152,7 +161,11 @@ def test_work_that_is_left_out_without_an_error_shows_in_the_lines_for_each_requ
             return replace(record, service="pay" if next(written) % 2 else "nobody")
         return record
 
-    suspect = find(history(Trouble(), seed, terse), ONSET_S, END_S, None, told=True).ranking
+    suspect = find_root_cause(
+        history(Trouble(), seed, terse), ONSET_S, END_S, None, told=True
+    ).ranking
 
     assert suspect.suspects[0].service == "pay"
-    assert (Ground.MISSING, LINES) in {(r.ground, r.signal) for r in suspect.suspects[0].reasons}
+    assert (EvidenceKind.MISSING, LINES) in {
+        (r.ground, r.signal) for r in suspect.suspects[0].reasons
+    }

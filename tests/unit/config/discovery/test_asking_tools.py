@@ -10,10 +10,14 @@ import pytest
 
 import main
 from engine.config.loader import read_settings
-from engine.remediation.orchestrators.discovery_options import Context
-from engine.remediation.orchestrators.docker.find import docker_address, docker_host, look_at_docker
-from engine.remediation.orchestrators.kubernetes.find import kubernetes_context, look_at_kubernetes
-from engine.remediation.orchestrators.tool_query import Silent, ask
+from engine.remediation.orchestrators.discovery_options import KubeContext
+from engine.remediation.orchestrators.docker.find import (
+    discover_containers,
+    docker_address,
+    docker_host,
+)
+from engine.remediation.orchestrators.kubernetes.find import discover_workloads, kubernetes_context
+from engine.remediation.orchestrators.tool_query import ToolQueryError, query_tool
 from tests.unit.config.discovery.test_readers import CONFIG, PASSWORD, RECORDED, _workload
 
 INSPECTED = RECORDED / "docker_inspect.json"
@@ -62,7 +66,7 @@ def tools(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Tools:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     monkeypatch.chdir(tmp_path)
     # These services are on paper: they have no connections to watch, and their ports may be anybody's.
-    monkeypatch.setattr("engine.config.discovery.scan.WATCHED_S", 0.0)
+    monkeypatch.setattr("engine.config.discovery.scan.SAMPLE_CONNECTIONS_S", 0.0)
     monkeypatch.setattr("asyncio.selector_events.BaseSelectorEventLoop.sock_connect", _refused)
     return Tools(folder)
 
@@ -77,7 +81,7 @@ def containers() -> list[dict[str, Any]]:
 
 
 async def test_a_tool_that_is_missing_refuses_or_says_nonsense_is_one_line(tools: Tools) -> None:
-    assert (await look_at_docker()).said == "there is no docker here"
+    assert (await discover_containers()).said == "there is no docker here"
     denied = f"permission denied while trying to connect to http://me:{PASSWORD}@h"
     for code, said, expected, mend in [
         (1, denied, "it refuses: this user has no rights", "usermod"),
@@ -91,11 +95,11 @@ async def test_a_tool_that_is_missing_refuses_or_says_nonsense_is_one_line(tools
         (3, PASSWORD, "docker ended with code 3", "docker"),
     ]:
         tools.say("docker", {"ps": (code, said)})
-        looked = await look_at_docker()
+        looked = await discover_containers()
         assert (looked.answered, looked.said) == (False, expected)
         assert mend in looked.mend
     tools.say("docker", {"ps": (0, "a"), "inspect": (0, "no JSON")})
-    assert (await look_at_docker()).said == "it prints no JSON"
+    assert (await discover_containers()).said == "it prints no JSON"
 
 
 async def test_a_tool_that_hangs_is_ended(tools: Tools) -> None:
@@ -103,8 +107,8 @@ async def test_a_tool_that_hangs_is_ended(tools: Tools) -> None:
     path.write_text(f"#!{sys.executable} -S\nimport time\ntime.sleep(60)")
     path.chmod(0o755)
 
-    with pytest.raises(Silent, match=r"slow does not answer within 0.3 s"):
-        await ask("slow", within_s=0.3)
+    with pytest.raises(ToolQueryError, match=r"slow does not answer within 0.3 s"):
+        await query_tool("slow", within_s=0.3)
 
 
 async def test_a_docker_elsewhere_is_named_without_its_password(
@@ -116,7 +120,7 @@ async def test_a_docker_elsewhere_is_named_without_its_password(
     tools.docker(containers, "unix:///run/user/1000/docker.sock")
     assert await docker_host() == ""
     assert await docker_address() == "unix:///run/user/1000/docker.sock"
-    found = await look_at_docker(is_far=True)
+    found = await discover_containers(is_far=True)
     # Neither its processes nor its ports are those of this machine.
     assert [(it.pid, it.ports, it.pages) for it in found.services] == [(0, (), ())] * 4
 
@@ -128,7 +132,7 @@ async def test_a_cluster_is_asked_in_its_context_and_says_what_we_may(tools: Too
     context = await kubernetes_context()
     assert context is not None
 
-    looked = await look_at_kubernetes(context)
+    looked = await discover_workloads(context)
 
     assert looked.said.endswith("1 service in 1 namespace; may look, and restart nothing")
     assert looked.mend == "main.py connect --rights"
@@ -150,7 +154,7 @@ else:
 
 
 async def test_whoever_may_read_one_namespace_sees_that_one(tools: Tools) -> None:
-    context = Context("prod", "shop", "k8s.example.com", "bob")
+    context = KubeContext("prod", "shop", "k8s.example.com", "bob")
     path = tools.folder / "kubectl"
 
     def may_read(*places: str) -> None:
@@ -159,21 +163,21 @@ async def test_whoever_may_read_one_namespace_sees_that_one(tools: Tools) -> Non
         path.chmod(0o755)
 
     may_read("shop")
-    looked = await look_at_kubernetes(context)
+    looked = await discover_workloads(context)
     found = "prod at k8s.example.com as bob: 1 service in 1 namespace; may look and restart"
     assert looked.said.startswith(f"{found}; which namespaces there are it may not read: name")
-    assert (await look_at_kubernetes(context, ["data"])).mend.endswith(
+    assert (await discover_workloads(context, ["data"])).mend.endswith(
         "--user=bob --namespace=data"
     )
     may_read("shop", "empty")
-    nothing = await look_at_kubernetes(context, ["empty"])
+    nothing = await discover_workloads(context, ["empty"])
     assert nothing.said == "prod at k8s.example.com as bob: no service of yours in empty"
     may_read()
-    looked = await look_at_kubernetes(context)
+    looked = await discover_workloads(context)
     assert (looked.answered, looked.said.startswith("prod: bob may not read")) == (False, True)
     assert looked.mend == "main.py connect --namespace NAME"
     may_read("data")
-    looked = await look_at_kubernetes(msgspec.structs.replace(context, namespace="data"))
+    looked = await discover_workloads(msgspec.structs.replace(context, namespace="data"))
     assert "no service of yours in data; which" in looked.said
     assert looked.mend == "main.py connect --namespace NAME"
 
@@ -186,7 +190,7 @@ async def test_an_account_of_programs_looks_at_home_first(tools: Tools) -> None:
     path.write_text(text.format(python=sys.executable, may=("shop",), items=items))
     path.chmod(0o755)
 
-    looked = await look_at_kubernetes(Context("prod", "default", "k8s.example.com", "ic"))
+    looked = await discover_workloads(KubeContext("prod", "default", "k8s.example.com", "ic"))
 
     assert [it.name for it in looked.services] == ["orders"]
 
@@ -223,32 +227,32 @@ def _strict(tools: Tools, hidden: list[str], may_patch: list[str]) -> None:
 
 
 async def test_kinds_that_may_not_be_read_are_named_beside_those_that_may(tools: Tools) -> None:
-    context = Context("prod", "shop", "k8s.example.com", "bob")
+    context = KubeContext("prod", "shop", "k8s.example.com", "bob")
     workloads = ["deployments", "statefulsets", "daemonsets", "cronjobs", "jobs"]
 
     _strict(tools, hidden=workloads, may_patch=[])
-    looked = await look_at_kubernetes(context)
+    looked = await discover_workloads(context)
     assert (looked.answered, looked.said) == (
         False,
         "prod: bob may not read deployments, statefulsets, daemonsets, cronjobs, jobs",
     )
 
     _strict(tools, hidden=["statefulsets"], may_patch=["deployments.apps"])
-    looked = await look_at_kubernetes(context)
+    looked = await discover_workloads(context)
     assert [it.name for it in looked.services] == ["orders"]
     assert looked.said.endswith("; may look and restart; bob may not read statefulsets")
     assert "--clusterrole=view --user=bob" in looked.mend
 
 
 async def test_a_right_to_restart_named_workloads_is_one(tools: Tools) -> None:
-    context = Context("prod", "shop", "k8s.example.com", "bob")
+    context = KubeContext("prod", "shop", "k8s.example.com", "bob")
 
     _strict(tools, hidden=[], may_patch=["deployments.apps/orders", "statefulsets.apps/db"])
-    looked = await look_at_kubernetes(context)
+    looked = await discover_workloads(context)
     assert (looked.said.rpartition("; ")[2], looked.mend) == ("may look and restart", "")
 
     _strict(tools, hidden=[], may_patch=["deployments.apps/orders"])
-    looked = await look_at_kubernetes(context)
+    looked = await discover_workloads(context)
     assert looked.said.endswith("; may look and restart, but not db")
     assert looked.mend == "main.py connect --rights"
 

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from engine.remediation.orchestrators.discovered import Address, Way
+from engine.remediation.orchestrators.discovered import ExposedAddress, ExposureKind
 from engine.remediation.orchestrators.kubernetes.inventory import services
 from engine.remediation.orchestrators.kubernetes.settings import texts_in
 from tests.unit.remediation.orchestrators.test_finding_in_clusters import (
@@ -113,13 +113,13 @@ def test_a_port_of_the_nodes_is_where_people_come_in() -> None:
     node = {"kind": "Node", "metadata": {"name": "n"}, "status": {"addresses": told}}
     within = "https://stock-svc.data.svc/"
 
-    def ways(*items: Any) -> list[Address]:
+    def ways(*items: Any) -> list[ExposedAddress]:
         (found,) = services({"items": [labelled("stock"), *items]}, CONTEXT)
         return [*found.addresses]
 
-    inside = Address(within, Way.WITHIN)
-    assert ways(web, node) == [Address("https://10.1.0.1:30443/", Way.NODE), inside]
-    assert ways(web) == [Address(within, Way.NODE), inside]
+    inside = ExposedAddress(within, ExposureKind.WITHIN)
+    assert ways(web, node) == [ExposedAddress("https://10.1.0.1:30443/", ExposureKind.NODE), inside]
+    assert ways(web) == [ExposedAddress(within, ExposureKind.NODE), inside]
     # A load balancer has such ports too, and an address of its own.
-    assert ways(STOCK, node)[0] == Address("http://203.0.113.7:8080/", Way.BALANCER)
-    assert Way.NODE not in [it.way for it in ways(STOCK, node)]
+    assert ways(STOCK, node)[0] == ExposedAddress("http://203.0.113.7:8080/", ExposureKind.BALANCER)
+    assert ExposureKind.NODE not in [it.way for it in ways(STOCK, node)]

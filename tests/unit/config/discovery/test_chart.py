@@ -10,7 +10,12 @@ from pathlib import Path
 import pytest
 import yaml
 
-from engine.config.discovery.container_files import PROJECT, Cluster, claim_text, manifest_text
+from engine.config.discovery.container_files import (
+    PROJECT,
+    KubernetesInstall,
+    claim_text,
+    manifest_text,
+)
 from engine.config.loader import read_settings
 from engine.remediation.resources.bindings import Kubernetes
 from tests.helm import CHART, Refused, has_helm, objects, rendered
@@ -54,7 +59,7 @@ def sorted_rules(found):
 
 
 def test_it_has_what_connect_applies_with_the_rights_that_connect_prints() -> None:
-    cluster = Cluster("prod", "shop", (), "registry.test:5000/watcher:1", WORKLOADS)
+    cluster = KubernetesInstall("prod", "shop", (), "registry.test:5000/watcher:1", WORKLOADS)
     applied = objects(f"{claim_text('shop')}---\n{manifest_text(cluster, SETTINGS, PROJECT)}")
 
     made = rendered(GIVEN)

@@ -9,33 +9,37 @@ import msgspec
 import pytest
 
 from engine.cli import connect
-from engine.config.discovery import scan as look_around
-from engine.config.discovery.calls import calls
+from engine.config.discovery import scan
+from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.open_ports import with_open_ports
-from engine.config.discovery.prometheus_metrics import Metrics, metrics_of, that_count_calls
-from engine.config.discovery.scan import _told_apart
-from engine.config.discovery.settings_diff import new_calls, news
+from engine.config.discovery.prometheus_metrics import (
+    Metrics,
+    choose_service_label,
+    request_metrics,
+)
+from engine.config.discovery.scan import _with_unique_names
+from engine.config.discovery.settings_diff import new_and_missing_services, new_calls
 from engine.config.discovery.settings_text import (
     call_text,
     free_ports,
+    new_settings_text,
     services_text,
-    whole_text,
     with_mode,
 )
 from engine.config.discovery.sockets import read
 from engine.config.discovery.table import calls_lines, table_lines
 from engine.config.loader import read_settings
 from engine.remediation.orchestrators.discovered import (
-    Evidence,
-    Found,
-    FoundCall,
-    Told,
+    CallEvidence,
+    DiscoveredCall,
+    DiscoveredService,
+    StartupSettings,
     kind_of,
     one_line,
 )
 from engine.telemetry.service_names import ServiceNames
 
-ORDERS = Found(
+ORDERS = DiscoveredService(
     name="OrderService",
     place="supervisord",
     resource={"type": "supervisord", "socket": "/run/s.sock", "program": "orders"},
@@ -44,8 +48,10 @@ ORDERS = Found(
     log_format="json",
     aliases=("bookings-api",),
 )
-DB = Found(name="db\x1b[31m", place="compose a\n[resources]", resource={}, program="postgres")
-CALL = FoundCall("OrderService", "db", Evidence.SOCKETS)
+DB = DiscoveredService(
+    name="db\x1b[31m", place="compose a\n[resources]", resource={}, program="postgres"
+)
+CALL = DiscoveredCall("OrderService", "db", CallEvidence.SOCKETS)
 
 
 @pytest.mark.parametrize(
@@ -67,71 +73,83 @@ CALL = FoundCall("OrderService", "db", Evidence.SOCKETS)
     ],
 )
 def test_a_host_is_named_where_an_address_has_one(text: str, host: str, is_named: bool) -> None:
-    assert Told([text]).names(host) is is_named
+    assert StartupSettings([text]).names(host) is is_named
 
 
 def test_a_port_counts_only_as_a_whole() -> None:
-    assert Told(["http://localhost:5000/"]).names("localhost", 5000)
-    assert not Told(["http://localhost:50001/"]).names("localhost", 5000)
+    assert StartupSettings(["http://localhost:5000/"]).names("localhost", 5000)
+    assert not StartupSettings(["http://localhost:50001/"]).names("localhost", 5000)
 
 
 def test_a_port_that_stands_alone_in_a_variable_is_one_of_this_machine() -> None:
-    assert Told(["STOCK_PORT=5000"]).names("localhost", 5000)
-    assert not Told(["STOCKS=5000"]).names("localhost", 5000)
+    assert StartupSettings(["STOCK_PORT=5000"]).names("localhost", 5000)
+    assert not StartupSettings(["STOCKS=5000"]).names("localhost", 5000)
 
 
 def test_an_environment_that_all_share_says_nothing_of_calls() -> None:
     shared = "RATES_URL=http://127.0.0.1:5000/"
-    rates = Found(name="rates", place="p", resource={}, ports=(5000,), told=Told([shared]))
-    sorter = Found(name="sorter", place="p", resource={}, told=Told([shared]))
-    counter = Found(name="counter", place="p", resource={}, told=Told([shared, "PORT=5000"]))
+    rates = DiscoveredService(
+        name="rates", place="p", resource={}, ports=(5000,), told=StartupSettings([shared])
+    )
+    sorter = DiscoveredService(
+        name="sorter", place="p", resource={}, told=StartupSettings([shared])
+    )
+    counter = DiscoveredService(
+        name="counter", place="p", resource={}, told=StartupSettings([shared, "PORT=5000"])
+    )
 
-    found = calls([rates, sorter, counter], {})
+    found = infer_calls([rates, sorter, counter], {})
 
     assert [(it.caller, it.callee) for it in found] == [("counter", "rates")]
 
 
-def _told(*texts: str) -> Told:
-    return Told(texts, of_process=True)
+def _told(*texts: str) -> StartupSettings:
+    return StartupSettings(texts, of_process=True)
 
 
 def test_what_all_programs_of_a_supervisor_inherit_says_nothing_of_one() -> None:
     # nginx writes its title over its environment: whether it has inherited the same cannot be read.
     shared, own = "SITE_PORT=8080", "PRICES=http://127.0.0.1:5000/"
-    front = Found(name="nginx", place="supervisord", resource={}, ports=(8080,))
-    prices = Found(
+    front = DiscoveredService(name="nginx", place="supervisord", resource={}, ports=(8080,))
+    prices = DiscoveredService(
         name="prices", place="supervisord", resource={}, ports=(5000,), told=_told(shared)
     )
     others = [
-        Found(name="postgres", place="supervisord", resource={}, told=_told(shared, "A=1")),
-        Found(name="api", place="supervisord", resource={}, told=_told(shared, own)),
-        Found(name="elsewhere", place="systemd", resource={}, told=_told("SITE=localhost:8080")),
+        DiscoveredService(
+            name="postgres", place="supervisord", resource={}, told=_told(shared, "A=1")
+        ),
+        DiscoveredService(name="api", place="supervisord", resource={}, told=_told(shared, own)),
+        DiscoveredService(
+            name="elsewhere", place="systemd", resource={}, told=_told("SITE=localhost:8080")
+        ),
     ]
 
-    found = calls([front, prices, *others], {})
+    found = infer_calls([front, prices, *others], {})
 
     assert {(it.caller, it.callee) for it in found} == {("api", "prices"), ("elsewhere", "nginx")}
 
 
 def test_what_a_service_was_told_cannot_be_printed() -> None:
-    assert "secret" not in repr(Found(name="a", place="b", resource={}, told=Told(["secret"])))
+    assert "secret" not in repr(
+        DiscoveredService(name="a", place="b", resource={}, told=StartupSettings(["secret"]))
+    )
 
 
 def test_a_guess_against_a_known_call_is_dropped() -> None:
-    front = Found(name="front", place="p", resource={}, after=("proxy",))
-    proxy = Found(name="proxy", place="p", resource={})
+    front = DiscoveredService(name="front", place="p", resource={}, after=("proxy",))
+    proxy = DiscoveredService(name="proxy", place="p", resource={})
 
-    assert calls([front, proxy], {})[0].known_by is Evidence.GUESS
-    assert calls([front, proxy], {"proxy": frozenset({"front"})}) == (
-        FoundCall("proxy", "front", Evidence.SOCKETS),
+    assert infer_calls([front, proxy], {})[0].known_by is CallEvidence.GUESS
+    assert infer_calls([front, proxy], {"proxy": frozenset({"front"})}) == (
+        DiscoveredCall("proxy", "front", CallEvidence.SOCKETS),
     )
 
 
 def test_services_with_one_name_are_told_apart_by_their_place() -> None:
-    twice = [Found(name=name, place=place, resource={}) for name, place in
+    twice = [DiscoveredService(name=name, place=place, resource={}) for name, place in
              [("Orders", "docker"), ("orders", "systemd"), ("orders", "systemd"), ("db", "docker")]]  # fmt: skip
 
-    assert [it.name for it in _told_apart(twice)] == [
+    assert [it.name for it in _with_unique_names(twice)] == [
         "Orders (docker)",
         "db",
         "orders (systemd)",
@@ -140,12 +158,12 @@ def test_services_with_one_name_are_told_apart_by_their_place() -> None:
 
 
 def test_the_file_is_what_the_engine_reads_whatever_services_are_called(tmp_path: Path) -> None:
-    services = _told_apart([ORDERS, DB])
+    services = _with_unique_names([ORDERS, DB])
     named = {it.place: it.name for it in services}
-    call = FoundCall("OrderService", named[one_line(DB.place)], Evidence.SOCKETS)
+    call = DiscoveredCall("OrderService", named[one_line(DB.place)], CallEvidence.SOCKETS)
     metrics = Metrics("http://127.0.0.1:9090", ("http_requests_total",), "job")
     path = tmp_path / "a.toml"
-    path.write_text(whole_text("My Shop", "observe", 4400, services, [call], metrics))
+    path.write_text(new_settings_text("My Shop", "observe", 4400, services, [call], metrics))
 
     settings, manifest, rules = read_settings(path)
 
@@ -165,7 +183,7 @@ def test_the_file_is_what_the_engine_reads_whatever_services_are_called(tmp_path
 
 def test_what_it_may_do_changes_and_nothing_else_of_the_file(tmp_path: Path) -> None:
     path = tmp_path / "a.toml"
-    text = whole_text("shop", "observe", 4400, [ORDERS], [], Metrics(""))
+    text = new_settings_text("shop", "observe", 4400, [ORDERS], [], Metrics(""))
     path.write_text(with_mode(text, "auto") or "")
 
     assert read_settings(path)[2].in_words() == "low auto, medium auto, high auto"
@@ -174,7 +192,10 @@ def test_what_it_may_do_changes_and_nothing_else_of_the_file(tmp_path: Path) -> 
 
 
 def test_what_people_forbid_after_auto_stays_forbidden_when_auto_is_said_again() -> None:
-    auto = with_mode(whole_text("shop", "observe", 4400, [ORDERS], [], Metrics("")), "auto") or ""
+    auto = (
+        with_mode(new_settings_text("shop", "observe", 4400, [ORDERS], [], Metrics("")), "auto")
+        or ""
+    )
     careful = auto.replace('high = "auto"', 'high = "observe"  # never')
 
     assert with_mode(careful, "auto") == careful
@@ -186,13 +207,13 @@ def test_what_people_forbid_after_auto_stays_forbidden_when_auto_is_said_again()
 def test_a_second_look_finds_what_is_new_and_what_is_gone(tmp_path: Path) -> None:
     path = tmp_path / "a.toml"
     database = msgspec.structs.replace(DB, name="db", place="docker")
-    text = whole_text("shop", "ask", 4318, [ORDERS, database], [CALL], Metrics(""))
+    text = new_settings_text("shop", "ask", 4318, [ORDERS, database], [CALL], Metrics(""))
     # Its owner calls it otherwise now.
     path.write_text(text.replace('"OrderService"', '"Sales"'))
     settings, manifest, _ = read_settings(path)
-    cart = Found(name="cart", place="docker", resource={})
+    cart = DiscoveredService(name="cart", place="docker", resource={})
 
-    new, gone = news([ORDERS, cart], settings.resources, manifest)
+    new, gone = new_and_missing_services([ORDERS, cart], settings.resources, manifest)
 
     assert ([it.name for it in new], gone) == (["cart"], ("db",))
     path.write_text(f"{path.read_text()}\n{services_text(new, [])}")
@@ -201,11 +222,11 @@ def test_a_second_look_finds_what_is_new_and_what_is_gone(tmp_path: Path) -> Non
 
 def test_a_call_that_was_seen_only_later_can_be_added(tmp_path: Path) -> None:
     path = tmp_path / "shop.toml"
-    db = Found(name="db", place="docker", resource={})
-    path.write_text(whole_text("shop", "ask", 4318, [ORDERS, db], [], Metrics("")))
+    db = DiscoveredService(name="db", place="docker", resource={})
+    path.write_text(new_settings_text("shop", "ask", 4318, [ORDERS, db], [], Metrics("")))
     manifest = read_settings(path)[1]
-    guessed = FoundCall("db", "OrderService", Evidence.GUESS)
-    unknown = FoundCall("OrderService", "cart", Evidence.SOCKETS)
+    guessed = DiscoveredCall("db", "OrderService", CallEvidence.GUESS)
+    unknown = DiscoveredCall("OrderService", "cart", CallEvidence.SOCKETS)
 
     assert new_calls([CALL, guessed, unknown], manifest) == (CALL,)
     path.write_text(f"{path.read_text()}\n{call_text(CALL)}")
@@ -216,9 +237,9 @@ def test_calls_that_settings_name_are_added_where_a_file_has_none_and_never_put_
     tmp_path: Path,
 ) -> None:
     path = tmp_path / "shop.toml"
-    db, cart = [Found(name=it, place="docker", resource={}) for it in ("db", "cart")]
-    named = [FoundCall("OrderService", it, Evidence.ENVIRONMENT) for it in ("db", "cart")]
-    path.write_text(whole_text("shop", "ask", 4318, [ORDERS, db, cart], [], Metrics("")))
+    db, cart = [DiscoveredService(name=it, place="docker", resource={}) for it in ("db", "cart")]
+    named = [DiscoveredCall("OrderService", it, CallEvidence.ENVIRONMENT) for it in ("db", "cart")]
+    path.write_text(new_settings_text("shop", "ask", 4318, [ORDERS, db, cart], [], Metrics("")))
 
     assert new_calls(named, read_settings(path)[1]) == tuple(named)
     path.write_text(f"{path.read_text()}\n{call_text(named[0])}")
@@ -226,7 +247,7 @@ def test_calls_that_settings_name_are_added_where_a_file_has_none_and_never_put_
 
 
 def test_where_no_calls_are_found_that_is_said_with_what_it_costs_and_what_helps() -> None:
-    cart = Found(name="cart", place="docker", resource={})
+    cart = DiscoveredService(name="cart", place="docker", resource={})
 
     (said,) = calls_lines([], [ORDERS, cart])
 
@@ -238,7 +259,7 @@ def test_where_no_calls_are_found_that_is_said_with_what_it_costs_and_what_helps
 
 def test_the_command_offers_every_tool_that_can_be_asked() -> None:
     # It has a list of its own, so that its help loads nothing.
-    assert connect.TOOLS == look_around.TOOLS
+    assert connect.TOOLS == scan.TOOLS
 
 
 def test_ports_are_taken_where_enough_are_free_on_end() -> None:
@@ -272,15 +293,15 @@ def test_databases_are_known_by_their_program(program: str, kind: tuple[str, boo
 def test_of_prometheus_one_way_of_counting_calls_is_taken_by_the_label_that_names_services() -> (
     None
 ):
-    names = that_count_calls(["up", "http_requests_total", "http_server_requests_seconds_count",
+    names = request_metrics(["up", "http_requests_total", "http_server_requests_seconds_count",
                      "http_server_requests_seconds_sum", "http_server_requests_seconds_bucket"])  # fmt: skip
     series = [{"job": "apps", "app": "OrderService"}, {"job": "apps", "app": "cart"}]
 
-    metrics = metrics_of("http://p", names, series, ["order-service", "cart"])
+    metrics = choose_service_label("http://p", names, series, ["order-service", "cart"])
 
     assert names == ("http_server_requests_seconds_count", "http_server_requests_seconds_sum")
     assert (metrics.label, metrics.services) == ("app", {"order-service", "cart"})
-    assert metrics_of("http://p", names, [{"job": "x"}], ["cart"]).names == ()
+    assert choose_service_label("http://p", names, [{"job": "x"}], ["cart"]).names == ()
 
 
 def test_sockets_are_read_as_the_kernel_lists_them() -> None:
@@ -306,9 +327,9 @@ async def test_a_database_is_asked_at_its_port_and_nobody_else_is() -> None:
     async with server:
         found = await with_open_ports(
             (
-                Found(name="db", program="mariadbd", pid=os.getpid(), **shared),
-                Found(name="pool", program="php-fpm", pid=os.getpid(), **shared),
-                Found(name="elsewhere", program="mariadbd", **shared),
+                DiscoveredService(name="db", program="mariadbd", pid=os.getpid(), **shared),
+                DiscoveredService(name="pool", program="php-fpm", pid=os.getpid(), **shared),
+                DiscoveredService(name="elsewhere", program="mariadbd", **shared),
             )
         )
 

@@ -8,30 +8,34 @@ import pytest
 from aiohttp import ClientSession, web
 from aiohttp.test_utils import TestServer
 
-from engine.config.discovery import health_and_metrics as pages
-from engine.config.discovery.health_and_metrics import look_at_any_prometheus
+from engine.config.discovery import health_and_metrics
+from engine.config.discovery.health_and_metrics import query_best_prometheus
 from engine.config.discovery.http_endpoints import (
-    pages_elsewhere,
+    cluster_pages,
+    monitoring_tools_at,
     pages_of,
-    watchers_at,
     with_own_health,
 )
 from engine.config.discovery.monitoring_tools import MonitoringTool
-from engine.config.discovery.probe_target import people_use, seen_within, who_answers
-from engine.config.discovery.table import promise_lines
+from engine.config.discovery.probe_target import (
+    choose_probe_target,
+    for_in_cluster_engine,
+    service_for_url,
+)
+from engine.config.discovery.table import probe_lines
 from engine.remediation.orchestrators.discovered import (
     ANY_MACHINE,
-    Address,
-    Evidence,
-    Found,
-    FoundCall,
-    Promised,
-    Way,
+    CallEvidence,
+    DiscoveredCall,
+    DiscoveredEntryPoint,
+    DiscoveredService,
+    ExposedAddress,
+    ExposureKind,
 )
-from engine.remediation.orchestrators.health_checks import USUAL
+from engine.remediation.orchestrators.health_checks import COMMON_HEALTH_PATHS
 
 Pages = dict[str, str | int]
-Serve = Callable[..., Awaitable[Found]]
+Serve = Callable[..., Awaitable[DiscoveredService]]
 
 
 @pytest.fixture
@@ -41,7 +45,7 @@ async def serve() -> AsyncIterator[Serve]:
 
     async def started(
         name: str, pages: Pages, signed: str = "a", behind: str = "", **more: object
-    ) -> Found:
+    ) -> DiscoveredService:
         async def answer(request: web.Request) -> web.Response:
             found = pages.get(
                 f"{request.host.partition(':')[0]}{request.path}", pages.get(request.path, 404)
@@ -67,35 +71,43 @@ async def serve() -> AsyncIterator[Serve]:
         server = TestServer(application)
         await server.start_server()
         running.append(server)
-        return Found(name=name, place="p", resource={}, ports=(server.port or 0,), **more)  # type: ignore[arg-type]
+        return DiscoveredService(
+            name=name, place="p", resource={}, ports=(server.port or 0,), **more
+        )  # type: ignore[arg-type]
 
     yield started
     for server in running:
         await server.close()
 
 
-def _call(caller: Found, callee: Found) -> FoundCall:
-    return FoundCall(caller.name, callee.name, Evidence.SOCKETS)
+def _call(caller: DiscoveredService, callee: DiscoveredService) -> DiscoveredCall:
+    return DiscoveredCall(caller.name, callee.name, CallEvidence.SOCKETS)
 
 
-async def _used(services: list[Found], *calls: FoundCall) -> Promised | None:
+async def _used(
+    services: list[DiscoveredService], *calls: DiscoveredCall
+) -> DiscoveredEntryPoint | None:
     pages = await pages_of(services)
-    return people_use(services, calls, pages, await watchers_at(it.url for it in pages.values()))
+    return choose_probe_target(
+        services, calls, pages, await monitoring_tools_at(it.url for it in pages.values())
+    )
 
 
-def _at(service: Found, path: str = "/", host: str = "127.0.0.1") -> str:
+def _at(service: DiscoveredService, path: str = "/", host: str = "127.0.0.1") -> str:
     return f"http://{host}:{service.ports[0]}{path}"
 
 
 async def test_people_use_the_page_of_whom_nobody_else_asks(serve: Serve) -> None:
     api = await serve("api", {"/": "hello"})
     front = await serve("front", {"/": "to /shop", "/shop": "welcome"})
-    job = Found(name="job", place="p", resource={})
-    database = Found(name="db", place="p", resource={}, program="mariadbd", ports=front.ports)
+    job = DiscoveredService(name="job", place="p", resource={})
+    database = DiscoveredService(
+        name="db", place="p", resource={}, program="mariadbd", ports=front.ports
+    )
 
     found = await _used([api, database, front, job], _call(front, api), _call(job, front))
 
-    assert found == Promised(_at(front), "front")
+    assert found == DiscoveredEntryPoint(_at(front), "front")
 
 
 async def test_who_only_watches_is_nobody_whom_people_use(serve: Serve) -> None:
@@ -106,7 +118,7 @@ async def test_who_only_watches_is_nobody_whom_people_use(serve: Serve) -> None:
 
     calls = [_call(metrics, exporter), _call(metrics, site), _call(exporter, site)]
 
-    assert await _used([metrics, exporter, site], *calls) == Promised(_at(site), "site")
+    assert await _used([metrics, exporter, site], *calls) == DiscoveredEntryPoint(_at(site), "site")
 
 
 async def test_a_service_that_is_asked_by_a_front_without_a_page_is_not_what_people_use(
@@ -121,7 +133,7 @@ async def test_a_site_that_answers_by_its_name_alone_is_asked_by_it(serve: Serve
     pages: Pages = {"/": "Welcome to a new server", "localhost/": "hello"}
     site = await serve("site", pages, sites=("shop.invalid", "localhost"))
 
-    assert await _used([site]) == Promised(_at(site, host="localhost"), "site")
+    assert await _used([site]) == DiscoveredEntryPoint(_at(site, host="localhost"), "site")
 
 
 async def test_a_site_whose_name_leads_nowhere_from_here_is_asked_at_its_address_by_its_name(
@@ -130,20 +142,20 @@ async def test_a_site_whose_name_leads_nowhere_from_here_is_asked_at_its_address
     pages: Pages = {"/": "Welcome to a new server", "shop.invalid/": "hello"}
     site = await serve("site", pages, sites=("shop.invalid",))
 
-    assert await _used([site]) == Promised(_at(site), "site", "shop.invalid")
+    assert await _used([site]) == DiscoveredEntryPoint(_at(site), "site", "shop.invalid")
 
 
 async def test_what_programs_read_is_no_page_while_there_is_one_for_people(serve: Serve) -> None:
     api, site = await serve("api", {"/": '{"hello": 1}'}), await serve("site", {"/": "hello"})
 
-    assert await _used([api, site]) == Promised(_at(site), "site")
-    assert await _used([api]) == Promised(_at(api), "api", is_page=False)
+    assert await _used([api, site]) == DiscoveredEntryPoint(_at(site), "site")
+    assert await _used([api]) == DiscoveredEntryPoint(_at(api), "api", is_page=False)
 
 
 async def test_who_refuses_strangers_is_asked_by_the_name_of_the_site_in_front(
     serve: Serve,
 ) -> None:
-    pages: Pages = dict.fromkeys(USUAL, 400) | {"shop.invalid/health": "ok"}
+    pages: Pages = dict.fromkeys(COMMON_HEALTH_PATHS, 400) | {"shop.invalid/health": "ok"}
     app = await serve("app", pages)
     front = await serve("front", {}, sites=("shop.invalid",))
 
@@ -159,7 +171,7 @@ async def test_a_page_with_another_token_each_time_is_the_same_page(serve: Serve
     pages_by_host: Pages = {"/": "<title>Shop</title> a1", "localhost/": "<title>Shop</title> b2"}
     site = await serve("site", pages_by_host, sites=("localhost",))
 
-    assert await _used([site]) == Promised(_at(site), "site")
+    assert await _used([site]) == DiscoveredEntryPoint(_at(site), "site")
 
 
 async def test_who_is_sent_on_to_another_port_uses_that_one(serve: Serve) -> None:
@@ -167,7 +179,7 @@ async def test_who_is_sent_on_to_another_port_uses_that_one(serve: Serve) -> Non
     old = await serve("old", {"/": f"to {_at(site)}login?session=secret"})
     away = await serve("away", {"/": "to http://192.0.2.1/login"})
 
-    assert await _used([old]) == Promised(_at(site), "old")
+    assert await _used([old]) == DiscoveredEntryPoint(_at(site), "old")
     used = await _used([away])
     assert used is not None
     assert used.url == _at(away)
@@ -180,7 +192,9 @@ async def test_a_page_that_a_proxy_passes_on_is_not_its_own_health(serve: Serve)
     none = await serve("none", {}, "nginx", _at(api, ""))
     peer = await serve("peer", {"/healthz": '{"up": 7}'}, signed="python")
     services = tuple(
-        Found(name=it.name, place="p", resource={}, ports=it.ports, health=_at(it, "/healthz"))
+        DiscoveredService(
+            name=it.name, place="p", resource={}, ports=it.ports, health=_at(it, "/healthz")
+        )
         for it in (api, own, none, peer)
     )
 
@@ -201,7 +215,7 @@ async def test_what_watches_is_known_by_its_answers_on_any_port(serve: Serve) ->
     # One page for every path, as many sites have it.
     site = await serve("s", {"/": "hello", "/api/v2/status": '{"data":"hello"}'})
 
-    assert await watchers_at([_at(it) for it in (metrics, alerts, site)]) == {
+    assert await monitoring_tools_at([_at(it) for it in (metrics, alerts, site)]) == {
         _at(metrics): MonitoringTool.PROMETHEUS,
         _at(alerts): MonitoringTool.ALERTMANAGER,
     }
@@ -216,9 +230,9 @@ async def test_of_all_prometheus_servers_that_one_is_asked_which_knows_the_servi
         "/api/v1/series": '{"data":[{"job":"bookings-api"}]}',
     }
     known, other = await serve("m", pages), await serve("o", {"/api/v1/series": '{"data":[]}'})
-    api = Found(name="api", place="p", resource={}, aliases=("bookings-api",))
+    api = DiscoveredService(name="api", place="p", resource={}, aliases=("bookings-api",))
 
-    looked, metrics = await look_at_any_prometheus([_at(other), _at(known)], [api])
+    looked, metrics = await query_best_prometheus([_at(other), _at(known)], [api])
 
     assert looked.answered
     assert (metrics.label, metrics.services) == ("job", {"api"})
@@ -236,11 +250,11 @@ async def test_who_does_not_answer_in_time_is_not_asked_for_more(
 
     application = web.Application()
     application.router.add_get("/{path:.*}", never)
-    monkeypatch.setattr(pages, "WITHIN_S", 0.2)
+    monkeypatch.setattr(health_and_metrics, "TIMEOUT_S", 0.2)
     async with TestServer(application) as server:
-        slow = Found(name="slow", place="p", resource={}, ports=(server.port or 0,))
+        slow = DiscoveredService(name="slow", place="p", resource={}, ports=(server.port or 0,))
 
-        assert await pages.with_health((slow,)) == (slow,)
+        assert await health_and_metrics.with_health((slow,)) == (slow,)
 
     assert asked == ["/healthz"]
 
@@ -248,36 +262,40 @@ async def test_who_does_not_answer_in_time_is_not_asked_for_more(
 # --- a cluster --------------------------------------------------------------------------------------
 
 
-def _behind(service: Found, *addresses: Address, program: str = "") -> Found:
+def _behind(
+    service: DiscoveredService, *addresses: ExposedAddress, program: str = ""
+) -> DiscoveredService:
     """The same as a cluster tells of it: nobody reaches it but by ``addresses``."""
     return msgspec.structs.replace(service, ports=(), addresses=addresses, program=program)
 
 
-async def _used_there(services: list[Found], *calls: FoundCall) -> Promised | None:
-    return people_use(services, calls, await pages_elsewhere(services), ())
+async def _used_there(
+    services: list[DiscoveredService], *calls: DiscoveredCall
+) -> DiscoveredEntryPoint | None:
+    return choose_probe_target(services, calls, await cluster_pages(services), ())
 
 
-def _inside(name: str) -> Address:
-    return Address(f"http://{name}.shop.svc/", Way.WITHIN)
+def _inside(name: str) -> ExposedAddress:
+    return ExposedAddress(f"http://{name}.shop.svc/", ExposureKind.WITHIN)
 
 
 async def test_of_a_cluster_people_use_what_has_an_ingress(serve: Serve) -> None:
     page = await serve("web", {"/": "hello"})
-    web = _behind(page, Address(_at(page), Way.INGRESS), _inside("web"))
+    web = _behind(page, ExposedAddress(_at(page), ExposureKind.INGRESS), _inside("web"))
     worker = _behind(await serve("worker", {}), _inside("worker"))
     watcher = _behind(await serve("prometheus", {}), _inside("p"), program="prometheus")
 
     found = await _used_there([watcher, worker, web], _call(worker, web), _call(watcher, worker))
 
-    assert found == Promised(_at(page), "web", within="http://web.shop.svc/")
-    assert [it.partition(" answers")[0] for it in promise_lines(found)] == [
+    assert found == DiscoveredEntryPoint(_at(page), "web", within="http://web.shop.svc/")
+    assert [it.partition(" answers")[0] for it in probe_lines(found)] == [
         f"people use {_at(page)}, which web"
     ]
 
 
 async def test_an_api_behind_an_ingress_is_asked_for_the_page_of_its_probe(serve: Serve) -> None:
     page = await serve("api", {"/healthz": "ok"})
-    pages = [Address(_at(page, it), Way.INGRESS) for it in ("/", "/healthz")]
+    pages = [ExposedAddress(_at(page, it), ExposureKind.INGRESS) for it in ("/", "/healthz")]
 
     found = await _used_there([_behind(page, *pages, _inside("api"))])
 
@@ -292,9 +310,9 @@ async def test_what_only_its_cluster_reaches_is_said_and_watched_from_there(serv
 
     assert found is not None
     assert (found.service, found.is_reached) == ("web", False)
-    (said,) = promise_lines(found)
+    (said,) = probe_lines(found)
     assert said.startswith("web answers people only within its cluster, at http://web.shop.svc/: ")
-    assert seen_within(found) == Promised(
+    assert for_in_cluster_engine(found) == DiscoveredEntryPoint(
         "http://web.shop.svc/", "web", within="http://web.shop.svc/"
     )
 
@@ -304,11 +322,16 @@ async def test_people_use_who_has_a_port_of_the_nodes_rather_than_whom_nobody_ca
 ) -> None:
     page = await serve("web", {"/": "hello"})
     api, zoo = [
-        Found(name=it, place="p", resource={}, addresses=(_inside(it),)) for it in ("api", "zoo")
+        DiscoveredService(name=it, place="p", resource={}, addresses=(_inside(it),))
+        for it in ("api", "zoo")
     ]
-    by_node = _behind(page, Address(_at(page), Way.NODE), _inside("web"))
+    by_node = _behind(page, ExposedAddress(_at(page), ExposureKind.NODE), _inside("web"))
     # Whose nodes nobody may read has only its name in the cluster, which is not asked from here.
-    unread = _behind(page, Address(_at(page), Way.NODE), Address(_at(page), Way.WITHIN))
+    unread = _behind(
+        page,
+        ExposedAddress(_at(page), ExposureKind.NODE),
+        ExposedAddress(_at(page), ExposureKind.WITHIN),
+    )
 
     for front, is_reached in ((by_node, True), (unread, False)):
         found = await _used_there([api, front, zoo], _call(zoo, front))
@@ -334,14 +357,19 @@ async def test_people_use_who_has_a_port_of_the_nodes_rather_than_whom_nobody_ca
     ],
 )
 def test_who_listens_at_an_address_is_who_answers_people(url: str, host: str, service: str) -> None:
-    def led(*paths: str) -> tuple[Address, ...]:
-        by_name = (Address(f"https://shop.example{it}", Way.INGRESS) for it in paths)
+    def led(*paths: str) -> tuple[ExposedAddress, ...]:
+        by_name = (
+            ExposedAddress(f"https://shop.example{it}", ExposureKind.INGRESS) for it in paths
+        )
         return (
             *by_name,
-            *(Address(f"http://203.0.113.7{it}", Way.INGRESS, "shop.example") for it in paths),
+            *(
+                ExposedAddress(f"http://203.0.113.7{it}", ExposureKind.INGRESS, "shop.example")
+                for it in paths
+            ),
         )
 
-    web = Found(
+    web = DiscoveredService(
         name="web",
         place="kubernetes shop",
         resource={},
@@ -349,27 +377,29 @@ def test_who_listens_at_an_address_is_who_answers_people(url: str, host: str, se
         addresses=led("/"),
         leading=(("10.0.0.12", 0), (ANY_MACHINE, 30080)),
     )
-    api = Found(name="api", place="kubernetes shop", resource={}, addresses=led("/api"))
-    old = Found(name="old", place="systemd", resource={}, ports=(8001,), sites=("www.example",))
+    api = DiscoveredService(name="api", place="kubernetes shop", resource={}, addresses=led("/api"))
+    old = DiscoveredService(
+        name="old", place="systemd", resource={}, ports=(8001,), sites=("www.example",)
+    )
 
-    assert who_answers(url, host, [old, api, web]) == service
+    assert service_for_url(url, host, [old, api, web]) == service
 
 
 async def test_an_address_that_does_not_answer_here_is_named_and_not_watched(serve: Serve) -> None:
     down = await serve("web", {"/": 503})
-    address = Address(_at(down), Way.BALANCER)
+    address = ExposedAddress(_at(down), ExposureKind.BALANCER)
 
     found = await _used_there([_behind(down, address, _inside("web"))])
 
     assert found is not None
     assert (found.url, found.is_reached) == (_at(down), False)
-    (said,) = promise_lines(found)
+    (said,) = probe_lines(found)
     assert said.startswith(f"people use {_at(down)}, where web does not answer this machine: ")
 
 
 async def test_what_answers_only_this_machine_is_watched_by_another_name_from_the_cluster() -> None:
-    here = Promised("http://localhost:8080/", "web", within="http://web.shop.svc/")
-    public = Promised("http://shop.example/", "web", within="http://web.shop.svc/")
+    here = DiscoveredEntryPoint("http://localhost:8080/", "web", within="http://web.shop.svc/")
+    public = DiscoveredEntryPoint("http://shop.example/", "web", within="http://web.shop.svc/")
 
-    assert seen_within(here).url == "http://web.shop.svc/"
-    assert seen_within(public) == public
+    assert for_in_cluster_engine(here).url == "http://web.shop.svc/"
+    assert for_in_cluster_engine(public) == public

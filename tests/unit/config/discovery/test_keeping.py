@@ -7,26 +7,31 @@ from pathlib import Path
 import pytest
 import yaml
 
-from engine.cli.install_systemd import _places, unit_text
-from engine.cli.instance_config import Waiting, waiting
-from engine.cli.own_container import own_id, seat_of
-from engine.cli.unit_paths import unit_of
-from engine.config.discovery.container_files import Cluster, claim_text, compose_text, manifest_text
-from engine.config.discovery.permissions import rights_text
+from engine.cli.install_systemd import _unit_environment, unit_text
+from engine.cli.instance_config import PendingSettings, pending_settings
+from engine.cli.own_container import host_view_of, own_container_id
+from engine.cli.unit_paths import engine_unit_path
+from engine.config.discovery.container_files import (
+    KubernetesInstall,
+    claim_text,
+    compose_text,
+    manifest_text,
+)
+from engine.config.discovery.permissions import permissions_text
 from engine.config.loader import prepare
 from engine.consensus.cluster.action_catalogue import catalogue_digest
-from engine.consensus.cluster.bootstrap import swarm_of
+from engine.consensus.cluster.bootstrap import agent_roster
 from engine.consensus.cluster.fleet_manifest import read_manifest
-from engine.consensus.cluster.genesis import Genesis, Member, write
+from engine.consensus.cluster.genesis import AgentMember, Genesis, write
 from engine.consensus.cluster.policy import read_rules
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, KeyFileError
 from engine.core.types import AuthorId
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
-from engine.remediation.orchestrators.discovered import Found
+from engine.remediation.orchestrators.discovered import DiscoveredService
 from engine.remediation.resources.bindings import Kubernetes
 from engine.stream.hub import Hub
-from engine.stream.wire import Command, Reply
+from engine.stream.wire import CommandReply, SignedCommand
 from tests.story import calm
 
 ROOT = Path(__file__).resolve().parents[4]
@@ -46,7 +51,7 @@ def test_a_unit_knows_where_tools_lead_and_no_password(monkeypatch: pytest.Monke
     monkeypatch.setenv("DOCKER_HOST", "ssh://ops@far.example.com")
     monkeypatch.setenv("KUBECONFIG", "https://me:" + "hunter2@k8s.example.com")
 
-    places = dict(_places())
+    places = dict(_unit_environment())
 
     assert places["DOCKER_HOST"] == "ssh://ops@far.example.com"
     assert "KUBECONFIG" not in places
@@ -54,7 +59,8 @@ def test_a_unit_knows_where_tools_lead_and_no_password(monkeypatch: pytest.Monke
 
 def test_each_file_has_a_unit_of_its_own() -> None:
     names = [
-        unit_of(Path(it), Path("/u")).name for it in ("incident-commander.toml", "my shop.toml")
+        engine_unit_path(Path(it), Path("/u")).name
+        for it in ("incident-commander.toml", "my shop.toml")
     ]
 
     assert names == ["incident-commander.service", "incident-commander-my-shop.service"]
@@ -63,18 +69,22 @@ def test_each_file_has_a_unit_of_its_own() -> None:
 def test_rights_are_asked_for_what_was_found_and_for_nobody_who_has_them() -> None:
     socket = {"type": "supervisord", "socket": "/run/s.sock", "program": "c"}
     services = [
-        Found(name="a", place="systemd", resource={"type": "systemd", "unit": "a.service"}),
-        Found(name="b", place="x", resource={"type": "systemd", "unit": "b.service", "user": True}),
-        Found(name="c", place="supervisord", resource=socket),
-        Found(name="d", place="kubernetes shop", resource={}),
+        DiscoveredService(
+            name="a", place="systemd", resource={"type": "systemd", "unit": "a.service"}
+        ),
+        DiscoveredService(
+            name="b", place="x", resource={"type": "systemd", "unit": "b.service", "user": True}
+        ),
+        DiscoveredService(name="c", place="supervisord", resource=socket),
+        DiscoveredService(name="d", place="kubernetes shop", resource={}),
     ]
 
-    text = rights_text(services, "ops")
+    text = permissions_text(services, "ops")
 
     assert '["a.service"].indexOf' in text
     assert "b.service" not in text
     assert "file=/run/s.sock\nchmod=0700\nchown=ops" in text
-    assert rights_text(services, "root") == "root may do all that is needed"
+    assert permissions_text(services, "root") == "root may do all that is needed"
 
 
 def test_compose_and_cluster_get_the_engine_with_its_settings() -> None:
@@ -105,7 +115,7 @@ def test_compose_and_cluster_get_the_engine_with_its_settings() -> None:
     assert len(mend["volumes"]) == 1
 
     settings = 'name = "a"\n\nresource = { type = "kubernetes", context = "prod" }\n'
-    cluster = Cluster("prod", "shop", ("orders",), "registry.test/watcher:1")
+    cluster = KubernetesInstall("prod", "shop", ("orders",), "registry.test/watcher:1")
     objects = {
         it["kind"]: it for it in yaml.safe_load_all(manifest_text(cluster, settings, "shop")) if it
     }
@@ -121,7 +131,7 @@ def test_compose_and_cluster_get_the_engine_with_its_settings() -> None:
         Kubernetes("prod", "shop", "orders"),
         Kubernetes("prod", "data", "db", kind="StatefulSet"),
     )
-    text = manifest_text(Cluster("prod", "shop", (), "i", several), settings, "shop")
+    text = manifest_text(KubernetesInstall("prod", "shop", (), "i", several), settings, "shop")
     roles = [it for it in yaml.safe_load_all(text) if it and it["kind"] == "RoleBinding"]
     assert [it["metadata"]["namespace"] for it in roles] == ["shop", "data"]
     assert {it["subjects"][0]["namespace"] for it in roles} == {"shop"}
@@ -131,7 +141,7 @@ def test_compose_and_cluster_get_the_engine_with_its_settings() -> None:
 
 def pod_for(folder: Path) -> tuple[list[str], list[str], list[str]]:
     """What a cluster is told to run for an engine in ``folder``: first, and to ask engine and actuator."""
-    made = manifest_text(Cluster("prod", "shop", ("orders",), "i"), "name = 'a'", "shop")
+    made = manifest_text(KubernetesInstall("prod", "shop", ("orders",), "i"), "name = 'a'", "shop")
     [deployment] = [it for it in yaml.safe_load_all(made) if it and it["kind"] == "Deployment"]
     spec = deployment["spec"]["template"]["spec"]
     commands = (
@@ -168,8 +178,8 @@ async def test_a_cluster_can_ask_whether_engine_and_actuator_are_well(
         assert await ends_with(*asked)
 
 
-async def takes_nothing(command: Command) -> Reply:
-    return Reply(command.id, False)
+async def takes_nothing(command: SignedCommand) -> CommandReply:
+    return CommandReply(command.id, False)
 
 
 def test_keys_that_a_cluster_has_opened_to_the_group_are_closed_at_the_next_start(
@@ -193,8 +203,11 @@ def test_keys_that_a_cluster_has_opened_to_the_group_are_closed_at_the_next_star
 def test_in_a_container_paths_are_named_as_the_machine_has_them() -> None:
     name = "ab" * 32
     for place in (f"/var/lib/docker/containers/{name}", f"/c/{name}/userdata"):
-        assert own_id(f"9 8 254:0 {place}/hostname /etc/hostname rw - ext4 /dev/vda rw\n") == name
-    assert not own_id("9 8 254:0 / / rw - ext4 /dev/vda rw\n")
+        assert (
+            own_container_id(f"9 8 254:0 {place}/hostname /etc/hostname rw - ext4 /dev/vda rw\n")
+            == name
+        )
+    assert not own_container_id("9 8 254:0 / / rw - ext4 /dev/vda rw\n")
     mounts = [
         {"Type": "bind", "Source": "/srv/shop", "Destination": "/here"},
         {"Type": "bind", "Source": "/run/user/1000/d.sock", "Destination": "/var/run/docker.sock"},
@@ -202,7 +215,7 @@ def test_in_a_container_paths_are_named_as_the_machine_has_them() -> None:
     ]
     config = {"Image": "registry.test/ours:1", "Labels": {"incident-commander.own": "true"}}
 
-    seat = seat_of({"Config": config, "Mounts": mounts})
+    seat = host_view_of({"Config": config, "Mounts": mounts})
 
     assert seat is not None
     assert seat.image == "registry.test/ours:1"
@@ -210,43 +223,43 @@ def test_in_a_container_paths_are_named_as_the_machine_has_them() -> None:
     assert seat.outside("/var/run/docker.sock") == "/run/user/1000/d.sock"
     assert seat.outside("/tmp/shop.toml") == ""
     assert seat.outside("/elsewhere/shop.toml") == ""
-    assert seat_of({"Config": {"Image": "other", "Labels": None}, "Mounts": mounts}) is None
+    assert host_view_of({"Config": {"Image": "other", "Labels": None}, "Mounts": mounts}) is None
 
 
 # --- what of a changed file counts -----------------------------------------------------------------
 
 
 def test_a_run_that_goes_on_says_what_of_its_file_does_not_count_yet(tmp_path: Path) -> None:
-    config, paths = tmp_path / "shop.toml", RunPaths(tmp_path / "run").make()
+    config, paths = tmp_path / "shop.toml", DataPaths(tmp_path / "run").make()
     resource = "{ type = 'supervisord', socket = '/run/s.sock', program = 'a' }"
     one = f"automation.low = 'observe'\n[[service]]\nname = 'A'\nrelease = '1'\nresource = {resource}\n"
     config.write_text(one)
     prepare(config, paths)
-    assert waiting(paths, config) == Waiting()
+    assert pending_settings(paths, config) == PendingSettings()
     _found(paths)
-    assert waiting(paths, config) == Waiting()
+    assert pending_settings(paths, config) == PendingSettings()
 
     config.write_text(one.replace("'1'", "'2'"))
-    assert waiting(paths, config) == Waiting()
+    assert pending_settings(paths, config) == PendingSettings()
     config.write_text(one.replace("program = 'a'", "program = 'b'"))
-    assert waiting(paths, config).fleet == ("a: another what restarts it",)
+    assert pending_settings(paths, config).fleet == ("a: another what restarts it",)
     config.write_text(f"{one.replace('observe', 'ask')}\n[[service]]\nname = 'b'")
 
-    assert list(waiting(paths, config).lines(config)) == [
+    assert list(pending_settings(paths, config).lines(config)) == [
         f"not in force yet: looks after from now on: b; order it: main.py fleet set {config}",
         f"not in force yet: automation.low ask (was observe); order it: main.py policy set {config}",
     ]
 
 
-def _found(paths: RunPaths) -> None:
-    keys = {name: bytes([place]) * 32 for place, (name, _) in enumerate(swarm_of(5), 1)}
+def _found(paths: DataPaths) -> None:
+    keys = {name: bytes([place]) * 32 for place, (name, _) in enumerate(agent_roster(5), 1)}
     founded = Genesis(
         name="shop",
         nonce=b"n" * 32,
         epoch=0,
         n=5,
         f=1,
-        agents=tuple(Member(name, role, keys[name]) for name, role in swarm_of(5)),
+        agents=tuple(AgentMember(name, role, keys[name]) for name, role in agent_roster(5)),
         operators={AuthorId("operator"): b"o" * 32},
         actuator=b"a" * 32,
         probe=b"",

@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from engine.config.discovery.aliases import with_own_names
-from engine.config.discovery.calls import calls
-from engine.config.discovery.log_selection import Written, chosen, tells
+from engine.config.discovery.aliases import with_unique_aliases
+from engine.config.discovery.calls import infer_calls
+from engine.config.discovery.log_selection import WrittenFile, choose_log, looks_like_log
 from engine.config.discovery.processes import metrics_addresses, with_processes
-from engine.remediation.orchestrators.discovered import Found, kind_of
+from engine.remediation.orchestrators.discovered import DiscoveredService, kind_of
 
-Started = Callable[..., Found]
+Started = Callable[..., DiscoveredService]
 PARENT = (
     "import subprocess, sys; subprocess.run([sys.executable, '-c', sys.argv[1], *sys.argv[2:]])"
 )
@@ -26,7 +26,7 @@ def start() -> Iterator[Started]:
     """Start a program that prints a line when it is ready and ends with its input."""
     running: list[subprocess.Popen[bytes]] = []
 
-    def started(code: str, *words: str, **variables: str) -> Found:
+    def started(code: str, *words: str, **variables: str) -> DiscoveredService:
         process = subprocess.Popen(
             [
                 sys.executable,
@@ -42,7 +42,7 @@ def start() -> Iterator[Started]:
         running.append(process)
         assert process.stdout is not None
         assert process.stdout.readline()
-        return with_processes(Found(name="a", place="p", resource={}, pid=process.pid))
+        return with_processes(DiscoveredService(name="a", place="p", resource={}, pid=process.pid))
 
     yield started
     for process in running:
@@ -107,13 +107,13 @@ def test_a_database_is_known_by_what_listens_whatever_it_is_called(start: Starte
 def test_a_service_is_also_called_what_its_telemetry_says(
     start: Started, variables: dict[str, str], aliases: tuple[str, ...]
 ) -> None:
-    assert next(with_own_names([start("", **variables)])).aliases == aliases
+    assert next(with_unique_aliases([start("", **variables)])).aliases == aliases
 
 
 def test_a_name_that_several_services_have_is_nobodys() -> None:
-    two = [Found(name=it, place="p", resource={}, aliases=("shop",)) for it in "ab"]
+    two = [DiscoveredService(name=it, place="p", resource={}, aliases=("shop",)) for it in "ab"]
 
-    assert [it.aliases for it in with_own_names(two)] == [(), ()]
+    assert [it.aliases for it in with_unique_aliases(two)] == [(), ()]
 
 
 def test_a_prometheus_is_found_by_the_address_that_it_was_told_to_listen_on(tmp_path: Path) -> None:
@@ -140,25 +140,27 @@ def test_settings_files_say_whom_a_proxy_asks_and_as_whom_it_answers(
     proxy = start("", "-c", str(tmp_path / "proxy.conf"))
 
     assert proxy.sites == ("shop.test",)
-    callees = [Found(name=str(it), place="p", resource={}, ports=(it,)) for it in (5000, 5001)]
-    assert [it.callee for it in calls([proxy, *callees], {})] == ["5000"]
+    callees = [
+        DiscoveredService(name=str(it), place="p", resource={}, ports=(it,)) for it in (5000, 5001)
+    ]
+    assert [it.callee for it in infer_calls([proxy, *callees], {})] == ["5000"]
 
 
 # --- which file -------------------------------------------------------------------------------------
 
 
 def test_the_file_that_tells_the_most_is_the_log() -> None:
-    output = Written("/log/api.log", b"GET / 200\n")
-    silent = Written("/log/nginx-stdout.log")
-    errors = Written("/log/error.log", b"", 4)
-    requests = Written("/log/access.log", b'1.2.3.4 "GET / HTTP/1.1" 200\n', 5)
-    levels = Written("/log/shop.log", b"12:00 WARN slow answer\n", 6)
+    output = WrittenFile("/log/api.log", b"GET / 200\n")
+    silent = WrittenFile("/log/nginx-stdout.log")
+    errors = WrittenFile("/log/error.log", b"", 4)
+    requests = WrittenFile("/log/access.log", b'1.2.3.4 "GET / HTTP/1.1" 200\n', 5)
+    levels = WrittenFile("/log/shop.log", b"12:00 WARN slow answer\n", 6)
 
-    assert chosen([requests, errors, output]) is output
-    assert chosen([silent, requests, errors]) is errors
-    assert chosen([silent, requests, levels]) is levels
-    assert chosen([silent]) is silent
-    assert chosen([Written("/data/0001.log", b"\0\1\2", 1)]) is None
+    assert choose_log([requests, errors, output]) is output
+    assert choose_log([silent, requests, errors]) is errors
+    assert choose_log([silent, requests, levels]) is levels
+    assert choose_log([silent]) is silent
+    assert choose_log([WrittenFile("/data/0001.log", b"\0\1\2", 1)]) is None
 
 
 @pytest.mark.parametrize(
@@ -173,4 +175,4 @@ def test_the_file_that_tells_the_most_is_the_log() -> None:
     ],
 )
 def test_a_log_is_made_of_words(end: bytes, is_log: bool) -> None:
-    assert tells(end) is is_log
+    assert looks_like_log(end) is is_log

@@ -9,16 +9,21 @@ import pytest
 from aiohttp import web
 from msgspec.structs import replace
 
-from engine.cli.connect import _written
+from engine.cli.connect import _configured_probe
 from engine.config.discovery import site_requests
 from engine.config.discovery.http_endpoints import choose_probe, pages_of
 from engine.config.discovery.processes import with_processes
 from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.proxy_settings import ProxyProcess, read_proxy_settings
-from engine.config.discovery.scan import Surroundings
-from engine.config.discovery.settings_text import whole_text
-from engine.remediation.orchestrators.discovered import Evidence, Found, FoundCall, Promised
-from engine.remediation.orchestrators.docker import inventory as listed
+from engine.config.discovery.scan import ScanResult
+from engine.config.discovery.settings_text import new_settings_text
+from engine.remediation.orchestrators.discovered import (
+    CallEvidence,
+    DiscoveredCall,
+    DiscoveredEntryPoint,
+    DiscoveredService,
+)
+from engine.remediation.orchestrators.docker import inventory
 from tests.tls_sites import NAME, Application, Authority, redirects_to_https, responds, site
 
 
@@ -30,13 +35,15 @@ def hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return file
 
 
-def _service(name: str, *ports: int) -> Found:
-    return Found(name=name, place="p", resource={}, program=name, ports=ports)
+def _service(name: str, *ports: int) -> DiscoveredService:
+    return DiscoveredService(name=name, place="p", resource={}, program=name, ports=ports)
 
 
-async def _probe_for(proxy: Found, *backends: Found) -> Promised:
+async def _probe_for(
+    proxy: DiscoveredService, *backends: DiscoveredService
+) -> DiscoveredEntryPoint:
     services = (proxy, *backends)
-    calls = [FoundCall(proxy.name, it.name, Evidence.SOCKETS) for it in backends]
+    calls = [DiscoveredCall(proxy.name, it.name, CallEvidence.SOCKETS) for it in backends]
     found = await choose_probe(services, calls, await pages_of(services), ())
     assert found is not None
     return found
@@ -203,10 +210,10 @@ async def test_connect_prints_the_settings_to_use_instead_of_a_probe_that_fails(
     file = tmp_path / "settings.toml"
     async with site(responds(404)) as front, site(responds(200, "Shop")) as behind:
         services = _service("caddy", front), _service("app", behind)
-        failing = Promised(f"http://127.0.0.1:{front}/", "caddy")
-        file.write_text(whole_text("shop", "ask", 4400, services, [], Metrics(""), failing))
-        found = Surroundings(services, (), Metrics(""), await _probe_for(*services))
-        shown, _ = await asyncio.to_thread(_written, file, found)
+        failing = DiscoveredEntryPoint(f"http://127.0.0.1:{front}/", "caddy")
+        file.write_text(new_settings_text("shop", "ask", 4400, services, [], Metrics(""), failing))
+        found = ScanResult(services, (), Metrics(""), await _probe_for(*services))
+        shown, _ = await asyncio.to_thread(_configured_probe, file, found)
 
     assert shown is not None
     assert f'url = "http://127.0.0.1:{behind}/"\nservice = "app"' in shown.warning
@@ -219,4 +226,4 @@ def test_traefik_gets_the_names_in_the_labels_of_other_containers() -> None:
         {"Name": "/shop", "Config": {"Image": "shop", "Labels": rule}},
     ]
 
-    assert [it.sites for it in listed.services(containers)] == [("shop.test",), ()]
+    assert [it.sites for it in inventory.services(containers)] == [("shop.test",), ()]

@@ -4,8 +4,8 @@ import json
 from pathlib import Path
 from typing import Any
 
-from engine.config.discovery.calls import calls
-from engine.remediation.orchestrators.discovered import Evidence, Found
+from engine.config.discovery.calls import infer_calls
+from engine.remediation.orchestrators.discovered import CallEvidence, DiscoveredService
 from engine.remediation.orchestrators.docker import inventory as from_docker
 from engine.remediation.orchestrators.kubernetes import inventory as from_kubernetes
 from engine.remediation.orchestrators.supervisord import inventory as from_supervisord
@@ -15,7 +15,7 @@ RECORDED = Path(__file__).parent / "recorded"
 PASSWORD = "hunter2-Tr0ub4dor"
 
 
-def _by_name(services: tuple[Found, ...]) -> dict[str, Found]:
+def _by_name(services: tuple[DiscoveredService, ...]) -> dict[str, DiscoveredService]:
     return {it.name: it for it in services}
 
 
@@ -126,9 +126,9 @@ def test_containers_and_services_of_compose_are_found_and_finished_jobs_are_not(
     assert found["api"].state == "unhealthy"
     assert found["api"].pages == ("http://127.0.0.1:18080/",)
     assert found["legacy"].resource == {"type": "docker", "container": "legacy"}
-    assert {(it.caller, it.callee, it.known_by) for it in calls(found.values(), {})} == {
-        ("api", "db", Evidence.ENVIRONMENT),
-        ("api", "cache", Evidence.GUESS),
+    assert {(it.caller, it.callee, it.known_by) for it in infer_calls(found.values(), {})} == {
+        ("api", "db", CallEvidence.ENVIRONMENT),
+        ("api", "cache", CallEvidence.GUESS),
     }
     assert PASSWORD not in repr(found)
 
@@ -193,8 +193,8 @@ def test_a_context_is_named_with_account_and_server_and_without_passwords() -> N
 
     assert str(context) == "prod at k8s.example.com as me, namespace shop"
     assert context is not None
-    assert not from_kubernetes.is_near(context.server)
-    assert from_kubernetes.is_near("127.0.0.1")
+    assert not from_kubernetes.is_local_host(context.server)
+    assert from_kubernetes.is_local_host("127.0.0.1")
     assert from_kubernetes.context_of({"current-context": "", "contexts": None}) is None
 
 
@@ -227,7 +227,9 @@ def test_workloads_are_found_and_called_by_the_names_of_their_services() -> None
     }
     assert (found["orders"].program, found["pricing"].state) == ("orders", "0 of 1 ready")
     assert found["db"].resource["kind"] == "StatefulSet"
-    assert [(it.caller, it.callee) for it in calls(found.values(), {})] == [("orders", "pricing")]
+    assert [(it.caller, it.callee) for it in infer_calls(found.values(), {})] == [
+        ("orders", "pricing")
+    ]
     assert PASSWORD not in repr(found)
 
 
@@ -247,7 +249,7 @@ def test_only_what_runs_several_times_and_keeps_nothing_may_get_another_pod() ->
 
 
 def test_nobody_watches_containers_of_his_own_image() -> None:
-    own = {"Name": "/eager_turing", "Config": {"Labels": {from_docker.OWN: "true"}}}
+    own = {"Name": "/eager_turing", "Config": {"Labels": {from_docker.OWN_LABEL: "true"}}}
 
     assert not from_docker.services([own])
 

@@ -14,14 +14,19 @@ from msgspec.structs import replace
 from engine.config.discovery.health_and_metrics import with_health
 from engine.config.discovery.http_endpoints import pages_of, with_proxy_warning
 from engine.config.discovery.listeners import with_listeners
-from engine.config.discovery.probe_target import people_use
+from engine.config.discovery.probe_target import choose_probe_target
 from engine.config.discovery.processes import Connections
 from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.discovery.settings_files import certificates_in
-from engine.config.discovery.settings_text import whole_text
+from engine.config.discovery.settings_text import new_settings_text
 from engine.config.discovery.sockets import Socket, outgoing
 from engine.config.loader import read_settings
-from engine.remediation.orchestrators.discovered import Evidence, Found, FoundCall, Promised
+from engine.remediation.orchestrators.discovered import (
+    CallEvidence,
+    DiscoveredCall,
+    DiscoveredEntryPoint,
+    DiscoveredService,
+)
 from engine.telemetry.adapters.health_probe import probe
 from engine.telemetry.adapters.health_tls import Trust
 from engine.telemetry.probe_failures import CERTIFICATE_EXPIRED
@@ -30,15 +35,17 @@ from tests.tls_sites import NAME, Application, Authority, redirects_to_https, re
 FILE = {"ETag": '"65f1c2aa-267"', "Last_Modified": "Wed, 13 Mar 2024 15:13:46 GMT"}
 
 
-def _service(name: str, *ports: int) -> Found:
-    return Found(name=name, place="p", resource={}, program=name, ports=ports)
+def _service(name: str, *ports: int) -> DiscoveredService:
+    return DiscoveredService(name=name, place="p", resource={}, program=name, ports=ports)
 
 
-async def _probe_for(front: Found, *backends: Found) -> Promised:
+async def _probe_for(
+    front: DiscoveredService, *backends: DiscoveredService
+) -> DiscoveredEntryPoint:
     services = (front, *backends)
-    calls = [FoundCall(front.name, it.name, Evidence.SOCKETS) for it in backends]
+    calls = [DiscoveredCall(front.name, it.name, CallEvidence.SOCKETS) for it in backends]
     pages = await pages_of(services)
-    found = people_use(services, calls, pages, ())
+    found = choose_probe_target(services, calls, pages, ())
     assert found is not None
     return await with_proxy_warning(found, pages[found.service], services, calls)
 
@@ -59,7 +66,7 @@ async def test_the_written_probe_reaches_an_https_site_and_notices_its_expiry(
             nginx = replace(nginx, sites=(NAME,), certificates=certificates)
         found = await _probe_for(nginx)
         file = tmp_path / "settings.toml"
-        file.write_text(whole_text("shop", "ask", 4400, [nginx], [], Metrics(""), found))
+        file.write_text(new_settings_text("shop", "ask", 4400, [nginx], [], Metrics(""), found))
         written = read_settings(file)[0].promise
         assert written is not None
         request = written.url, written.host or "", Trust(written.ca_file, written.verify_tls)

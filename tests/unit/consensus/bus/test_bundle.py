@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.consensus.bus.bundle import MOST_BYTES, MOST_PAYLOADS, Bundles, unbundled
+from engine.consensus.bus.bundle import MAX_BUNDLE_BYTES, MAX_PAYLOADS, PayloadBundler, split_bundle
 from engine.core.codec import Malformed, encode
 
 SAID = st.lists(st.tuples(st.sampled_from("abc"), st.binary(max_size=300)), max_size=400)
@@ -12,12 +12,12 @@ SAID = st.lists(st.tuples(st.sampled_from("abc"), st.binary(max_size=300)), max_
 
 @given(SAID)
 def test_each_subject_hears_what_was_said_in_order(said: list[tuple[str, bytes]]) -> None:
-    bundles = Bundles(1 << 20)
+    bundles = PayloadBundler(1 << 20)
     for subject, payload in said:
         assert bundles.put(subject, payload)
     heard: dict[str, list[bytes]] = {}
     for subject, payloads, data in bundles.take():
-        parts = unbundled(data)
+        parts = split_bundle(data)
         assert len(parts) == payloads
         heard.setdefault(subject, []).extend(parts)
 
@@ -27,18 +27,18 @@ def test_each_subject_hears_what_was_said_in_order(said: list[tuple[str, bytes]]
 
 
 def test_long_and_many_payloads_take_several_messages() -> None:
-    bundles = Bundles(1 << 24)
-    long = bytes(MOST_BYTES)
-    for payload in (long, b"a", b"b", long, *[b"c"] * (MOST_PAYLOADS + 1)):
+    bundles = PayloadBundler(1 << 24)
+    long = bytes(MAX_BUNDLE_BYTES)
+    for payload in (long, b"a", b"b", long, *[b"c"] * (MAX_PAYLOADS + 1)):
         bundles.put("x", payload)
 
     sizes = [payloads for _, payloads, _ in bundles.take()]
 
-    assert sizes == [1, 2, 1, MOST_PAYLOADS, 1]
+    assert sizes == [1, 2, 1, MAX_PAYLOADS, 1]
 
 
 def test_what_is_too_much_is_refused_until_the_rest_was_taken() -> None:
-    bundles = Bundles(10)
+    bundles = PayloadBundler(10)
 
     assert bundles.put("x", bytes(10))
     assert not bundles.put("y", b"1")
@@ -49,13 +49,13 @@ def test_what_is_too_much_is_refused_until_the_rest_was_taken() -> None:
 @given(st.binary(max_size=64))
 def test_any_bytes_are_a_bundle_or_malformed(data: bytes) -> None:
     try:
-        payloads = unbundled(data)
+        payloads = split_bundle(data)
     except Malformed:
         return
     assert all(isinstance(payload, bytes) for payload in payloads)
 
 
-@pytest.mark.parametrize("data", [b"", encode((b"",) * (MOST_PAYLOADS + 1)), encode(("text",))])
+@pytest.mark.parametrize("data", [b"", encode((b"",) * (MAX_PAYLOADS + 1)), encode(("text",))])
 def test_what_no_bundler_makes_is_malformed(data: bytes) -> None:
     with pytest.raises(Malformed, match="no bundle"):
-        unbundled(data)
+        split_bundle(data)

@@ -1,6 +1,6 @@
 """The bus in memory: in order, by subject, bounded."""
 
-from engine.consensus.bus.memory import MOST_WAITING, MemoryBus
+from engine.consensus.bus.memory import MAX_QUEUED, MemoryBus
 from tests.until import until
 
 
@@ -20,10 +20,10 @@ async def test_the_newest_are_dropped_and_counted_when_too_many_wait() -> None:
     bus, heard = MemoryBus(), list[bytes]()
     await bus.subscribe("a", lambda _subject, payload: heard.append(payload))
 
-    for number in range(MOST_WAITING + 3):
+    for number in range(MAX_QUEUED + 3):
         await bus.publish("a", b"%d" % number)
 
     assert bus.dropped == 3
-    await until(lambda: len(heard) == MOST_WAITING)
-    assert heard[-1] == b"%d" % (MOST_WAITING - 1)
+    await until(lambda: len(heard) == MAX_QUEUED)
+    assert heard[-1] == b"%d" % (MAX_QUEUED - 1)
     await bus.close()

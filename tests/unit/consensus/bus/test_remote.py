@@ -11,11 +11,16 @@ from structlog.testing import capture_logs
 
 from engine.consensus.bus.nats import BusCredential, NatsBus
 from engine.consensus.bus.nkey import BusKey
-from engine.consensus.bus.remote import Far, Member, Server, write_far
+from engine.consensus.bus.remote import (
+    RemoteBusConfig,
+    RemoteBusMember,
+    RemoteBusServer,
+    write_remote_bus,
+)
 from engine.consensus.bus.server import own_server, prepare
 from engine.core.io.files import PRIVATE, replace_file
-from engine.core.paths import RunPaths
-from engine.core.types import Post
+from engine.core.paths import DataPaths
+from engine.core.types import EnrolledRole
 from tests.until import until
 
 
@@ -28,9 +33,14 @@ class Machine:
     """One with a server of its own, to which ``db1`` comes by ``key``."""
 
     def __init__(self, folder: Path, key: BusKey) -> None:
-        self.paths = RunPaths(folder).make()
-        self.server: Server = own_server(self.paths, free_address())
-        write_far(self.paths, Far((self.server,), {"db1": Member(key.public, Post.HANDS)}))
+        self.paths = DataPaths(folder).make()
+        self.server: RemoteBusServer = own_server(self.paths, free_address())
+        write_remote_bus(
+            self.paths,
+            RemoteBusConfig(
+                (self.server,), {"db1": RemoteBusMember(key.public, EnrolledRole.HANDS)}
+            ),
+        )
 
     async def serve(self, until_then: AsyncExitStack) -> asyncio.subprocess.Process:
         prepared = prepare(self.paths, ["detection-1"])
@@ -57,7 +67,7 @@ async def test_who_has_lost_the_only_server_goes_to_one_that_came_since(tmp_path
     first, second = (Machine(tmp_path / name, key) for name in ("first", "second"))
 
     def write_down(*machines: Machine) -> None:
-        far = Far(tuple(it.server for it in machines))
+        far = RemoteBusConfig(tuple(it.server for it in machines))
         known = BusCredential(",".join(far.urls), "db1", "", far.certificates)
         replace_file(credential, msgspec.json.encode(known), mode=PRIVATE)
 
@@ -79,7 +89,7 @@ async def node_connection(tmp_path: Path, stack: AsyncExitStack) -> NatsBus:
     """Return a node's connection whose only server has just stopped."""
     credential = tmp_path / "db1.json"
     machine = Machine(tmp_path / "engine", BusKey(credential.with_suffix(".key")))
-    far = Far((machine.server,))
+    far = RemoteBusConfig((machine.server,))
     known = BusCredential(far.urls[0], "db1", "", far.certificates)
     replace_file(credential, msgspec.json.encode(known), mode=PRIVATE)
     process = await machine.serve(stack)

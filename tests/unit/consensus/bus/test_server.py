@@ -8,18 +8,18 @@ import pytest
 from engine.consensus.bus import server
 from engine.consensus.bus.nats import read_credential
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 
 AGENTS = ["agent-1", "agent-2"]
 
 
 @pytest.fixture
-def paths(tmp_path: Path) -> RunPaths:
-    return RunPaths(tmp_path / "run").make()
+def paths(tmp_path: Path) -> DataPaths:
+    return DataPaths(tmp_path / "run").make()
 
 
 def test_each_user_may_publish_under_his_own_name_only() -> None:
-    rights = server.rights_of(AGENTS, ["operator"])
+    rights = server.bus_permissions(AGENTS, ["operator"])
 
     for user, right in rights.items():
         if user != "engine":
@@ -35,7 +35,7 @@ def test_each_user_may_publish_under_his_own_name_only() -> None:
     assert not any("_INBOX" in subject or ">" in subject for subject in everything)
 
 
-def test_configuration_and_credentials_are_for_their_owner_only(paths: RunPaths) -> None:
+def test_configuration_and_credentials_are_for_their_owner_only(paths: DataPaths) -> None:
     made = server.prepare(paths, AGENTS)
 
     for user in (*AGENTS, "actuator", "probe", "engine", "operator"):
@@ -46,7 +46,7 @@ def test_configuration_and_credentials_are_for_their_owner_only(paths: RunPaths)
     assert json.loads(made.configuration.read_text())["host"] == "127.0.0.1"
 
 
-def test_a_second_start_keeps_port_and_passwords(paths: RunPaths) -> None:
+def test_a_second_start_keeps_port_and_passwords(paths: DataPaths) -> None:
     first = server.prepare(paths, AGENTS)
     before = read_credential(paths.bus_credential("agent-1"))
 
@@ -57,12 +57,12 @@ def test_a_second_start_keeps_port_and_passwords(paths: RunPaths) -> None:
 
 
 @pytest.mark.parametrize("name", ["a.b", "*", ">", "", "a b"])
-def test_a_name_that_is_no_word_is_refused(paths: RunPaths, name: str) -> None:
+def test_a_name_that_is_no_word_is_refused(paths: DataPaths, name: str) -> None:
     with pytest.raises(ValueError, match="cannot be a word of a subject"):
         server.prepare(paths, [name])
 
 
-def test_a_credential_that_others_can_read_is_refused(paths: RunPaths) -> None:
+def test_a_credential_that_others_can_read_is_refused(paths: DataPaths) -> None:
     server.prepare(paths, AGENTS)
     path = paths.bus_credential("agent-1")
     path.chmod(0o644)

@@ -7,51 +7,51 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.consensus.cluster import bootstrap as founding
+from engine.consensus.cluster import bootstrap
 from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.cluster.bootstrap import (
-    check_constitution,
+    agent_roster,
+    bootstrap_cluster,
     check_key,
-    constitution,
-    found,
+    load_genesis_files,
     publish_key,
-    swarm_of,
+    wait_for_genesis,
 )
 from engine.consensus.cluster.genesis import ACTUATOR, PROBE, Genesis
 from engine.consensus.cluster.policy import DRILL_RULES, Rules, write_rules
-from engine.consensus.cluster.quorum import MOST_AGENTS
+from engine.consensus.cluster.quorum import MAX_AGENTS
 from engine.consensus.settings import settings_for
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer
 from engine.core.types import AuthorId
-from engine.incidents.replay import founding_beside
+from engine.incidents.replay import read_bootstrap_files
 from tests.court import SHOP, signer_of
 
 OPERATOR = AuthorId("operator")
-AGENTS = [AuthorId(agent) for agent, _ in swarm_of(5)]
+AGENTS = [AuthorId(agent) for agent, _ in agent_roster(5)]
 EVERYONE = [*AGENTS, OPERATOR, ACTUATOR, PROBE]
 
 
 @pytest.fixture
-def paths(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> RunPaths:
+def paths(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> DataPaths:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
-    made = RunPaths(tmp_path / "run").make()
+    made = DataPaths(tmp_path / "run").make()
     shutil.copyfile(SHOP, made.manifest)
     write_rules(DRILL_RULES, made.policy)
     return made
 
 
-def publish(paths: RunPaths, *authors: AuthorId) -> None:
+def publish(paths: DataPaths, *authors: AuthorId) -> None:
     for author in authors:
         publish_key(paths, author, signer_of(author))
 
 
-async def found_shop(paths: RunPaths) -> Genesis:
-    return await found(paths, "shop", 5, [OPERATOR], with_probe=True)
+async def found_shop(paths: DataPaths) -> Genesis:
+    return await bootstrap_cluster(paths, "shop", 5, [OPERATOR], with_probe=True)
 
 
-async def test_the_founding_waits_for_the_last_key(paths: RunPaths) -> None:
+async def test_the_founding_waits_for_the_last_key(paths: DataPaths) -> None:
     publish(paths, *EVERYONE[1:])
     founding_ = asyncio.create_task(found_shop(paths))
     done, _ = await asyncio.wait({founding_}, timeout=0.1)
@@ -64,21 +64,21 @@ async def test_the_founding_waits_for_the_last_key(paths: RunPaths) -> None:
     assert (genesis.n, genesis.f, genesis.quorum) == (5, 1, 4)
 
 
-async def test_what_is_founded_is_pinned_on_this_machine_and_holds(paths: RunPaths) -> None:
+async def test_what_is_founded_is_pinned_on_this_machine_and_holds(paths: DataPaths) -> None:
     publish(paths, *EVERYONE)
 
     genesis = await found_shop(paths)
 
-    assert (founding.trust_folder() / f"{genesis.cluster.hex()}.json").is_file()
-    found_again, rules, _ = check_constitution(paths.genesis, paths.policy, paths.manifest)
+    assert (bootstrap.trust_directory() / f"{genesis.cluster.hex()}.json").is_file()
+    found_again, rules, _ = load_genesis_files(paths.genesis, paths.policy, paths.manifest)
     assert found_again == genesis
     assert rules == DRILL_RULES
 
 
 async def test_a_key_that_does_not_come_is_named(
-    paths: RunPaths, monkeypatch: pytest.MonkeyPatch
+    paths: DataPaths, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(founding, "WAIT_S", 0.05)
+    monkeypatch.setattr(bootstrap, "WAIT_S", 0.05)
     publish(paths, *EVERYONE[1:])
 
     with pytest.raises(Malformed, match=r"detection-1\.pub did not come within"):
@@ -86,7 +86,7 @@ async def test_a_key_that_does_not_come_is_named(
 
 
 @pytest.mark.parametrize("text", ["", "no hexadecimal", "abcd", "00" * 33, "\xff"])
-async def test_a_malformed_key_is_refused_by_name(paths: RunPaths, text: str) -> None:
+async def test_a_malformed_key_is_refused_by_name(paths: DataPaths, text: str) -> None:
     publish(paths, *EVERYONE)
     paths.public_key(ACTUATOR).write_bytes(text.encode("latin-1"))
 
@@ -94,7 +94,7 @@ async def test_a_malformed_key_is_refused_by_name(paths: RunPaths, text: str) ->
         await found_shop(paths)
 
 
-async def test_two_who_share_a_key_found_no_cluster(paths: RunPaths) -> None:
+async def test_two_who_share_a_key_found_no_cluster(paths: DataPaths) -> None:
     publish(paths, *EVERYONE)
     publish_key(paths, AGENTS[1], signer_of(AGENTS[0]))
 
@@ -104,22 +104,22 @@ async def test_two_who_share_a_key_found_no_cluster(paths: RunPaths) -> None:
 
 
 async def test_a_policy_or_a_manifest_that_genesis_does_not_pin_is_refused(
-    paths: RunPaths,
+    paths: DataPaths,
 ) -> None:
     publish(paths, *EVERYONE)
     await found_shop(paths)
 
     write_rules(Rules(), paths.policy)
     with pytest.raises(Malformed, match=r"policy\.toml: not what the genesis pins"):
-        check_constitution(paths.genesis, paths.policy, paths.manifest)
+        load_genesis_files(paths.genesis, paths.policy, paths.manifest)
 
     write_rules(DRILL_RULES, paths.policy)
     paths.manifest.write_text(paths.manifest.read_text().replace("5000", "1000"))
     with pytest.raises(Malformed, match=r"fleet\.toml: not what the genesis pins"):
-        check_constitution(paths.genesis, paths.policy, paths.manifest)
+        load_genesis_files(paths.genesis, paths.policy, paths.manifest)
 
 
-async def test_nobody_speaks_with_a_key_that_nobody_would_believe(paths: RunPaths) -> None:
+async def test_nobody_speaks_with_a_key_that_nobody_would_believe(paths: DataPaths) -> None:
     publish(paths, *EVERYONE)
     genesis = await found_shop(paths)
     key = paths.root / "key"
@@ -135,50 +135,50 @@ async def test_nobody_speaks_with_a_key_that_nobody_would_believe(paths: RunPath
 @pytest.mark.parametrize("size", [-5, 0, 1, 4, 7])
 def test_a_swarm_has_every_role_equally_often(size: int) -> None:
     with pytest.raises(ValueError, match="5, 10, 15"):
-        swarm_of(size)
+        agent_roster(size)
 
 
 def test_agents_have_names_of_their_own() -> None:
-    assert len({agent for agent, _ in swarm_of(15)}) == 15
+    assert len({agent for agent, _ in agent_roster(15)}) == 15
 
 
 def test_a_swarm_is_as_large_as_consensus_can_bear_and_no_larger() -> None:
-    n = len(swarm_of(MOST_AGENTS))
+    n = len(agent_roster(MAX_AGENTS))
     f = (n - 1) // 3
 
     assert settings_for(n, f).checked_for(n, f).checkpoint_period >= 1
-    with pytest.raises(ValueError, match=f"too many: what more than {MOST_AGENTS} say"):
-        swarm_of(MOST_AGENTS + 5)
+    with pytest.raises(ValueError, match=f"too many: what more than {MAX_AGENTS} say"):
+        agent_roster(MAX_AGENTS + 5)
 
 
 async def test_a_process_with_a_folder_of_its_own_keeps_to_the_genesis_that_it_saw_first(
-    paths: RunPaths, tmp_path: Path
+    paths: DataPaths, tmp_path: Path
 ) -> None:
     publish(paths, *EVERYONE)
     first = await found_shop(paths)
-    shared = RunPaths(paths.root, tmp_path / "own")
+    shared = DataPaths(paths.root, tmp_path / "own")
     shared.make_private(tmp_path / "own")
-    await constitution(shared)
+    await wait_for_genesis(shared)
 
     genesis_file.write(msgspec.structs.replace(first, nonce=bytes(32)), paths.genesis)
 
     with pytest.raises(Malformed, match=r"not the one that .* keeps; put the original back"):
-        await constitution(shared)
+        await wait_for_genesis(shared)
     genesis_file.write(first, paths.genesis)
-    assert (await constitution(shared))[0] == first
+    assert (await wait_for_genesis(shared))[0] == first
 
 
 async def test_a_ledger_apart_from_the_runs_folder_can_be_read_with_what_lies_beside_it(
-    paths: RunPaths, tmp_path: Path
+    paths: DataPaths, tmp_path: Path
 ) -> None:
     publish(paths, *EVERYONE)
     genesis = await found_shop(paths)
-    shared = RunPaths(paths.root, tmp_path / "own")
+    shared = DataPaths(paths.root, tmp_path / "own")
     shared.make_private(shared.engine)
 
-    await constitution(shared)
+    await wait_for_genesis(shared)
 
-    assert founding_beside(shared.engine_ledger, genesis) == (
-        *check_constitution(paths.genesis, paths.policy, paths.manifest)[1:],
+    assert read_bootstrap_files(shared.engine_ledger, genesis) == (
+        *load_genesis_files(paths.genesis, paths.policy, paths.manifest)[1:],
         [],
     )

@@ -4,10 +4,10 @@ import msgspec
 import pytest
 
 from engine.consensus.cluster.catalogues import NEWEST, RELEASED, Catalogue
-from engine.consensus.cluster.epoch_changes import Changes
-from engine.consensus.cluster.epoch_config import period_of
+from engine.consensus.cluster.epoch_changes import EpochChanges
+from engine.consensus.cluster.epoch_config import cluster_checkpoint_period
 from engine.core.codec import encode
-from engine.core.types import CommandId, Upgraded
+from engine.core.types import CatalogueUpgraded, CommandId
 from tests.court import MANIFEST, OPERATOR, VERIFIER, Court
 
 PINNED = [
@@ -29,7 +29,7 @@ def test_every_older_catalogue_upgrades_to_the_newest(older: Catalogue) -> None:
     genesis = msgspec.structs.replace(
         Court().genesis, catalogue=older.digest, manifest=MANIFEST.digest_in(older.fold)
     )
-    changes = Changes(genesis, VERIFIER, period_of(genesis))
+    changes = EpochChanges(genesis, VERIFIER, cluster_checkpoint_period(genesis))
 
-    assert changes.order(1, OPERATOR, 0, Upgraded(CommandId("up"), encode(NEWEST))) == ""
+    assert changes.order(1, OPERATOR, 0, CatalogueUpgraded(CommandId("up"), encode(NEWEST))) == ""
     assert changes.charter(bytes(32)).catalogue == NEWEST.digest

@@ -3,34 +3,38 @@
 import msgspec
 import pytest
 
-from engine.consensus.cluster.action_catalogue import objection_to, plan
+from engine.consensus.cluster.action_catalogue import plan, plan_rejection_reason
 from engine.consensus.cluster.catalogues import (
     FIRST,
     NEWEST,
+    ActionRule,
     Catalogue,
-    Rule,
-    founding_catalogue,
-    ordered_catalogue,
+    decode_catalogue,
+    genesis_catalogue,
 )
-from engine.consensus.cluster.effective_policy import founding_law
-from engine.consensus.cluster.epoch_changes import Changes
-from engine.consensus.cluster.epoch_config import difference_in_words, law_of, period_of
+from engine.consensus.cluster.effective_policy import initial_effective_policy
+from engine.consensus.cluster.epoch_changes import EpochChanges
+from engine.consensus.cluster.epoch_config import (
+    cluster_checkpoint_period,
+    describe_epoch_changes,
+    effective_policy_of,
+)
 from engine.consensus.cluster.fleet_manifest import CallSpec, ServiceSpec, read_manifest
 from engine.consensus.cluster.policy import DRILL_RULES
 from engine.consensus.state_machine import operation_sizes
 from engine.core.codec import Malformed, decode, encode
 from engine.core.types import (
-    Arranged,
     AuthorId,
+    CatalogueUpgraded,
     CommandId,
-    Dismissed,
-    Duty,
+    FleetReplaced,
+    KeyRevoked,
+    OperatorRole,
     Policy,
-    Reach,
-    Risk,
+    RiskLevel,
+    ServiceDiscovered,
     ServiceName,
-    Sighted,
-    Upgraded,
+    TruncatedBlastRadius,
 )
 from tests.court import (
     AGENTS,
@@ -45,7 +49,7 @@ from tests.court import (
 )
 
 GRACE = AuthorId("grace")
-MAILER = Sighted(ServiceName("mailer"), release="2.0", shown="Mailer")
+MAILER = ServiceDiscovered(ServiceName("mailer"), release="2.0", shown="Mailer")
 SMALLER = msgspec.structs.replace(MANIFEST, call=MANIFEST.call[:-1])
 LATER = Catalogue(99, NEWEST.rules)
 
@@ -54,20 +58,22 @@ def command(name: str = "c") -> CommandId:
     return CommandId(name)
 
 
-def changes(court: Court | None = None) -> Changes:
+def changes(court: Court | None = None) -> EpochChanges:
     genesis = (court or Court()).genesis
-    return Changes(genesis, VERIFIER, period_of(genesis))
+    return EpochChanges(genesis, VERIFIER, cluster_checkpoint_period(genesis))
 
 
-def first_changes() -> Changes:
+def first_changes() -> EpochChanges:
     genesis = msgspec.structs.replace(
         Court().genesis, catalogue=FIRST.digest, manifest=MANIFEST.digest_in(1)
     )
-    return Changes(genesis, VERIFIER, period_of(genesis))
+    return EpochChanges(genesis, VERIFIER, cluster_checkpoint_period(genesis))
 
 
-def law(counted: Changes, constitution):
-    return law_of(constitution, founding_law(Court().genesis, DRILL_RULES, MANIFEST))
+def law(counted: EpochChanges, constitution):
+    return effective_policy_of(
+        constitution, initial_effective_policy(Court().genesis, DRILL_RULES, MANIFEST)
+    )
 
 
 # --- what the first release pinned ----------------------------------------------------------------
@@ -78,8 +84,8 @@ def test_the_first_release_finds_what_it_pinned() -> None:
 
     assert shop.digest_in(1).hex().startswith("6c831ce4f6399ddc6fc09d40")
     assert FIRST.digest.hex().startswith(FIRST_CATALOGUE)
-    assert founding_catalogue(FIRST.digest) == FIRST
-    assert founding_catalogue(NEWEST.digest) == NEWEST
+    assert genesis_catalogue(FIRST.digest) == FIRST
+    assert genesis_catalogue(NEWEST.digest) == NEWEST
 
 
 FIRST_CATALOGUE = "ac7664ea97a0b1b8547b036d"
@@ -104,14 +110,14 @@ def test_a_field_at_its_default_is_not_in_the_bytes_that_are_pinned() -> None:
 
 def test_a_cluster_of_a_later_release_is_refused_with_the_remedy() -> None:
     with pytest.raises(Malformed, match="founded by a later release"):
-        founding_catalogue(LATER.digest)
+        genesis_catalogue(LATER.digest)
 
 
 def test_who_cannot_follow_the_next_epoch_does_not_begin_it() -> None:
     court = Court()
     counted = changes(court)
-    counted.order(1, OPERATOR, 0, Upgraded(command(), encode(NEWEST)))
-    counted.order(1, OPERATOR, 0, Arranged(command(), encode(SMALLER)))
+    counted.order(1, OPERATOR, 0, CatalogueUpgraded(command(), encode(NEWEST)))
+    counted.order(1, OPERATOR, 0, FleetReplaced(command(), encode(SMALLER)))
     charter = counted.charter(bytes(32))
     amendments = msgspec.structs.replace(charter.amendments, catalogue=LATER)
     beyond = msgspec.structs.replace(
@@ -128,34 +134,36 @@ def test_who_cannot_follow_the_next_epoch_does_not_begin_it() -> None:
 def test_the_first_format_takes_nothing_new_but_its_upgrade() -> None:
     counted = first_changes()
 
-    assert counted.order(1, OPERATOR, 0, Arranged(command(), encode(SMALLER))) == (
+    assert counted.order(1, OPERATOR, 0, FleetReplaced(command(), encode(SMALLER))) == (
         "this cluster is of format 1; upgrade it first"
     )
-    assert counted.order(2, OPERATOR, 0, Upgraded(command(), encode(NEWEST))) == ""
+    assert counted.order(2, OPERATOR, 0, CatalogueUpgraded(command(), encode(NEWEST))) == ""
     charter = counted.charter(bytes(32))
 
     assert counted.boundary == 192
     assert charter.catalogue == NEWEST.digest
-    assert difference_in_words(charter, counted.constitution, DRILL_RULES) == (
+    assert describe_epoch_changes(charter, counted.constitution, DRILL_RULES) == (
         "repairs and rules of format 4"
     )
     following = counted.following(charter)
-    assert following.order(193, OPERATOR, 1, Arranged(command(), encode(SMALLER))) == ""
+    assert following.order(193, OPERATOR, 1, FleetReplaced(command(), encode(SMALLER))) == ""
 
 
 def test_an_upgrade_can_be_taken_back_until_it_counts_and_never_after() -> None:
     counted = first_changes()
-    counted.order(1, OPERATOR, 0, Upgraded(command(), encode(NEWEST)))
+    counted.order(1, OPERATOR, 0, CatalogueUpgraded(command(), encode(NEWEST)))
 
-    assert counted.order(2, OPERATOR, 0, Upgraded(command("back"), encode(FIRST))) == ""
+    assert counted.order(2, OPERATOR, 0, CatalogueUpgraded(command("back"), encode(FIRST))) == ""
     assert counted.charter(bytes(32)).catalogue == FIRST.digest
 
-    assert "no way back" in changes().order(1, OPERATOR, 0, Upgraded(command(), encode(FIRST)))
+    assert "no way back" in changes().order(
+        1, OPERATOR, 0, CatalogueUpgraded(command(), encode(FIRST))
+    )
 
 
 def test_a_new_cluster_ends_an_epoch_after_a_few_entries() -> None:
     counted = changes()
-    counted.order(1, OPERATOR, 0, Arranged(command(), encode(SMALLER)))
+    counted.order(1, OPERATOR, 0, FleetReplaced(command(), encode(SMALLER)))
 
     assert counted.boundary == 48
 
@@ -165,11 +173,11 @@ def test_a_new_cluster_ends_an_epoch_after_a_few_entries() -> None:
 
 def test_another_fleet_and_other_repairs_count_in_the_next_epoch() -> None:
     counted = changes()
-    drain = Rule("drain", Risk.MEDIUM, Risk.HIGH, undo="none", proposable=True)
+    drain = ActionRule("drain", RiskLevel.MEDIUM, RiskLevel.HIGH, undo="none", proposable=True)
     wider = msgspec.structs.replace(NEWEST, rules=(*NEWEST.rules, drain))
 
-    assert counted.order(1, OPERATOR, 0, Arranged(command(), encode(SMALLER))) == ""
-    assert counted.order(2, OPERATOR, 0, Upgraded(command(), encode(wider))) == ""
+    assert counted.order(1, OPERATOR, 0, FleetReplaced(command(), encode(SMALLER))) == ""
+    assert counted.order(2, OPERATOR, 0, CatalogueUpgraded(command(), encode(wider))) == ""
     now = law(counted, counted.charter(bytes(32)))
 
     assert (now.fleet, now.catalogue, now.rules) == (SMALLER, wider, DRILL_RULES)
@@ -178,16 +186,19 @@ def test_another_fleet_and_other_repairs_count_in_the_next_epoch() -> None:
 @pytest.mark.parametrize(
     ("order", "why"),
     [
-        (Arranged(command(), b"none"), "Expected `object`"),
-        (Arranged(command(), bytes(70_000)), "70000 bytes; 65536 are allowed"),
+        (FleetReplaced(command(), b"none"), "Expected `object`"),
+        (FleetReplaced(command(), bytes(70_000)), "70000 bytes; 65536 are allowed"),
         (
-            Arranged(command(), encode(msgspec.structs.replace(MANIFEST, service=()))),
+            FleetReplaced(command(), encode(msgspec.structs.replace(MANIFEST, service=()))),
             "0 services are listed",
         ),
-        (Upgraded(command(), encode(Catalogue(2, ()))), "an action is listed twice, or none is"),
-        (Upgraded(command(), encode(LATER)), "fold 99 is in force"),
-        (Dismissed(command(), GRACE), "no such operator"),
-        (Dismissed(command(), OPERATOR), "nobody dismisses himself"),
+        (
+            CatalogueUpgraded(command(), encode(Catalogue(2, ()))),
+            "an action is listed twice, or none is",
+        ),
+        (CatalogueUpgraded(command(), encode(LATER)), "fold 99 is in force"),
+        (KeyRevoked(command(), GRACE), "no such operator"),
+        (KeyRevoked(command(), OPERATOR), "nobody dismisses himself"),
     ],
 )
 def test_an_order_that_makes_no_sense_says_why_and_changes_nothing(order, why) -> None:
@@ -198,10 +209,12 @@ def test_an_order_that_makes_no_sense_says_why_and_changes_nothing(order, why) -
 
 
 def test_a_catalogue_whose_undo_is_missing_is_none() -> None:
-    alone = Catalogue(2, (Rule("roll-back", Risk.LOW, Risk.LOW, undo="deploy", proposable=True),))
+    alone = Catalogue(
+        2, (ActionRule("roll-back", RiskLevel.LOW, RiskLevel.LOW, undo="deploy", proposable=True),)
+    )
 
     with pytest.raises(Malformed, match="not listed"):
-        ordered_catalogue(encode(alone))
+        decode_catalogue(encode(alone))
 
 
 # --- services that agents see ---------------------------------------------------------------------
@@ -238,11 +251,11 @@ def test_one_agent_alone_and_a_name_that_is_none_change_nothing() -> None:
     counted = changes()
 
     assert "no name for a service" in counted.order(
-        1, AGENTS[0], 0, Sighted(ServiceName("rm -rf /"))
+        1, AGENTS[0], 0, ServiceDiscovered(ServiceName("rm -rf /"))
     )
     assert counted.order(2, OPERATOR, 0, MAILER) == "its author has no authority for it"
     counted.order(3, AGENTS[0], 0, MAILER)
-    assert counted.order(4, AGENTS[1], 0, Sighted(ServiceName("other"))) == ""
+    assert counted.order(4, AGENTS[1], 0, ServiceDiscovered(ServiceName("other"))) == ""
     assert counted.boundary is None
 
 
@@ -251,15 +264,15 @@ def test_one_agent_alone_and_a_name_that_is_none_change_nothing() -> None:
 
 def test_an_operator_is_appointed_with_a_duty_and_dismissed_again() -> None:
     court = Court()
-    assert court.say(OPERATOR, court.appointed(GRACE, Duty.ANSWER))[0].kind == "appointed"
+    assert court.say(OPERATOR, court.appointed(GRACE, OperatorRole.ANSWER))[0].kind == "appointed"
     charter = court.begin_epoch()
 
     assert GRACE in charter.operators
-    assert not court.council.law.lets(GRACE, Duty.RESPOND)
-    assert court.council.law.lets(OPERATOR, Duty.GOVERN)
+    assert not court.council.law.lets(GRACE, OperatorRole.RESPOND)
+    assert court.council.law.lets(OPERATOR, OperatorRole.GOVERN)
 
-    court.say(OPERATOR, Dismissed(court.command(), GRACE))
-    court.say(OPERATOR, Dismissed(court.command(), OTHER_OPERATOR))
+    court.say(OPERATOR, KeyRevoked(court.command(), GRACE))
+    court.say(OPERATOR, KeyRevoked(court.command(), OTHER_OPERATOR))
     assert set(court.begin_epoch().operators) == {OPERATOR}
 
 
@@ -283,7 +296,11 @@ def test_a_repair_that_hundreds_of_services_may_notice_is_a_plan_like_any_other(
 
     proposed = plan(restarted.actions, restarted.hypothesis, wide, restarted.not_after_ms)
 
-    assert isinstance(proposed.blast_radius, Reach)
+    assert isinstance(proposed.blast_radius, TruncatedBlastRadius)
     assert len(proposed.reached) + proposed.reached_unnamed > 200
     assert proposed.reached[0] == PAYMENTS
-    assert objection_to(proposed, wide) == operation_sizes.objection_to(proposed) == ""
+    assert (
+        plan_rejection_reason(proposed, wide)
+        == operation_sizes.size_rejection_reason(proposed)
+        == ""
+    )

@@ -2,10 +2,10 @@
 
 import pytest
 
-from engine.consensus.cluster.entry_points import entrances
+from engine.consensus.cluster.entry_points import entry_services
 from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest, Objective, ServiceSpec
 from engine.core.types import ServiceName
-from engine.telemetry.adapters.synthetic_probe import entry_of
+from engine.telemetry.adapters.synthetic_probe import entry_service
 
 
 def _fleet(*calls: tuple[str, str]) -> Manifest:
@@ -19,12 +19,14 @@ def _fleet(*calls: tuple[str, str]) -> Manifest:
 
 
 def test_users_ask_whom_nobody_else_asks_and_who_reaches_the_most() -> None:
-    assert entrances("abcd", [("d", "b"), ("b", "a"), ("c", "a")]) == ("d", "c")
-    assert entrances("ab", []) == ("a", "b")
+    assert entry_services("abcd", [("d", "b"), ("b", "a"), ("c", "a")]) == ("d", "c")
+    assert entry_services("ab", []) == ("a", "b")
 
 
 def test_a_site_that_calls_itself_by_its_front_is_still_entered_there() -> None:
-    assert entrances(["db", "php", "web"], [("web", "php"), ("php", "web"), ("php", "db")]) == (
+    assert entry_services(
+        ["db", "php", "web"], [("web", "php"), ("php", "web"), ("php", "db")]
+    ) == (
         "php",
         "web",
     )
@@ -45,4 +47,4 @@ def test_a_broken_promise_is_about_who_listens_there(
 ) -> None:
     health = {"php": "tcp://127.0.0.1:9000", "web": "http://127.0.0.1:80/healthz"}
 
-    assert entry_of(_fleet(*calls), url, health) == entry
+    assert entry_service(_fleet(*calls), url, health) == entry

@@ -5,40 +5,42 @@ import pytest
 
 from engine.consensus.cluster.epoch_changes import (
     MAX_CHANGES,
-    Changes,
-    Charter,
+    EpochChanges,
+    EpochConfig,
     claim,
-    difference_in_words,
+    describe_epoch_changes,
     rules_of,
 )
-from engine.consensus.cluster.genesis import Genesis, objection_to
+from engine.consensus.cluster.genesis import Genesis, genesis_rejection_reason
 from engine.consensus.cluster.policy import (
     DRILL_RULES,
     Automation,
-    Handover,
+    EscalationConfig,
     Limits,
     Rules,
 )
 from engine.core.codec import Malformed, decode, digest_of, encode
-from engine.core.types import AgentId, AuthorId, CommandId, Configured, Policy, Replaced
+from engine.core.types import AgentId, AgentKeyReplaced, AuthorId, CommandId, Policy, PolicyChanged
 from tests.court import AGENTS, COMMUNICATION, DETECTION, OPERATOR, VERIFIER, Court, signer_of
 
 PERIOD = 64
 
 
-def changes() -> Changes:
-    return Changes(Court().genesis, VERIFIER, PERIOD)
+def changes() -> EpochChanges:
+    return EpochChanges(Court().genesis, VERIFIER, PERIOD)
 
 
-def order(agent: AgentId = COMMUNICATION, key: str = "successor", epoch: int = 0) -> Replaced:
+def order(
+    agent: AgentId = COMMUNICATION, key: str = "successor", epoch: int = 0
+) -> AgentKeyReplaced:
     constitution = msgspec.structs.replace(Court().genesis, epoch=epoch)
     signer = signer_of(AuthorId(f"{agent} {key}"))
     # The claim names the cluster, whatever epoch it is made for.
-    changed = Charter(
+    changed = EpochConfig(
         **{name: getattr(constitution, name) for name in constitution.__struct_fields__},
         founded=Court().genesis.cluster, after=0, begins=Court().genesis.cluster,
     )  # fmt: skip
-    return Replaced(
+    return AgentKeyReplaced(
         CommandId(f"{agent} {key}"), agent, signer.public_key, claim(agent, changed, signer)
     )
 
@@ -130,7 +132,7 @@ def test_a_charter_changes_the_key_and_nothing_else() -> None:
     assert keys.pop(COMMUNICATION) == order().public_key
     assert keys == {it: key for it, key in genesis.agent_keys().items() if it != COMMUNICATION}
     assert [it.id for it in charter.agents] == [it.id for it in genesis.agents]
-    assert objection_to(charter) == ""
+    assert genesis_rejection_reason(charter) == ""
 
 
 def test_the_chain_that_an_epoch_begins_with_commits_to_every_byte_of_its_charter() -> None:
@@ -164,8 +166,8 @@ def test_no_key_of_an_older_epoch_comes_back() -> None:
 CAREFUL = msgspec.structs.replace(DRILL_RULES, limits=Limits(attempts=2, repeats=2))
 
 
-def configured(rules: Rules = CAREFUL, command: str = "careful") -> Configured:
-    return Configured(CommandId(command), encode(rules))
+def configured(rules: Rules = CAREFUL, command: str = "careful") -> PolicyChanged:
+    return PolicyChanged(CommandId(command), encode(rules))
 
 
 def test_a_charter_carries_the_policy_that_was_ordered_and_the_keys_that_were_not() -> None:
@@ -179,7 +181,7 @@ def test_a_charter_carries_the_policy_that_was_ordered_and_the_keys_that_were_no
     assert charter.policy == CAREFUL.digest
     assert charter.agents == genesis.agents
     assert (charter.catalogue, charter.manifest) == (genesis.catalogue, genesis.manifest)
-    assert objection_to(charter) == ""
+    assert genesis_rejection_reason(charter) == ""
     assert rules_of(genesis, DRILL_RULES) == DRILL_RULES
     assert rules_of(charter, DRILL_RULES) == CAREFUL
 
@@ -193,7 +195,7 @@ def test_a_policy_and_a_key_change_in_one_epoch() -> None:
 
     assert charter.rules == CAREFUL
     assert charter.agent_keys()[COMMUNICATION] == order().public_key
-    assert difference_in_words(charter, Court().genesis, DRILL_RULES) == (
+    assert describe_epoch_changes(charter, Court().genesis, DRILL_RULES) == (
         "another key for communication-1; policy limits.attempts 2 (was 4), limits.repeats 2 (was 1)"
     )
 
@@ -208,7 +210,7 @@ def test_the_policy_of_an_epoch_stays_in_those_after_it() -> None:
     second = following.charter(bytes(32))
 
     assert (second.rules, second.policy) == (CAREFUL, CAREFUL.digest)
-    assert difference_in_words(second, first, DRILL_RULES) == "another key for communication-1"
+    assert describe_epoch_changes(second, first, DRILL_RULES) == "another key for communication-1"
 
 
 def test_the_policy_that_is_ordered_last_counts_and_an_order_can_be_taken_back() -> None:
@@ -222,12 +224,12 @@ def test_the_policy_that_is_ordered_last_counts_and_an_order_can_be_taken_back()
 
     charter = counted.charter(bytes(32))
     assert charter.policy == Court().genesis.policy
-    assert difference_in_words(charter, Court().genesis, DRILL_RULES) == (
+    assert describe_epoch_changes(charter, Court().genesis, DRILL_RULES) == (
         "what was ordered was taken back"
     )
 
 
-SECRET = Handover(webhook="https://hooks.example/secret")
+SECRET = EscalationConfig(webhook="https://hooks.example/secret")
 
 
 @pytest.mark.parametrize(
@@ -249,7 +251,7 @@ def test_a_policy_that_does_not_count_says_why_and_changes_nothing(
 ) -> None:
     counted = changes()
 
-    said = counted.order(1, author, epoch, Configured(CommandId("c"), rules))
+    said = counted.order(1, author, epoch, PolicyChanged(CommandId("c"), rules))
 
     assert said.startswith(why)
     assert counted.boundary is None
@@ -288,10 +290,10 @@ def test_a_charter_with_other_rules_than_its_policys_is_none() -> None:
     whole = encode(charter)
     tampered = whole.replace(encode(CAREFUL), encode(Rules(automation=Automation(low=Policy.AUTO))))
 
-    assert decode(whole, Charter) == charter
+    assert decode(whole, EpochConfig) == charter
     assert tampered != whole
     with pytest.raises(Malformed, match="its rules are not those of its policy"):
-        decode(tampered, Charter)
+        decode(tampered, EpochConfig)
 
 
 def test_a_charter_without_a_policy_of_its_own_is_encoded_as_before_there_were_any() -> None:
@@ -304,4 +306,4 @@ def test_a_charter_without_a_policy_of_its_own_is_encoded_as_before_there_were_a
 
     assert encode(charter) == without
     assert charter.base[1] == digest_of("charter", without)
-    assert decode(without, Charter) == charter
+    assert decode(without, EpochConfig) == charter

@@ -2,14 +2,14 @@
 
 from msgspec.structs import replace
 
-from engine.consensus.cluster.fleet_changes import with_places, without_place
+from engine.consensus.cluster.fleet_changes import merge_remote_services, remove_node_services
 from engine.consensus.cluster.fleet_manifest import (
     CallSpec,
     Manifest,
     Objective,
     Permit,
     ServiceSpec,
-    checked_fleet,
+    validate_fleet,
 )
 from engine.core.codec import encode
 
@@ -30,18 +30,18 @@ FLEET = Manifest(
 def test_a_service_that_was_moved_stays_there_whatever_the_engines_file_says() -> None:
     file = replace(FLEET, service=(HERE, replace(AWAY, place="", bound="units")), permit=())
 
-    assert with_places(file, FLEET) == FLEET
+    assert merge_remote_services(file, FLEET) == FLEET
 
 
 def test_what_the_engines_file_does_not_know_stays_with_its_calls_and_permissions() -> None:
     file = replace(FLEET, service=(HERE,), call=(), permit=())
 
-    assert with_places(file, FLEET) == FLEET
+    assert merge_remote_services(file, FLEET) == FLEET
 
 
 def test_what_is_left_of_a_fleet_without_a_place_can_be_ordered() -> None:
-    left = without_place(FLEET, "db1")
+    left = remove_node_services(FLEET, "db1")
 
-    assert checked_fleet(encode(left)) == left
+    assert validate_fleet(encode(left)) == left
     assert left.service == (HERE,)
     assert not left.permit

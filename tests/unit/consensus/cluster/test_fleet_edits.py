@@ -6,10 +6,16 @@ import random
 import msgspec
 import pytest
 
-from engine.consensus.cluster.fleet_edits import Edit, Edits, edited, edits_between, ordered_edits
+from engine.consensus.cluster.fleet_edits import (
+    Edit,
+    Edits,
+    apply_edits,
+    decode_edits,
+    edits_between,
+)
 from engine.consensus.cluster.fleet_manifest import CallSpec, Objective, Permit, ServiceSpec
 from engine.core.codec import Malformed, encode
-from engine.core.types import Edited, Policy
+from engine.core.types import FleetEdited, Policy
 from tests.court import MANIFEST, OPERATOR, PAYMENTS, Court
 
 replace = msgspec.structs.replace
@@ -28,7 +34,7 @@ def test_two_orders_of_the_same_moment_both_hold() -> None:
     renamed = with_spec(MANIFEST, "payments", aliases=("billing",))
 
     first, second = edits_between(MANIFEST, trusted), edits_between(MANIFEST, renamed)
-    both = edited(edited(MANIFEST, first), second)
+    both = apply_edits(apply_edits(MANIFEST, first), second)
 
     assert [it.at for it in first] == [PLACE]
     assert both.spec("payments").may == {"*": Policy.AUTO}
@@ -40,7 +46,7 @@ def test_the_second_of_two_who_change_one_value_is_told_what_stands_there() -> N
     ask = with_spec(MANIFEST, "payments", may={"*": Policy.ASK})
 
     with pytest.raises(Malformed, match='service payments may \\* is "auto" by now'):
-        edited(auto, edits_between(MANIFEST, ask))
+        apply_edits(auto, edits_between(MANIFEST, ask))
 
 
 def test_any_fleet_becomes_any_other() -> None:
@@ -75,7 +81,7 @@ def test_any_fleet_becomes_any_other() -> None:
         fleets.append(fleet)
 
     for before, after in itertools.pairwise(fleets):
-        assert edited(before, edits_between(before, after)) == after
+        assert apply_edits(before, edits_between(before, after)) == after
 
 
 @pytest.mark.parametrize(
@@ -93,17 +99,17 @@ def test_any_fleet_becomes_any_other() -> None:
 )
 def test_what_makes_no_sense_is_refused_with_its_place(edit, why) -> None:
     with pytest.raises(Malformed, match=why):
-        edited(MANIFEST, [edit])
+        apply_edits(MANIFEST, [edit])
 
 
 def test_an_order_holds_some_changes_and_not_too_many() -> None:
     edit = Edit(PLACE, b"", encode("auto"))
 
-    assert ordered_edits(encode(Edits((edit,)))).edits == (edit,)
+    assert decode_edits(encode(Edits((edit,)))).edits == (edit,)
     with pytest.raises(Malformed, match="0 changes"):
-        ordered_edits(encode(Edits(())))
+        decode_edits(encode(Edits(())))
     with pytest.raises(Malformed, match="bytes"):
-        ordered_edits(bytes(70_000))
+        decode_edits(bytes(70_000))
 
 
 def test_a_fleet_says_which_format_can_read_it() -> None:
@@ -136,6 +142,6 @@ def test_who_brings_another_founding_fleet_along_is_refused() -> None:
         edits_between(MANIFEST, wanted), encode(with_spec(MANIFEST, "payments", job=True))
     )
 
-    why = court.say(OPERATOR, Edited(court.command(), encode(edits)))[0].note
+    why = court.say(OPERATOR, FleetEdited(court.command(), encode(edits)))[0].note
 
     assert why == "not the fleet that this cluster was founded with"

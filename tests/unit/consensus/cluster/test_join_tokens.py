@@ -6,24 +6,24 @@ from msgspec.structs import replace
 
 from engine.consensus.cluster.catalogues import RELEASED
 from engine.consensus.cluster.effective_policy import Amendments
-from engine.consensus.cluster.epoch_changes import MAX_CHANGES, MAX_JOINS, Changes
+from engine.consensus.cluster.epoch_changes import MAX_CHANGES, MAX_JOINS, EpochChanges
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.fleet_manifest import CallSpec, ServiceSpec
 from engine.consensus.cluster.join_tokens import NAME_IN_USE, SERVICE_NAME_IN_USE, NodeServices
-from engine.consensus.epochs import Kept
+from engine.consensus.epochs import SavedEpochState
 from engine.core.codec import decode, encode
 from engine.core.types import (
-    Accepted,
     AuthorId,
-    Dismissed,
-    Duty,
-    Enrolled,
-    Expired,
-    Invited,
+    EnrolledRole,
+    InvitationAccepted,
+    InvitationExpired,
     JoinTokenCreated,
+    KeyRevoked,
+    MemberEnrolled,
     NodeJoined,
+    OperatorInvited,
+    OperatorRole,
     Policy,
-    Post,
 )
 from tests.court import AGENTS, MANIFEST, OPERATOR, VERIFIER, Court
 
@@ -34,8 +34,8 @@ def in_force(court: Court) -> Amendments:
     return amendments_of(court.council.genesis)
 
 
-def invited(court: Court, name: AuthorId) -> Invited:
-    return Invited(court.command(), name, *court.key_of(name), Duty.GOVERN, 9)
+def invited(court: Court, name: AuthorId) -> OperatorInvited:
+    return OperatorInvited(court.command(), name, *court.key_of(name), OperatorRole.GOVERN, 9)
 
 
 def token(court: Court) -> JoinTokenCreated:
@@ -58,8 +58,11 @@ def joined(
 def court() -> Court:
     """Ana is an admin. She has invited Ben and created a join token."""
     court = Court()
-    court.say(OPERATOR, court.appointed(ANA, Duty.GOVERN))
-    court.say(OPERATOR, Enrolled(court.command(), "db1", Post.HANDS, *court.key_of("db1"), "rack"))
+    court.say(OPERATOR, court.appointed(ANA, OperatorRole.GOVERN))
+    court.say(
+        OPERATOR,
+        MemberEnrolled(court.command(), "db1", EnrolledRole.HANDS, *court.key_of("db1"), "rack"),
+    )
     court.begin_epoch()
     court.say(ANA, invited(court, BEN), token(court))
     court.begin_epoch()
@@ -69,9 +72,9 @@ def court() -> Court:
 def test_revoking_an_operator_voids_their_invitations_and_tokens_at_once(court: Court) -> None:
     court.say(OPERATOR, invited(court, AuthorId("cem")))
 
-    court.say(OPERATOR, Dismissed(court.command(), ANA))
+    court.say(OPERATOR, KeyRevoked(court.command(), ANA))
 
-    assert "withdrawn" in court.ignored(BEN, Accepted(BEN, *court.key_of(BEN, "own")))
+    assert "withdrawn" in court.ignored(BEN, InvitationAccepted(BEN, *court.key_of(BEN, "own")))
     assert "revoked" in court.ignored(TOKEN, joined(court, "web1"))
     court.begin_epoch()
     assert list(in_force(court).expiring) == ["cem"]
@@ -79,19 +82,19 @@ def test_revoking_an_operator_voids_their_invitations_and_tokens_at_once(court: 
 
 
 def test_a_revoked_operator_issues_no_key_before_the_epoch_ends(court: Court) -> None:
-    court.say(OPERATOR, Dismissed(court.command(), ANA))
+    court.say(OPERATOR, KeyRevoked(court.command(), ANA))
 
     for order in (
         invited(court, AuthorId("cem")),
-        court.appointed(AuthorId("cem"), Duty.GOVERN),
-        Dismissed(court.command(), OPERATOR),
+        court.appointed(AuthorId("cem"), OperatorRole.GOVERN),
+        KeyRevoked(court.command(), OPERATOR),
     ):
         assert "no authority" in court.ignored(ANA, order)
 
 
 def test_an_operator_who_accepted_stays_and_keeps_the_issuer(court: Court) -> None:
-    court.say(BEN, Accepted(BEN, *court.key_of(BEN, "own")))
-    court.say(OPERATOR, Dismissed(court.command(), ANA))
+    court.say(BEN, InvitationAccepted(BEN, *court.key_of(BEN, "own")))
+    court.say(OPERATOR, KeyRevoked(court.command(), ANA))
     court.begin_epoch()
 
     assert BEN in court.council.genesis.operators
@@ -100,9 +103,11 @@ def test_an_operator_who_accepted_stays_and_keeps_the_issuer(court: Court) -> No
 
 def test_the_issuer_survives_a_restart_within_the_epoch(court: Court) -> None:
     court.say(ANA, invited(court, AuthorId("cem")))
-    kept = decode(encode(Kept(pending=tuple(court.council.changes.ordered))), Kept)
+    kept = decode(
+        encode(SavedEpochState(pending=tuple(court.council.changes.ordered))), SavedEpochState
+    )
 
-    changes = Changes(court.council.genesis, VERIFIER, 64)
+    changes = EpochChanges(court.council.genesis, VERIFIER, 64)
     changes.resume(kept.pending, 1, ())
 
     assert changes.due.issuers["cem"] == ANA
@@ -134,7 +139,7 @@ def test_several_nodes_join_in_one_epoch_in_the_mode_of_the_token(court: Court) 
         service("mailer", may={"*": Policy.ASK}, place="web1", aliases=("smtp",)),
         service("search", may={"*": Policy.ASK}, place="web2"),
     )
-    assert in_force(court).posts["web2"].post is Post.HANDS
+    assert in_force(court).posts["web2"].post is EnrolledRole.HANDS
     assert in_force(court).issuers["web2"] == TOKEN
 
 
@@ -146,7 +151,7 @@ def test_a_token_takes_no_name_that_is_in_use_or_unsafe(court: Court, name: str)
 
 
 def test_a_token_does_not_replace_a_node_that_is_being_removed(court: Court) -> None:
-    court.say(OPERATOR, Dismissed(court.command(), "db1"))
+    court.say(OPERATOR, KeyRevoked(court.command(), "db1"))
 
     assert court.ignored(TOKEN, joined(court, "db1")) == NAME_IN_USE
 
@@ -169,11 +174,11 @@ def test_joining_nodes_cannot_delay_a_revocation(court: Court) -> None:
     court.say(TOKEN, *(joined(court, f"web{it}") for it in range(max(MAX_JOINS, MAX_CHANGES))))
 
     assert "next epoch" in court.ignored(TOKEN, joined(court, "last"))
-    assert court.say(OPERATOR, Dismissed(court.command(), TOKEN))[0].kind == "dismissed"
+    assert court.say(OPERATOR, KeyRevoked(court.command(), TOKEN))[0].kind == "dismissed"
 
 
 def test_a_token_expires_when_enough_agents_report_it(court: Court) -> None:
-    court.all_say(AGENTS[:2], Expired(TOKEN))
+    court.all_say(AGENTS[:2], InvitationExpired(TOKEN))
 
     assert "expired" in court.ignored(TOKEN, joined(court, "web1"))
     assert not court.begin_epoch().amendments.join_tokens

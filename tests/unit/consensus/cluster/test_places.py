@@ -3,33 +3,33 @@
 import msgspec
 
 from engine.consensus.cluster.catalogues import RELEASED
-from engine.consensus.cluster.epoch_config import amendments_of, are_enough
+from engine.consensus.cluster.epoch_config import amendments_of, has_weak_quorum
 from engine.consensus.cluster.fleet_edits import Edits, edits_between
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.codec import encode
 from engine.core.types import (
-    Accepted,
-    Acted,
-    Alteration,
-    Altered,
-    Arranged,
     AuthorId,
-    Corroborated,
-    Dismissed,
-    Doer,
-    Duty,
-    Edited,
-    Elapsed,
-    Enrolled,
-    Expired,
-    Invited,
-    Moved,
-    Opened,
+    ChangeInitiator,
+    EnrolledRole,
+    FleetEdited,
+    FleetReplaced,
+    IncidentCorroborated,
+    IncidentOpened,
+    IncidentStep,
+    InvitationAccepted,
+    InvitationExpired,
+    KeyRevoked,
+    MemberEnrolled,
+    MemberMoved,
+    OperatorInvited,
+    OperatorRole,
     OutcomeKind,
-    Post,
+    ServiceChangeKind,
+    ServiceChangeObserved,
+    ServiceDiscovered,
     ServiceName,
-    Sighted,
-    Step,
+    StepExecuted,
+    StepTimedOut,
 )
 from tests.court import (
     AGENTS,
@@ -62,30 +62,30 @@ def ordered(court: Court, author: AuthorId, *operations) -> str:
 
 def test_agents_on_one_machine_are_one_voice() -> None:
     court = Court()
-    ordered(court, OPERATOR, *(Moved(court.command(), it, "cellar") for it in AGENTS[:2]))
+    ordered(court, OPERATOR, *(MemberMoved(court.command(), it, "cellar") for it in AGENTS[:2]))
 
-    court.say(AGENTS[0], Opened(CHECKOUT, (ANOMALY,)))
-    court.say(AGENTS[1], Corroborated(CHECKOUT, (ANOMALY,)))
+    court.say(AGENTS[0], IncidentOpened(CHECKOUT, (ANOMALY,)))
+    court.say(AGENTS[1], IncidentCorroborated(CHECKOUT, (ANOMALY,)))
     assert court.status() is IncidentStatus.CLAIMED
-    court.say(AGENTS[2], Corroborated(CHECKOUT, (ANOMALY,)))
+    court.say(AGENTS[2], IncidentCorroborated(CHECKOUT, (ANOMALY,)))
 
     assert court.status() is IncidentStatus.OPEN
 
 
 def test_steps_end_by_voices_of_two_places() -> None:
     court = Court()
-    ordered(court, OPERATOR, *(Moved(court.command(), it, "cellar") for it in AGENTS[:2]))
-    court.all_say(AGENTS[1:3], Opened(CHECKOUT, (ANOMALY,)))
+    ordered(court, OPERATOR, *(MemberMoved(court.command(), it, "cellar") for it in AGENTS[:2]))
+    court.all_say(AGENTS[1:3], IncidentOpened(CHECKOUT, (ANOMALY,)))
 
-    assert not [it for it in court.elapse(Step.DIAGNOSE, *AGENTS[:2]) if it.note]
-    told = court.say(AGENTS[2], Elapsed(CHECKOUT, 1, Step.DIAGNOSE))
+    assert not [it for it in court.elapse(IncidentStep.DIAGNOSE, *AGENTS[:2]) if it.note]
+    told = court.say(AGENTS[2], StepTimedOut(CHECKOUT, 1, IncidentStep.DIAGNOSE))
 
     assert [it.note for it in told if it.note] == ["diagnose"]
 
 
 def test_who_stands_nowhere_in_particular_speaks_for_himself() -> None:
-    assert are_enough(AGENTS[:2], Court().genesis)
-    assert not are_enough((DETECTION, DETECTION), Court().genesis)
+    assert has_weak_quorum(AGENTS[:2], Court().genesis)
+    assert not has_weak_quorum((DETECTION, DETECTION), Court().genesis)
 
 
 # --- posts ----------------------------------------------------------------------------------------
@@ -99,7 +99,7 @@ def test_hands_carry_out_what_is_at_their_place_and_nothing_else() -> None:
     court.certify()
     name = court.certificate_name
 
-    assert court.say(NORTH, Acted(name, 0, OutcomeKind.DONE))[0].kind == "acted"
+    assert court.say(NORTH, StepExecuted(name, 0, OutcomeKind.DONE))[0].kind == "acted"
     assert court.status() is IncidentStatus.ACTED
 
     elsewhere = Court()
@@ -108,15 +108,22 @@ def test_hands_carry_out_what_is_at_their_place_and_nothing_else() -> None:
     elsewhere.decide(restart("catalog"))
     elsewhere.certify()
     assert "not at the place" in elsewhere.ignored(
-        NORTH, Acted(elsewhere.certificate_name, 0, OutcomeKind.DONE)
+        NORTH, StepExecuted(elsewhere.certificate_name, 0, OutcomeKind.DONE)
     )
 
 
 def test_hands_are_believed_at_their_place_and_agents_when_two_say_so() -> None:
     court = Court()
     is_apart(court)
-    here = Altered(PAYMENTS, Alteration.RESTARTED, Doer.PERSON, 7)
-    there = Altered(MANIFEST.service[0].name, Alteration.RELEASED, Doer.DEPLOYMENT, 8, "1", "2")
+    here = ServiceChangeObserved(PAYMENTS, ServiceChangeKind.RESTARTED, ChangeInitiator.PERSON, 7)
+    there = ServiceChangeObserved(
+        MANIFEST.service[0].name,
+        ServiceChangeKind.RELEASED,
+        ChangeInitiator.DEPLOYMENT,
+        8,
+        "1",
+        "2",
+    )
 
     assert [it.kind for it in court.say(NORTH, here)] == ["altered", "alteration"]
     assert [it.kind for it in court.say(DETECTION, there)] == ["altered"]
@@ -127,13 +134,17 @@ def test_hands_are_believed_at_their_place_and_agents_when_two_say_so() -> None:
 
 def test_a_post_is_given_once_and_taken_back() -> None:
     court = Court()
-    watcher = Enrolled(court.command(), NORTH, Post.WATCHER, *court.key_of(NORTH), "abroad")
+    watcher = MemberEnrolled(
+        court.command(), NORTH, EnrolledRole.WATCHER, *court.key_of(NORTH), "abroad"
+    )
     ordered(court, OPERATOR, watcher)
 
     assert amendments_of(court.genesis).places == {NORTH: "abroad"}
-    again = Enrolled(court.command(), NORTH, Post.HANDS, *court.key_of(NORTH, "other"))
+    again = MemberEnrolled(
+        court.command(), NORTH, EnrolledRole.HANDS, *court.key_of(NORTH, "other")
+    )
     assert "this name is somebody's" in court.say(OPERATOR, again)[0].note
-    ordered(court, OPERATOR, Dismissed(court.command(), NORTH))
+    ordered(court, OPERATOR, KeyRevoked(court.command(), NORTH))
 
     assert NORTH not in court.genesis.author_keys()
     assert amendments_of(court.genesis).places == {}
@@ -148,11 +159,11 @@ def test_a_one_time_key_puts_a_persons_own_in_its_place_and_is_worth_nothing_aft
     before = court.genesis.author_keys()[ANA]
 
     own, held = court.key_of(ANA, "ana herself")
-    ordered(court, ANA, Accepted(ANA, own, held))
+    ordered(court, ANA, InvitationAccepted(ANA, own, held))
 
     assert court.genesis.operators[ANA] == own != before
-    assert court.council.law.lets(ANA, Duty.RESPOND)
-    assert not court.council.law.lets(ANA, Duty.GOVERN)
+    assert court.council.law.lets(ANA, OperatorRole.RESPOND)
+    assert not court.council.law.lets(ANA, OperatorRole.GOVERN)
     assert ANA not in amendments_of(court.genesis).invitations
 
 
@@ -160,9 +171,9 @@ def test_a_one_time_key_can_nothing_else() -> None:
     court = Court()
     is_apart(court)
 
-    assert "no authority" in court.ignored(ANA, Dismissed(court.command(), OPERATOR))
+    assert "no authority" in court.ignored(ANA, KeyRevoked(court.command(), OPERATOR))
     assert "no authority" in court.ignored(
-        ANA, Accepted(AuthorId("eve"), *court.key_of(AuthorId("eve")))
+        ANA, InvitationAccepted(AuthorId("eve"), *court.key_of(AuthorId("eve")))
     )
 
 
@@ -170,20 +181,20 @@ def test_an_invitation_ends_when_two_clocks_say_so() -> None:
     court = Court()
     is_apart(court)
 
-    court.say(DETECTION, Expired(ANA))
+    court.say(DETECTION, InvitationExpired(ANA))
     assert court.council.changes.boundary is None
-    ordered(court, DIAGNOSIS, Expired(ANA))
+    ordered(court, DIAGNOSIS, InvitationExpired(ANA))
 
     assert ANA not in court.genesis.author_keys()
-    assert "nobody is invited" in court.say(PREDICTION, Expired(ANA))[0].note
+    assert "nobody is invited" in court.say(PREDICTION, InvitationExpired(ANA))[0].note
 
 
 def test_an_invitation_that_is_withdrawn_before_it_is_used_is_over() -> None:
     court = Court()
     is_apart(court)
-    court.say(OPERATOR, Dismissed(court.command(), ANA))
+    court.say(OPERATOR, KeyRevoked(court.command(), ANA))
 
-    why = court.say(ANA, Accepted(ANA, *court.key_of(ANA, "ana herself")))[0].note
+    why = court.say(ANA, InvitationAccepted(ANA, *court.key_of(ANA, "ana herself")))[0].note
 
     assert "used, withdrawn or over" in why
 
@@ -194,13 +205,13 @@ def test_an_invitation_that_is_withdrawn_before_it_is_used_is_over() -> None:
 def test_an_older_format_takes_neither_new_orders_nor_a_fleet_that_its_agents_cannot_read() -> None:
     court = Court()
     court.council.changes.catalogue = RELEASED[2]
-    invited = Invited(court.command(), ANA, *court.key_of(ANA), Duty.ANSWER, 9)
+    invited = OperatorInvited(court.command(), ANA, *court.key_of(ANA), OperatorRole.ANSWER, 9)
 
     def why(operation) -> str:
         return court.council.changes.order(1, OPERATOR, 0, operation)
 
     assert why(invited) == "this cluster is of format 2; upgrade it first"
-    assert why(Arranged(court.command(), encode(AT_NORTH))) == (
+    assert why(FleetReplaced(court.command(), encode(AT_NORTH))) == (
         "this cluster is of format 2; upgrade it first"
     )
 
@@ -211,7 +222,7 @@ def test_an_older_format_takes_neither_new_orders_nor_a_fleet_that_its_agents_ca
 def test_nobody_changes_a_service_that_has_not_joined_yet() -> None:
     court = Court()
     for agent in AGENTS[:2]:
-        court.say(agent, Sighted(ServiceName("mailer")))
+        court.say(agent, ServiceDiscovered(ServiceName("mailer")))
     seen = court.council.changes.due.fleet_in(MANIFEST)
     spec = msgspec.structs.replace(seen.spec("mailer"), may={})
     wanted = msgspec.structs.replace(
@@ -219,7 +230,7 @@ def test_nobody_changes_a_service_that_has_not_joined_yet() -> None:
     )
     edits = Edits(edits_between(seen, wanted), encode(MANIFEST))
 
-    why = court.say(OPERATOR, Edited(court.command(), encode(edits)))[0].note
+    why = court.say(OPERATOR, FleetEdited(court.command(), encode(edits)))[0].note
     court.begin_epoch()
 
     assert "there is no mailer any more" in why
@@ -229,10 +240,10 @@ def test_nobody_changes_a_service_that_has_not_joined_yet() -> None:
 def test_a_guest_who_accepted_in_time_keeps_the_duty_that_he_was_invited_to() -> None:
     court = Court()
     is_apart(court)
-    court.say(ANA, Accepted(ANA, *court.key_of(ANA, "ana herself")))
-    court.say(DETECTION, Expired(ANA))
-    ordered(court, DIAGNOSIS, Expired(ANA))
+    court.say(ANA, InvitationAccepted(ANA, *court.key_of(ANA, "ana herself")))
+    court.say(DETECTION, InvitationExpired(ANA))
+    ordered(court, DIAGNOSIS, InvitationExpired(ANA))
 
-    assert court.council.law.lets(ANA, Duty.RESPOND)
+    assert court.council.law.lets(ANA, OperatorRole.RESPOND)
 
-    assert not court.council.law.lets(ANA, Duty.GOVERN)
+    assert not court.council.law.lets(ANA, OperatorRole.GOVERN)

@@ -8,12 +8,12 @@ from engine.consensus.cluster.policy import Rules
 from engine.consensus.commit_certificate import Seal
 from engine.consensus.committee import Committee
 from engine.consensus.digests import batch_digest
-from engine.consensus.effects import Began
+from engine.consensus.effects import EpochStartProof
 from engine.consensus.epochs import Epochs
-from engine.consensus.messages import Checkpoint, Commit, Message, Status
+from engine.consensus.messages import Checkpoint, Commit, ConsensusMessage, ReplicaStatusMessage
 from engine.core.codec import encode
 from engine.core.signing import Domain
-from engine.core.types import AuthorId, Entry, Signed
+from engine.core.types import AuthorId, LedgerEntry, Signed
 from tests.court import AGENTS, COMMUNICATION, OPERATOR, VERIFIER, Court, signer_of
 from tests.unit.consensus.ledger.notary import Notary
 
@@ -33,7 +33,7 @@ class Chronicle:
         _, signed = self.court.sign(OPERATOR, change, *policy)
         self.notary = Notary(self.court, folder)
         self.epochs = Epochs(Committee(self.court.genesis, VERIFIER))
-        self.entries: list[Entry] = []
+        self.entries: list[LedgerEntry] = []
         self.add(signed)
         while self.epochs.constitution.epoch == 0:
             self.add()
@@ -44,7 +44,7 @@ class Chronicle:
     def genesis(self) -> Genesis:
         return self.notary.genesis
 
-    def sign(self, place: int, message: Message, *, old: bool = False) -> bytes:
+    def sign(self, place: int, message: ConsensusMessage, *, old: bool = False) -> bytes:
         """A replica's signed frame, with the key that it has in the message's epoch."""
         new = message.epoch > 0 and place == 4 and not old
         signer = signer_of(SUCCESSOR if new else AGENTS[place])
@@ -54,11 +54,11 @@ class Chronicle:
     def entry(
         self, number: int, epoch: int, *batch: bytes, voters: tuple[int, ...] = (0, 1, 2, 3),
         old: bool = False,
-    ) -> Entry:  # fmt: skip
+    ) -> LedgerEntry:  # fmt: skip
         head = (self.genesis.cluster, epoch)
         digest = batch_digest(*head, batch)
         votes = (self.sign(it, Commit(*head, it, 0, number, digest), old=old) for it in voters)
-        return Entry(number, 0, batch, tuple(votes))
+        return LedgerEntry(number, 0, batch, tuple(votes))
 
     def add(self, *batch: bytes, voters: tuple[int, ...] = (0, 1, 2, 3)) -> None:
         """The next entry, committed in the epoch that it is in."""
@@ -72,12 +72,13 @@ class Chronicle:
         number, chain = self.epochs.head
         head = (self.genesis.cluster, epoch)
         said = tuple(
-            self.sign(it, Status(*head, it, 0, True, number, chain, 0)) for it in (0, 1, 2, 4)
+            self.sign(it, ReplicaStatusMessage(*head, it, 0, True, number, chain, 0))
+            for it in (0, 1, 2, 4)
         )
         return Seal(number, chain, said)
 
-    def began(self, voters: int = 4) -> Began:
+    def began(self, voters: int = 4) -> EpochStartProof:
         """How epoch 1 began, proved by ``voters`` of epoch 0."""
         charter = self.epochs.constitutions[1]
         votes = (Checkpoint(self.genesis.cluster, 0, it, *charter.base) for it in range(voters))
-        return Began(charter, tuple(self.sign(it.replica, it) for it in votes))  # type: ignore[arg-type]
+        return EpochStartProof(charter, tuple(self.sign(it.replica, it) for it in votes))  # type: ignore[arg-type]

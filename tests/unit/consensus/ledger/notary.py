@@ -14,10 +14,10 @@ from engine.consensus.commit_certificate import Seal
 from engine.consensus.digests import batch_digest, chain_after
 from engine.consensus.ledger.export import write_export
 from engine.consensus.ledger.sqlite import SqliteLedger
-from engine.consensus.messages import Commit, Message, Status
+from engine.consensus.messages import Commit, ConsensusMessage, ReplicaStatusMessage
 from engine.core.codec import encode
 from engine.core.signing import Domain
-from engine.core.types import Entry, Signed
+from engine.core.types import LedgerEntry, Signed
 from tests.court import AGENTS, SHOP, Court, signer_of
 
 
@@ -37,41 +37,43 @@ class Notary:
         write_rules(court.rules, folder / "policy.toml")
         shutil.copy(SHOP, folder / "fleet.toml")
 
-    def sign(self, place: int, message: Message) -> bytes:
+    def sign(self, place: int, message: ConsensusMessage) -> bytes:
         """A replica's signed frame."""
         payload = encode(message)
         signer = signer_of(AGENTS[place], self.court.name)
         return encode(Signed(payload, signer.sign(Domain.CONSENSUS, payload)))
 
-    def entry(self, number: int, *batch: bytes, voters: int = 4) -> Entry:
+    def entry(self, number: int, *batch: bytes, voters: int = 4) -> LedgerEntry:
         """An entry that ``voters`` replicas committed."""
         head = (self.genesis.cluster, self.genesis.epoch)
         digest = batch_digest(*head, batch)
         commits = tuple(
             self.sign(place, Commit(*head, place, 0, number, digest)) for place in range(voters)
         )
-        return Entry(number, 0, batch, commits)
+        return LedgerEntry(number, 0, batch, commits)
 
-    def chain(self, entries: Sequence[Entry]) -> bytes:
+    def chain(self, entries: Sequence[LedgerEntry]) -> bytes:
         """The chain digest that ``entries`` make."""
         chain: bytes = self.genesis.cluster
         for entry in entries:
             chain = chain_after(chain, entry, self.genesis.cluster, self.genesis.epoch)
         return chain
 
-    def seal(self, entries: Sequence[Entry], voters: int = 4) -> Seal:
+    def seal(self, entries: Sequence[LedgerEntry], voters: int = 4) -> Seal:
         """The word of ``voters`` replicas that the ledger ends here."""
         head = (self.genesis.cluster, self.genesis.epoch)
         chain = self.chain(entries)
         statuses = tuple(
-            self.sign(place, Status(*head, place, 0, True, len(entries), chain, 0))
+            self.sign(place, ReplicaStatusMessage(*head, place, 0, True, len(entries), chain, 0))
             for place in range(voters)
         )
         return Seal(len(entries), chain, statuses)
 
     # --- on disk --------------------------------------------------------------------------------
 
-    def export(self, entries: Sequence[Entry] | None = None, seal: Seal | None = None) -> Path:
+    def export(
+        self, entries: Sequence[LedgerEntry] | None = None, seal: Seal | None = None
+    ) -> Path:
         """The canonical export; of everything, sealed, unless told otherwise."""
         path = self.folder / "ledger.jsonl"
         kept = self.entries if entries is None else entries

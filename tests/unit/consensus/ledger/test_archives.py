@@ -44,7 +44,7 @@ class Kept:
 
 @pytest.fixture
 def kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Kept:
-    monkeypatch.setattr(archives, "AT_ONCE", AT_ONCE)
+    monkeypatch.setattr(archives, "ENTRIES_PER_ARCHIVE", AT_ONCE)
     return Kept(tmp_path / "run")
 
 
@@ -104,20 +104,20 @@ def test_a_crash_loses_nothing_and_doubles_nothing(
 ) -> None:
     write = archives.write_archive
 
-    def killed(path: Path, rows: list[archives.Row]) -> archives.Archived:
+    def killed(path: Path, rows: list[archives.StoredEntryRow]) -> archives.ArchiveFile:
         if at == "before the file is there":
             raise Killed
         done = write(path, rows)
         if at == "once it is":
             raise Killed
-        return archives.Archived(done.first, done.last, None)  # type: ignore[arg-type]
+        return archives.ArchiveFile(done.first, done.last, None)  # type: ignore[arg-type]
 
     monkeypatch.setattr(archives, "write_archive", killed)
     with pytest.raises((Killed, sqlite3.IntegrityError)):
         kept.ledger.archive(30)
     kept.ledger.close()
     monkeypatch.undo()
-    monkeypatch.setattr(archives, "AT_ONCE", AT_ONCE)
+    monkeypatch.setattr(archives, "ENTRIES_PER_ARCHIVE", AT_ONCE)
 
     again = open_ledger(kept.path)
     assert kept.in_file == 14
@@ -145,7 +145,7 @@ def test_whoever_need_not_keep_all_keeps_the_newest_and_says_so(kept: Kept) -> N
 def test_a_file_that_was_long_before_there_were_archives_shrinks(
     kept: Kept, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("engine.consensus.ledger.archiving.MOST_FREE_PAGES", 0)
+    monkeypatch.setattr("engine.consensus.ledger.archiving.MAX_FREE_PAGES", 0)
     long = [kept.notary.entry(31 + n, bytes(20_000)) for n in range(AT_ONCE * 4)]
     kept.ledger.append(long, 0)
 

@@ -3,14 +3,20 @@
 from msgspec.structs import replace
 
 from engine.consensus.ledger.audit import Audit, Auditor
-from engine.core.types import Acted, ActedAlone, Digest, OutcomeKind, Plan
+from engine.core.types import (
+    ActedWhilePartitioned,
+    Digest,
+    OutcomeKind,
+    RemediationPlan,
+    StepExecuted,
+)
 from tests.court import CATALOG, MANIFEST, PAYMENTS, VERIFIER, Court, restart
 from tests.unit.consensus.state_machine.test_authority import NORTH, is_apart
 
 DONE = OutcomeKind.DONE
 
 
-def certified(plan: Plan) -> Court:
+def certified(plan: RemediationPlan) -> Court:
     """Return a cluster that runs payments on the node north, and has certified ``plan``."""
     court = Court()
     is_apart(court)
@@ -31,8 +37,8 @@ def audit(court: Court) -> Audit:
 
 def test_reports_of_a_node_are_counted() -> None:
     court = certified(restart())
-    court.say(NORTH, Acted(court.certificate_name, 0, DONE))
-    court.say(NORTH, ActedAlone(PAYMENTS, "restart-service", 7, DONE))
+    court.say(NORTH, StepExecuted(court.certificate_name, 0, DONE))
+    court.say(NORTH, ActedWhilePartitioned(PAYMENTS, "restart-service", 7, DONE))
 
     found = audit(court)
 
@@ -42,7 +48,7 @@ def test_reports_of_a_node_are_counted() -> None:
 
 def test_a_report_without_a_certificate_is_an_objection() -> None:
     court = certified(restart())
-    court.say(NORTH, Acted(Digest(bytes(32)), 0, DONE))
+    court.say(NORTH, StepExecuted(Digest(bytes(32)), 0, DONE))
 
     (objection,) = audit(court).objections
 
@@ -52,7 +58,7 @@ def test_a_report_without_a_certificate_is_an_objection() -> None:
 
 def test_a_report_on_a_service_of_another_node_is_an_objection() -> None:
     court = certified(restart("catalog"))
-    court.say(NORTH, Acted(court.certificate_name, 0, DONE))
+    court.say(NORTH, StepExecuted(court.certificate_name, 0, DONE))
 
     (objection,) = audit(court).objections
 
@@ -61,7 +67,7 @@ def test_a_report_on_a_service_of_another_node_is_an_objection() -> None:
 
 def test_an_offline_action_without_a_permit_is_an_objection() -> None:
     court = certified(restart())
-    court.say(NORTH, ActedAlone(CATALOG, "restart-service", 7, DONE))
+    court.say(NORTH, ActedWhilePartitioned(CATALOG, "restart-service", 7, DONE))
 
     (objection,) = audit(court).objections
 

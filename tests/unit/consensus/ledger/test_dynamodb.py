@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from engine.consensus.ledger.dynamodb import Mirror
+from engine.consensus.ledger.dynamodb import DynamoDbMirror
 from engine.consensus.ledger.sqlite import open_ledger
 from engine.core.clock import SystemClock
 from tests.court import Court
@@ -41,7 +41,7 @@ async def test_only_who_came_second_tries_again_at_once(
 ) -> None:
     ledger = open_ledger(Notary(Court(), tmp_path / "run").database())
     client = client_of("dynamodb", Table(*reasons))
-    mirror = Mirror(client, "ledger", ledger, SystemClock(), random.Random(1))
+    mirror = DynamoDbMirror(client, "ledger", ledger, SystemClock(), random.Random(1))
 
     assert await mirror.step() is asks_again_at_once
 

@@ -6,24 +6,24 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.cli.verify import Failed, verify
+from engine.cli.verify import VerificationFailed, verify
 from engine.consensus.cluster.certificate import sign_body
-from engine.consensus.cluster.epoch_changes import Amended, Charter
+from engine.consensus.cluster.epoch_changes import EpochConfig, PolicyEpochStart
 from engine.consensus.cluster.policy import DRILL_RULES, Automation
-from engine.consensus.commit_certificate import Seal, Unproven
+from engine.consensus.commit_certificate import InvalidProof, Seal
 from engine.consensus.committee import Committee
 from engine.consensus.epochs import Epochs
-from engine.consensus.evidence import Evidence
-from engine.consensus.ledger.epoch_file import read_charters, write_charters
+from engine.consensus.evidence import ByzantineEvidence
+from engine.consensus.ledger.epoch_file import read_epoch_configs, write_epoch_proofs
 from engine.consensus.ledger.export import parse_export, write_export
-from engine.consensus.ledger.follower import Follower
+from engine.consensus.ledger.follower import FollowerCore
 from engine.consensus.ledger.reading import write_proof
 from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.ledger.verify import verify_ledger
-from engine.consensus.messages import Commit, Status
+from engine.consensus.messages import Commit, ReplicaStatusMessage
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.codec import Malformed, decode, encode
-from engine.core.types import Certificate, Entry, Policy, Signed, Submission
+from engine.core.types import Certificate, LedgerEntry, Policy, Signed, Submission
 from engine.incidents.replay import read_recording
 from tests.court import AGENTS, COMMUNICATION, OPERATOR, VERIFIER, Court, restart, signer_of
 from tests.unit.consensus.ledger.chronicle import SUCCESSOR, Chronicle
@@ -34,7 +34,7 @@ def chronicle(tmp_path_factory: pytest.TempPathFactory) -> Chronicle:
     return Chronicle(tmp_path_factory.mktemp("chronicle"))
 
 
-def verified(chronicle: Chronicle, entries: list[Entry], seal: Seal | None) -> int:
+def verified(chronicle: Chronicle, entries: list[LedgerEntry], seal: Seal | None) -> int:
     keys = chronicle.genesis.author_keys()
     return verify_ledger(chronicle.genesis, entries, seal, keys, VERIFIER).entries
 
@@ -57,7 +57,7 @@ def test_the_command_tells_of_the_epoch(chronicle: Chronicle) -> None:
     assert parse_export(path.read_text()).entries == tuple(chronicle.entries)
 
 
-Attack = Callable[[Chronicle], list[Entry]]
+Attack = Callable[[Chronicle], list[LedgerEntry]]
 ATTACKS: dict[str, tuple[Attack, str]] = {
     "an entry of the second epoch signed by the first": (
         lambda it: [*it.entries[:48], it.entry(49, 0)], "of another epoch",
@@ -79,12 +79,12 @@ ATTACKS: dict[str, tuple[Attack, str]] = {
 def test_an_attack_on_the_change_is_refused(chronicle: Chronicle, name: str) -> None:
     attack, why = ATTACKS[name]
 
-    with pytest.raises(Unproven, match=why):
+    with pytest.raises(InvalidProof, match=why):
         verified(chronicle, attack(chronicle), None)
 
 
 def test_a_seal_of_the_first_epoch_does_not_end_the_second(chronicle: Chronicle) -> None:
-    with pytest.raises(Unproven, match="no quorum"):
+    with pytest.raises(InvalidProof, match="no quorum"):
         verified(chronicle, chronicle.entries, chronicle.seal(epoch=0))
 
 
@@ -107,7 +107,7 @@ def test_a_ledger_file_goes_on_where_it_was_in_either_epoch(
 def test_a_follower_crosses_the_boundary_and_takes_nothing_from_beyond_it(
     chronicle: Chronicle,
 ) -> None:
-    follower = Follower(Epochs(Committee(chronicle.genesis, VERIFIER)))
+    follower = FollowerCore(Epochs(Committee(chronicle.genesis, VERIFIER)))
 
     taken = [one for entry in chronicle.entries[:40] for one in follower.offer(entry)]
     early = follower.offer(chronicle.entries[48])
@@ -122,8 +122,8 @@ def test_a_follower_crosses_the_boundary_and_takes_nothing_from_beyond_it(
 def test_a_follower_asks_those_who_speak_of_an_epoch_it_does_not_know(
     chronicle: Chronicle,
 ) -> None:
-    follower = Follower(Epochs(Committee(chronicle.genesis, VERIFIER)))
-    status = Status(chronicle.genesis.cluster, 1, 2, 0, True, 49, bytes(32), 48)
+    follower = FollowerCore(Epochs(Committee(chronicle.genesis, VERIFIER)))
+    status = ReplicaStatusMessage(chronicle.genesis.cluster, 1, 2, 0, True, 49, bytes(32), 48)
 
     follower.hear(AGENTS[2], chronicle.sign(2, status))
 
@@ -138,17 +138,17 @@ def test_charters_are_read_with_their_proofs_and_refused_without(
     chronicle: Chronicle, tmp_path: Path
 ) -> None:
     path = tmp_path / "charters.json"
-    assert read_charters(path, chronicle.genesis, VERIFIER) == [chronicle.genesis]
+    assert read_epoch_configs(path, chronicle.genesis, VERIFIER) == [chronicle.genesis]
 
-    write_charters(path, [chronicle.began()])
-    assert read_charters(path, chronicle.genesis, VERIFIER) == chronicle.epochs.constitutions
+    write_epoch_proofs(path, [chronicle.began()])
+    assert read_epoch_configs(path, chronicle.genesis, VERIFIER) == chronicle.epochs.constitutions
 
-    write_charters(path, [chronicle.began(voters=3)])
+    write_epoch_proofs(path, [chronicle.began(voters=3)])
     with pytest.raises(Malformed, match="epoch 1: checkpoint proof without a quorum"):
-        read_charters(path, chronicle.genesis, VERIFIER)
+        read_epoch_configs(path, chronicle.genesis, VERIFIER)
     path.write_bytes(b"[1]")
     with pytest.raises(Malformed, match="remove it"):
-        read_charters(path, chronicle.genesis, VERIFIER)
+        read_epoch_configs(path, chronicle.genesis, VERIFIER)
 
 
 def test_a_certificate_of_a_later_epoch_needs_that_epochs_charter(
@@ -165,9 +165,9 @@ def test_a_certificate_of_a_later_epoch_needs_that_epochs_charter(
     path = tmp_path / "certificate.json"
     write_proof(Certificate(body, court.proposal.plan, signatures), path)
 
-    with pytest.raises(Failed, match="only charters up to epoch 0 are proven"):
+    with pytest.raises(VerificationFailed, match="only charters up to epoch 0 are proven"):
         list(verify(path, chronicle.notary.keys))
-    write_charters(tmp_path / "charters.json", [chronicle.began()])
+    write_epoch_proofs(tmp_path / "charters.json", [chronicle.began()])
 
     assert any("signed by" in line for line in verify(path, chronicle.notary.keys))
 
@@ -179,8 +179,8 @@ def test_evidence_is_found_true_though_other_clusters_are_trusted_too(
     votes = [Commit(*head, 4, 0, 49, bytes([byte]) * 32) for byte in (1, 2)]
     first, second = sorted(chronicle.sign(4, vote) for vote in votes)
     path = tmp_path / "evidence.json"
-    write_proof(Evidence(COMMUNICATION, "double-commit", first, second), path)
-    write_charters(tmp_path / "charters.json", [chronicle.began()])
+    write_proof(ByzantineEvidence(COMMUNICATION, "double-commit", first, second), path)
+    write_epoch_proofs(tmp_path / "charters.json", [chronicle.began()])
     other = msgspec.structs.replace(chronicle.genesis, name="other")
 
     (found,) = verify(path, chronicle.notary.keys_beside(other))
@@ -203,7 +203,7 @@ class Rehearing:
             for frame in entry.batch:
                 court.council.apply(1, decode(decode(frame, Signed).payload, Submission), frame)
         charter = self.chronicle.epochs.constitutions[1]
-        assert isinstance(charter, Charter)
+        assert isinstance(charter, EpochConfig)
         court.council.begin(charter)
         court.genesis = charter
         # The court goes on at the number that the ledger has come to.
@@ -258,7 +258,7 @@ def test_an_order_for_another_policy_that_was_changed_in_the_ledger_is_refused(
     assert frame not in (changed, lax)
 
     for forged in (changed, lax):
-        with pytest.raises(Unproven):
+        with pytest.raises(InvalidProof):
             verified(chronicle, [chronicle.entry(1, 0, forged), *chronicle.entries[1:]], None)
 
 
@@ -267,15 +267,15 @@ def test_a_charter_with_other_rules_is_refused_with_or_without_their_digest(
 ) -> None:
     chronicle, path = Chronicle(tmp_path, ASKS), tmp_path / "charters.json"
     began = chronicle.began()
-    write_charters(path, [began])
-    assert read_charters(path, chronicle.genesis, VERIFIER) == chronicle.epochs.constitutions
-    begins = Amended(began.charter.chain, DRILL_RULES)
+    write_epoch_proofs(path, [began])
+    assert read_epoch_configs(path, chronicle.genesis, VERIFIER) == chronicle.epochs.constitutions
+    begins = PolicyEpochStart(began.charter.chain, DRILL_RULES)
     forged = msgspec.structs.replace(began.charter, begins=begins, policy=DRILL_RULES.digest)
 
-    write_charters(path, [msgspec.structs.replace(began, charter=forged)])
+    write_epoch_proofs(path, [msgspec.structs.replace(began, charter=forged)])
     with pytest.raises(Malformed, match="epoch 1"):
-        read_charters(path, chronicle.genesis, VERIFIER)
-    write_charters(path, [began])
+        read_epoch_configs(path, chronicle.genesis, VERIFIER)
+    write_epoch_proofs(path, [began])
     path.write_bytes(path.read_bytes().replace(b'"low": "ask"', b'"low": "auto"'))
     with pytest.raises(Malformed, match="its rules are not those of its policy"):
-        read_charters(path, chronicle.genesis, VERIFIER)
+        read_epoch_configs(path, chronicle.genesis, VERIFIER)

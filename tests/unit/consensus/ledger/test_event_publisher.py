@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from engine.consensus.ledger.event_publisher import Happened, Telling
+from engine.consensus.ledger.event_publisher import LedgerEventPublisher, PublishedOperation
 from engine.consensus.ledger.sqlite import open_ledger
 from engine.core.clock import SystemClock
 from tests.court import Court, restart
@@ -18,13 +18,15 @@ class Kinesis:
     """A shard that is full now and then: it takes what is small enough, in the midst of a request."""
 
     def __init__(self) -> None:
-        self.requests: list[list[Happened]] = []
-        self.taken: list[Happened] = []
+        self.requests: list[list[PublishedOperation]] = []
+        self.taken: list[PublishedOperation] = []
         self._chance = random.Random(1)
 
     def PutRecords(self, StreamName: str, Records: list[dict[str, Any]]) -> dict[str, Any]:  # noqa: N802, N803
         answers: list[dict[str, str]] = []
-        events = [msgspec.json.decode(record["Data"], type=Happened) for record in Records]
+        events = [
+            msgspec.json.decode(record["Data"], type=PublishedOperation) for record in Records
+        ]
         self.requests.append(events)
         for event in events:
             if self._chance.random() < 0.3:
@@ -40,7 +42,7 @@ async def test_what_a_stream_refused_comes_next_and_nothing_twice(tmp_path: Path
     court.run_to_acted(restart())
     ledger = open_ledger(Notary(court, tmp_path / "run").database())
     kinesis, cursor = Kinesis(), tmp_path / "cursor"
-    telling = Telling(
+    telling = LedgerEventPublisher(
         "events", "", clients_of(kinesis=kinesis), ledger, cursor, SystemClock(), random.Random(1)
     )
 
@@ -62,7 +64,9 @@ async def test_a_cursor_that_cannot_be_written_does_not_stop_the_events(tmp_path
     court.run_to_acted(restart())
     ledger = open_ledger(Notary(court, tmp_path / "run").database())
     clients, cursor = clients_of(kinesis=Kinesis()), tmp_path / "missing" / "cursor"
-    telling = Telling("events", "", clients, ledger, cursor, SystemClock(), random.Random(1))
+    telling = LedgerEventPublisher(
+        "events", "", clients, ledger, cursor, SystemClock(), random.Random(1)
+    )
 
     for _ in range(20):
         await telling.step()

@@ -8,17 +8,17 @@ from pathlib import Path
 
 import pytest
 
-from engine.consensus.announce import Announced
+from engine.consensus.announce import EntryAnnouncement
 from engine.consensus.bus.memory import MemoryBus
 from engine.consensus.ledger.follower import LedgerFollower
 from engine.consensus.ledger.gaps import Gap, find_gap
 from engine.consensus.ledger.reading import read_database
 from engine.consensus.ledger.sqlite import LedgerDamaged, SqliteLedger, open_ledger
-from engine.consensus.messages import Status
+from engine.consensus.messages import ReplicaStatusMessage
 from engine.consensus.serving import EntryServer
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed, encode
-from engine.core.types import Entry
+from engine.core.types import LedgerEntry
 from tests.court import AGENTS, VERIFIER
 from tests.disk_faults import FAULTS, Fault, FaultyDisk, faulty_disk
 from tests.unit.consensus.ledger.chronicle import Chronicle
@@ -27,7 +27,7 @@ from tests.until import until
 
 @pytest.fixture(autouse=True)
 def short_turns(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("engine.consensus.ledger.follower.LOOK_EVERY_S", 0.001)
+    monkeypatch.setattr("engine.consensus.ledger.follower.POLL_INTERVAL_S", 0.001)
 
 
 @pytest.fixture
@@ -51,25 +51,28 @@ class Cluster:
         self.agents_ledger = SqliteLedger(Path(":memory:"), log.genesis)
         self.agents_ledger.append(log.entries, 0)
         self.is_serving = True
-        self.delivered: list[Entry] = []
+        self.delivered: list[LedgerEntry] = []
         self.receipts_ms: list[int] = []
         self.follower = LedgerFollower(
             self.bus, log.genesis, VERIFIER, self.store, SystemClock(), self._deliver
         )
 
-    def _deliver(self, entry: Entry, _received_ns: int) -> None:
+    def _deliver(self, entry: LedgerEntry, _received_ns: int) -> None:
         self.delivered.append(entry)
         self.receipts_ms.append(self.follower.received_ms)
 
-    async def announce(self, entries: Sequence[Entry]) -> None:
+    async def announce(self, entries: Sequence[LedgerEntry]) -> None:
         for entry in entries:
-            await self.bus.publish(f"ledger.{AGENTS[0]}", encode(Announced(entry, b"")))
+            await self.bus.publish(f"ledger.{AGENTS[0]}", encode(EntryAnnouncement(entry, b"")))
 
     async def serve(self) -> None:
         requests: list[bytes] = []
         await self.bus.subscribe("fetch.*", lambda _subject, payload: requests.append(payload))
         head = self.log.epochs.head
-        statuses = [Status(self.log.genesis.cluster, 1, it, 0, True, *head, 0) for it in range(4)]
+        statuses = [
+            ReplicaStatusMessage(self.log.genesis.cluster, 1, it, 0, True, *head, 0)
+            for it in range(4)
+        ]
         packets = [bytes(8) + self.log.sign(it.replica, it) for it in statuses]
         while True:
             for agent, packet in zip(AGENTS, packets, strict=False):

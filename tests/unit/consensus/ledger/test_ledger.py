@@ -6,14 +6,20 @@ from pathlib import Path
 
 import pytest
 
-from engine.consensus.commit_certificate import Seal, Unproven
+from engine.consensus.commit_certificate import InvalidProof, Seal
 from engine.consensus.digests import chain_after
-from engine.consensus.ledger.export import Export, lines_of, parse_export, read_export, write_export
+from engine.consensus.ledger.export import (
+    Export,
+    export_lines,
+    parse_export,
+    read_export,
+    write_export,
+)
 from engine.consensus.ledger.sqlite import LedgerDamaged, SqliteLedger, open_ledger
-from engine.consensus.ledger.verify import Report, verify_ledger
-from engine.consensus.messages import Status
+from engine.consensus.ledger.verify import LedgerVerificationReport, verify_ledger
+from engine.consensus.messages import ReplicaStatusMessage
 from engine.core.codec import Malformed
-from engine.core.types import AuthorId, Entry
+from engine.core.types import AuthorId, LedgerEntry
 from tests.unit.consensus.speaking import Speaker
 
 
@@ -27,23 +33,26 @@ class Written:
         self.entries = [it.entry(n, *batch) for n, batch in enumerate(batches, 1)]
         self.seal = self.seal_over(self.entries)
 
-    def chain_over(self, entries: Sequence[Entry]) -> bytes:
+    def chain_over(self, entries: Sequence[LedgerEntry]) -> bytes:
         chain: bytes = self.genesis.cluster
         for entry in entries:
             chain = chain_after(chain, entry, self.genesis.cluster, self.genesis.epoch)
         return chain
 
-    def seal_over(self, entries: Sequence[Entry], voters: int = 4) -> Seal:
+    def seal_over(self, entries: Sequence[LedgerEntry], voters: int = 4) -> Seal:
         chain = self.chain_over(entries)
         statuses = (
-            Status(*self.speaker.head, by, 0, True, len(entries), chain, 0) for by in range(voters)
+            ReplicaStatusMessage(*self.speaker.head, by, 0, True, len(entries), chain, 0)
+            for by in range(voters)
         )
         return Seal(len(entries), chain, tuple(map(self.speaker.sign, statuses)))
 
-    def export(self, entries: Sequence[Entry], seal: Seal | None) -> str:
-        return "".join(lines_of(self.genesis, entries, seal))
+    def export(self, entries: Sequence[LedgerEntry], seal: Seal | None) -> str:
+        return "".join(export_lines(self.genesis, entries, seal))
 
-    def verify(self, export: Export, trusted: dict[AuthorId, bytes] | None = None) -> Report:
+    def verify(
+        self, export: Export, trusted: dict[AuthorId, bytes] | None = None
+    ) -> LedgerVerificationReport:
         keys = self.genesis.author_keys() if trusted is None else trusted
         genesis, entries, seal = export
         verifier = self.speaker.members.verifier
@@ -131,24 +140,24 @@ def test_an_export_is_the_same_bytes_each_time_and_verifies(
     assert [number for number, _ in report.submissions] == [1, 2, 4, 5]
 
 
-def _swapped(entries: Sequence[Entry]) -> list[Entry]:
+def _swapped(entries: Sequence[LedgerEntry]) -> list[LedgerEntry]:
     one, two, *rest = entries
     return [
-        Entry(1, one.view, two.batch, one.commits),
-        Entry(2, two.view, one.batch, two.commits),
+        LedgerEntry(1, one.view, two.batch, one.commits),
+        LedgerEntry(2, two.view, one.batch, two.commits),
         *rest,
     ]
 
 
-def _with_pasted(it: Written) -> list[Entry]:
+def _with_pasted(it: Written) -> list[LedgerEntry]:
     foreign = Written("other").entries[1]
-    pasted = Entry(2, 0, it.entries[1].batch, foreign.commits)
+    pasted = LedgerEntry(2, 0, it.entries[1].batch, foreign.commits)
     return [it.entries[0], pasted, *it.entries[2:]]
 
 
-def _lies(it: Written) -> dict[str, tuple[list[Entry], Seal | None, str]]:
+def _lies(it: Written) -> dict[str, tuple[list[LedgerEntry], Seal | None, str]]:
     submission = it.speaker.members.submission(77)
-    changed = Entry(2, 0, (submission,), it.entries[1].commits)
+    changed = LedgerEntry(2, 0, (submission,), it.entries[1].commits)
     replaced = [it.entries[0], changed, *it.entries[2:]]
     few = [*it.entries[:4], it.speaker.entry(5, submission, voters=3)]
     return {
@@ -173,7 +182,7 @@ def test_a_ledger_that_lies_is_refused_though_its_chain_was_recomputed(
 
     export = parse_export(written.export(entries, seal))
 
-    with pytest.raises(Unproven, match=why):
+    with pytest.raises(InvalidProof, match=why):
         written.verify(export)
 
 
@@ -181,7 +190,7 @@ def test_a_batch_that_its_author_never_signed_is_refused(written: Written) -> No
     forged = written.speaker.members.submission(9)[:-1] + b"?"
     entries = [written.speaker.entry(1, forged)]
 
-    with pytest.raises(Unproven, match="entry 1: signature of the submission does not fit"):
+    with pytest.raises(InvalidProof, match="entry 1: signature of the submission does not fit"):
         written.verify(parse_export(written.export(entries, written.seal_over(entries))))
 
 
@@ -190,7 +199,7 @@ def test_every_changed_character_is_noticed(written: Written) -> None:
 
     for at in range(0, len(text), 7):
         other = "B" if text[at] != "B" else "C"
-        with pytest.raises((Malformed, Unproven)):
+        with pytest.raises((Malformed, InvalidProof)):
             written.verify(parse_export(text[:at] + other + text[at + 1 :]))
 
 
@@ -198,16 +207,16 @@ def test_a_key_that_is_not_the_trusted_one_is_refused(written: Written) -> None:
     export = parse_export(written.export(written.entries, written.seal))
     keys = written.genesis.author_keys()
 
-    with pytest.raises(Unproven, match="agent-2 has another key"):
+    with pytest.raises(InvalidProof, match="agent-2 has another key"):
         written.verify(export, {**keys, AuthorId("agent-2"): bytes(32)})
-    with pytest.raises(Unproven, match="the key of operator is not among the trusted"):
+    with pytest.raises(InvalidProof, match="the key of operator is not among the trusted"):
         written.verify(export, {k: v for k, v in keys.items() if k != "operator"})
 
 
 def test_a_whole_ledger_of_another_cluster_is_refused(written: Written) -> None:
     other = Written("other")
 
-    with pytest.raises(Unproven, match="another key"):
+    with pytest.raises(InvalidProof, match="another key"):
         written.verify(parse_export(other.export(other.entries, other.seal)))
 
 

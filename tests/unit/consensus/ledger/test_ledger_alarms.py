@@ -2,15 +2,15 @@
 
 from msgspec.structs import replace
 
-from engine.notify.engine_status import Situation
-from engine.notify.self_monitoring import OwnAlarms
+from engine.notify.engine_status import EngineStatusReport
+from engine.notify.self_monitoring import SelfMonitor
 
-HEALTHY = Situation(at_ms=1_000, fleet="shop", cluster="ab", epoch=0)
+HEALTHY = EngineStatusReport(at_ms=1_000, fleet="shop", cluster="ab", epoch=0)
 CATCHING_UP = replace(HEALTHY, at_ms=3_000, entries_missing=True)
 
 
 def test_the_disk_alarm_lasts_until_the_ledger_is_complete() -> None:
-    alarms = OwnAlarms()
+    alarms = SelfMonitor()
     (raised,) = alarms.step(replace(HEALTHY, disk="the disk is full"), 0, 0)
 
     assert alarms.step(CATCHING_UP, 0, 1) == (raised,)
@@ -18,15 +18,15 @@ def test_the_disk_alarm_lasts_until_the_ledger_is_complete() -> None:
 
 
 def test_a_ledger_fault_is_one_alarm_that_survives_a_restart() -> None:
-    alarms = OwnAlarms()
+    alarms = SelfMonitor()
     (first,) = alarms.step(replace(HEALTHY, ledger="cannot write", entries_missing=True), 0, 0)
     (second,) = alarms.step(replace(CATCHING_UP, ledger="stopped following"), 0, 1)
 
     assert (second.id, second.kind, second.why) == (first.id, "ledger", "stopped following")
-    restarted = OwnAlarms([second])
+    restarted = SelfMonitor([second])
     assert restarted.step(CATCHING_UP, 0, 2) == (second,)
     assert restarted.step(HEALTHY, 0, 3) == ()
 
 
 def test_catching_up_alone_pages_nobody() -> None:
-    assert OwnAlarms().step(CATCHING_UP, 0, 0) == ()
+    assert SelfMonitor().step(CATCHING_UP, 0, 0) == ()

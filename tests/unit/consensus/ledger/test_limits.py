@@ -16,12 +16,12 @@ from engine.consensus.ledger import archives
 from engine.consensus.ledger.archives import (
     MAX_BYTES,
     MAX_ROWS,
-    Archived,
-    Row,
+    ArchiveFile,
+    StoredEntryRow,
     read_archive,
     write_archive,
 )
-from engine.consensus.ledger.compressed import packed, unpacked
+from engine.consensus.ledger.compressed import compress_bytes, decompress_bounded
 from engine.consensus.ledger.export import MAX_LINE, open_export, write_export
 from engine.consensus.ledger.reading import (
     MAX_PROOF_BYTES,
@@ -32,7 +32,7 @@ from engine.consensus.ledger.reading import (
 )
 from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.core.codec import MAX_FRAME_BYTES, Malformed, encode
-from engine.core.types import AuthorId, Entry
+from engine.core.types import AuthorId, LedgerEntry
 from tests.court import Court
 from tests.parser_limits import assert_held_at_its_limit
 
@@ -51,9 +51,9 @@ def refused(read: Callable[[Path], object], why: str) -> Callable[[Path], None]:
 
 
 def test_the_longest_archive_is_read_in_time(tmp_path: Path) -> None:
-    def build(share: float) -> Archived:
+    def build(share: float) -> ArchiveFile:
         entry = bytes(int(MAX_BYTES * share) // MAX_ROWS - 100)
-        rows = [Row(number, entry, bytes(32), 0, 0) for number in range(1, MAX_ROWS + 1)]
+        rows = [StoredEntryRow(number, entry, bytes(32), 0, 0) for number in range(1, MAX_ROWS + 1)]
         return write_archive(tmp_path / f"{share}.sqlite", rows)
 
     assert_held_at_its_limit(lambda it: read_archive(tmp_path / "ledger.sqlite", it), build)
@@ -63,7 +63,9 @@ def test_the_longest_archive_is_read_in_time(tmp_path: Path) -> None:
     "data",
     [
         zlib.compress(b"\x98\x95\1\xc6\x40\0\0\0" + bytes(MAX_BYTES)),
-        packed(b"\xdd" + (1 << 24).to_bytes(4, "big") + b"\x95\1\xc4\0\xc4\0\1\1" * (1 << 20)),
+        compress_bytes(
+            b"\xdd" + (1 << 24).to_bytes(4, "big") + b"\x95\1\xc4\0\xc4\0\1\1" * (1 << 20)
+        ),
     ],
     ids=["a bomb", "many tiny rows"],
 )
@@ -74,12 +76,13 @@ def test_an_archive_made_to_hurt_is_refused(tmp_path: Path, data: bytes) -> None
 
     with pytest.raises(Malformed, match="is damaged"):
         read_archive(
-            tmp_path / "ledger.sqlite", Archived(1, 8, "ledger.archive/000000000001-000000000008")
+            tmp_path / "ledger.sqlite",
+            ArchiveFile(1, 8, "ledger.archive/000000000001-000000000008"),
         )
 
 
 def test_an_archive_cannot_announce_more_than_any_has(tmp_path: Path) -> None:
-    told = Archived(1, 1 << 62, "ledger.archive/000000000001-000000000008")
+    told = ArchiveFile(1, 1 << 62, "ledger.archive/000000000001-000000000008")
     with pytest.raises(Malformed, match="is no archive of entries"):
         read_archive(tmp_path / "ledger.sqlite", told)
 
@@ -87,10 +90,10 @@ def test_an_archive_cannot_announce_more_than_any_has(tmp_path: Path) -> None:
 def test_long_entries_make_shorter_archives(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(archives, "AT_ONCE", 8)
-    monkeypatch.setattr(archives, "MOST_BYTES", 3_000)
+    monkeypatch.setattr(archives, "ENTRIES_PER_ARCHIVE", 8)
+    monkeypatch.setattr(archives, "MAX_ENTRY_BYTES_PER_ARCHIVE", 3_000)
     ledger = SqliteLedger(tmp_path / "ledger.sqlite", GENESIS)
-    entries = [Entry(number, 0, (bytes(900),), ()) for number in range(1, 21)]
+    entries = [LedgerEntry(number, 0, (bytes(900),), ()) for number in range(1, 21)]
     ledger.append(entries, 0)
 
     assert ledger.archive(12)
@@ -102,9 +105,9 @@ def test_long_entries_make_shorter_archives(
 
 
 def test_what_is_as_long_as_it_may_be_is_unpacked() -> None:
-    assert unpacked(packed(bytes(1_000)), 1_000) == bytes(1_000)
+    assert decompress_bounded(compress_bytes(bytes(1_000)), 1_000) == bytes(1_000)
     with pytest.raises(Malformed, match="unpacked it has over"):
-        unpacked(packed(bytes(1_001)), 1_000)
+        decompress_bounded(compress_bytes(bytes(1_001)), 1_000)
 
 
 # --- the file itself ------------------------------------------------------------------------------
@@ -114,7 +117,7 @@ def long_ledger(folder: Path, entries: int) -> Path:
     path = folder / f"{entries}.sqlite"
     with closing(SqliteLedger(path, GENESIS)) as ledger:
         batch = (bytes(4_000),)
-        ledger.append([Entry(number, 0, batch, ()) for number in range(1, entries + 1)], 0)
+        ledger.append([LedgerEntry(number, 0, batch, ()) for number in range(1, entries + 1)], 0)
     return path
 
 
@@ -204,7 +207,7 @@ def test_a_genesis_of_many_operators_is_read_in_time(tmp_path: Path) -> None:
 
 
 def test_an_entry_of_a_frame_still_fits_a_row(tmp_path: Path) -> None:
-    entry = Entry(1, 0, (bytes(MAX_FRAME_BYTES - 100),), ())
+    entry = LedgerEntry(1, 0, (bytes(MAX_FRAME_BYTES - 100),), ())
     assert len(encode(entry)) <= MAX_FRAME_BYTES
     with closing(SqliteLedger(tmp_path / "ledger.sqlite", GENESIS)) as ledger:
         ledger.append([entry], 0)

@@ -10,14 +10,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from controlroom.console.plain_text import tell
-from controlroom.shared.recording_player import Replayed
+from controlroom.console.plain_text import print_events
+from controlroom.shared.recording_player import RecordingSource
 from engine.core.codec import Malformed
-from engine.core.paths import SIGHTINGS, TRACE
+from engine.core.paths import STATE_HISTORY_FILE_NAME, TRACE_FILE_NAME
 from engine.core.types import TraceEvent
-from engine.incidents.message_trace import Trace
+from engine.incidents.message_trace import MessageTrace
 from engine.incidents.replay import read_recording
-from engine.incidents.state_history import MAX_KEPT, Sightings, read_sightings
+from engine.incidents.state_history import MAX_RECENT_RECORDS, StateHistory, read_state_history
 from engine.stream.state import Health, ScreenState
 from tests import story
 from tests.court import DETECTION, DIAGNOSIS, PREDICTION, Court, restart
@@ -39,7 +39,7 @@ def seen(*states: ScreenState) -> list[tuple[int, ScreenState]]:
 
 
 def keep(path: Path, states: list[tuple[int, ScreenState]]) -> None:
-    sightings = Sightings(path)
+    sightings = StateHistory(path)
     for at_ns, state in states:
         sightings.see(state, at_ns)
     sightings.close()
@@ -69,15 +69,15 @@ def test_what_does_not_lie_beside_the_ledger_is_said(tmp_path: Path) -> None:
     recording = read_recording(a_run(tmp_path))
 
     assert [line.partition(" does not lie")[0] for line in recording.missing] == [
-        f"replay: {TRACE}",
-        f"replay: {SIGHTINGS}",
+        f"replay: {TRACE_FILE_NAME}",
+        f"replay: {STATE_HISTORY_FILE_NAME}",
     ]
     assert set(recording.missing) <= set(recording.frames[0].state.notices)
 
 
 def test_messages_come_from_the_trace_and_tell_who_spoke(tmp_path: Path) -> None:
     ledger = a_run(tmp_path)
-    trace = Trace(tmp_path / TRACE)
+    trace = MessageTrace(tmp_path / TRACE_FILE_NAME)
     trace.add(messages())
     trace.close()
 
@@ -90,11 +90,11 @@ def test_messages_come_from_the_trace_and_tell_who_spoke(tmp_path: Path) -> None
 def test_sightings_show_the_fleet_and_the_fold_shows_the_incident(tmp_path: Path) -> None:
     ledger = a_run(tmp_path)
     frames = story.story()
-    keep(tmp_path / SIGHTINGS, seen(frames[0], frames[1]))
+    keep(tmp_path / STATE_HISTORY_FILE_NAME, seen(frames[0], frames[1]))
 
     recording = read_recording(ledger)
 
-    assert recording.missing[0].startswith(f"replay: {TRACE}")
+    assert recording.missing[0].startswith(f"replay: {TRACE_FILE_NAME}")
     first, last = recording.frames[-2].state, recording.frames[-1].state
     assert first.services == frames[0].services
     assert last.services["payments"].health is Health.BROKEN
@@ -107,20 +107,20 @@ def test_sightings_show_the_fleet_and_the_fold_shows_the_incident(tmp_path: Path
 
 
 def test_sightings_are_one_a_second_and_bounded(tmp_path: Path) -> None:
-    path = tmp_path / SIGHTINGS
+    path = tmp_path / STATE_HISTORY_FILE_NAME
     state = ScreenState(at_ms=1)
     keep(path, [(tenth * SECOND // 10, state) for tenth in range(100)])
-    assert len(list(read_sightings(path))) == 10
+    assert len(list(read_state_history(path))) == 10
 
-    keep(path, [(second * SECOND, state) for second in range(MAX_KEPT + 50)])
-    assert len(list(read_sightings(path))) == MAX_KEPT
+    keep(path, [(second * SECOND, state) for second in range(MAX_RECENT_RECORDS + 50)])
+    assert len(list(read_state_history(path))) == MAX_RECENT_RECORDS
 
 
 def test_sightings_hold_what_no_log_tells(tmp_path: Path) -> None:
     whole = story.story()[-1]
-    keep(tmp_path / SIGHTINGS, seen(whole))
+    keep(tmp_path / STATE_HISTORY_FILE_NAME, seen(whole))
 
-    ((at_ns, found),) = read_sightings(tmp_path / SIGHTINGS)
+    ((at_ns, found),) = read_state_history(tmp_path / STATE_HISTORY_FILE_NAME)
 
     assert at_ns == SECOND
     assert whole.slo is not None
@@ -133,7 +133,9 @@ def test_sightings_hold_what_no_log_tells(tmp_path: Path) -> None:
     )
 
 
-@pytest.mark.parametrize("name", [TRACE, SIGHTINGS, "ledger.sqlite", "policy.toml"])
+@pytest.mark.parametrize(
+    "name", [TRACE_FILE_NAME, STATE_HISTORY_FILE_NAME, "ledger.sqlite", "policy.toml"]
+)
 def test_a_damaged_file_gets_one_line_that_names_it(tmp_path: Path, name: str) -> None:
     ledger = a_run(tmp_path)
     (tmp_path / name).write_bytes(b"SQLite format 3\0 and nothing more")
@@ -181,28 +183,28 @@ def test_no_bytes_make_a_sighting_fail_otherwise(
     tmp_path_factory: pytest.TempPathFactory, blob: bytes
 ) -> None:
     folder = tmp_path_factory.mktemp("fuzz")
-    path = folder / SIGHTINGS
+    path = folder / STATE_HISTORY_FILE_NAME
     keep(path, seen(ScreenState(at_ms=1)))
     with sqlite3.connect(path) as database:
         database.execute("UPDATE sightings SET state = ?", (blob,))
     database.close()
-    said = SIGHTINGS
+    said = STATE_HISTORY_FILE_NAME
     try:
-        list(read_sightings(path))
+        list(read_state_history(path))
     except Malformed as error:
         said = str(error)
     shutil.rmtree(folder)
 
-    assert SIGHTINGS in said
+    assert STATE_HISTORY_FILE_NAME in said
 
 
 async def test_a_replay_is_told_whole_and_ends(tmp_path: Path) -> None:
     recording = read_recording(a_run(tmp_path))
     told: list[str] = []
-    place = Replayed(recording, lambda: 0, at_once=True)
+    place = RecordingSource(recording, lambda: 0, at_once=True)
 
     async with asyncio.timeout(10):
-        await tell(place, lambda: 0, told.append)
+        await print_events(place, lambda: 0, told.append)
 
     assert any("recovered" in line for line in told)
     assert "closed" in told[-1]

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from engine.consensus.ledger.replay import Replay
-from engine.core.types import Frozen
+from engine.core.types import AutomationFrozen
 from tests.court import DETECTION, OPERATOR, Court, restart
 from tests.unit.consensus.ledger.notary import Notary
 
@@ -48,7 +48,7 @@ def test_a_null_batch_means_nothing(tmp_path: Path) -> None:
 
 def test_counters_are_those_of_the_log(tmp_path: Path) -> None:
     court = mended()
-    court.say(OPERATOR, Frozen(court.command()))
+    court.say(OPERATOR, AutomationFrozen(court.command()))
     replay = Replay(court.new_council())
     assert replay.newest_counter(DETECTION) == 0
 

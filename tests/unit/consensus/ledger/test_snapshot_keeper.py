@@ -8,11 +8,11 @@ from structlog.testing import capture_logs
 
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.ledger.snapshot import read_snapshot, snapshot_path, write_snapshot
-from engine.consensus.ledger.snapshot_keeper import SnapshotKeeper, begin_from
+from engine.consensus.ledger.snapshot_keeper import SnapshotKeeper, start_ledger_from_snapshot
 from engine.consensus.ledger.sqlite import LedgerDamaged, SqliteLedger, open_ledger
 from engine.core.codec import NO_DIGEST
-from engine.core.types import AgentId, Entry, Operation, Summed
-from engine.incidents.views.timelines import Story
+from engine.core.types import AgentId, LedgerEntry, Operation, StateDigestReported
+from engine.incidents.views.timelines import IncidentTimelines
 from tests.court import AGENTS, Court, restart
 from tests.unit.consensus.ledger.notary import Notary
 
@@ -26,20 +26,20 @@ class Follower:
         folder.mkdir(exist_ok=True)
         self.store = SqliteLedger(folder / "ledger.sqlite", court.council.constitutions[0])
         self.replay = Replay(court.new_council())
-        self.story = Story(self.replay.council)
+        self.story = IncidentTimelines(self.replay.council)
         self.keeper = SnapshotKeeper(self.replay, self.store, self.story, period=PERIOD)
         self.folded = 0
         for entry in self.store.read_all(self.keeper.start()):
             self._fold(entry)
         self.keeper.settle()
 
-    def _fold(self, entry: Entry) -> None:
+    def _fold(self, entry: LedgerEntry) -> None:
         happenings = self.replay.apply(entry)
         self.story.ordered(entry, happenings, entry.sequence_number)
         self.keeper.folded(entry.sequence_number)
         self.folded += 1
 
-    def take(self, entry: Entry) -> None:
+    def take(self, entry: LedgerEntry) -> None:
         self.store.append([entry], 0)
         self._fold(entry)
         self.keeper.settle()
@@ -52,7 +52,7 @@ class Swarm:
         self.folder = folder
         self.court = Court()
         self.notary = Notary(self.court, folder / "notary")
-        self.entries: list[Entry] = []
+        self.entries: list[LedgerEntry] = []
         self.one = self.follower()
 
     def follower(self, name: str = "one") -> Follower:
@@ -119,7 +119,7 @@ def test_three_of_five_prove_nothing(swarm: Swarm) -> None:
 def test_whoever_comes_to_another_state_than_a_quorum_keeps_none_and_says_so(swarm: Swarm) -> None:
     with capture_logs() as said:
         for agent in AGENTS[:4]:
-            swarm.say(agent, Summed(2 * PERIOD, NO_DIGEST))
+            swarm.say(agent, StateDigestReported(2 * PERIOD, NO_DIGEST))
 
     assert [line["event"] for line in said] == ["state_differs_from_quorum"]
     assert not snapshot_path(swarm.one.store.path).exists()
@@ -178,7 +178,7 @@ def test_a_snapshot_of_another_shape_is_not_used(
     swarm: Swarm, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     swarm.sum_up(*AGENTS[:4])
-    monkeypatch.setattr("engine.consensus.ledger.replay.SHAPE", 99)
+    monkeypatch.setattr("engine.consensus.ledger.replay.STATE_VERSION", 99)
 
     again = swarm.follower()
 
@@ -202,7 +202,7 @@ def test_a_ledger_can_begin_with_what_a_quorum_signed(swarm: Swarm) -> None:
     (swarm.folder / "new").mkdir()
     store = SqliteLedger(swarm.folder / "new" / "ledger.sqlite", founding)
 
-    begin_from(source, store, [founding])
+    start_ledger_from_snapshot(source, store, [founding])
     store.append(swarm.entries[2 * PERIOD :], 0)
     store.close()
     again = open_ledger(swarm.folder / "new" / "ledger.sqlite")
@@ -227,7 +227,7 @@ def test_nobody_begins_with_what_no_quorum_of_his_cluster_signed(swarm: Swarm, h
     store = SqliteLedger(swarm.folder / "new.sqlite", founding)
 
     with capture_logs() as said:
-        begin_from(source, store, [founding])
+        start_ledger_from_snapshot(source, store, [founding])
 
     assert store.head[0] == 0
     assert [line["event"] for line in said] == ["snapshot_not_used"]
@@ -236,7 +236,7 @@ def test_nobody_begins_with_what_no_quorum_of_his_cluster_signed(swarm: Swarm, h
 def test_a_ledger_that_begins_later_is_of_no_use_without_its_snapshot(swarm: Swarm) -> None:
     swarm.sum_up(*AGENTS[:4])
     store = SqliteLedger(swarm.folder / "ledger.sqlite", swarm.court.genesis)
-    begin_from(swarm.one.store.path, store, [swarm.court.genesis])
+    start_ledger_from_snapshot(swarm.one.store.path, store, [swarm.court.genesis])
     snapshot_path(store.path).unlink()
 
     with pytest.raises(LedgerDamaged, match="have to be moved away together"):
@@ -246,7 +246,7 @@ def test_a_ledger_that_begins_later_is_of_no_use_without_its_snapshot(swarm: Swa
 def test_what_lies_below_a_snapshot_moves_to_archives(
     swarm: Swarm, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("engine.consensus.ledger.archives.AT_ONCE", PERIOD // 2)
+    monkeypatch.setattr("engine.consensus.ledger.archives.ENTRIES_PER_ARCHIVE", PERIOD // 2)
     swarm.sum_up(*AGENTS[:4])
     swarm.order()
 

@@ -14,21 +14,21 @@ from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.cluster.certificate import sign_body
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.cluster.policy import Rules, write_rules
-from engine.consensus.evidence import Evidence
-from engine.consensus.ledger.export import lines_of
+from engine.consensus.evidence import ByzantineEvidence
+from engine.consensus.ledger.export import export_lines
 from engine.consensus.ledger.reading import write_proof
 from engine.consensus.messages import Commit
 from engine.core.codec import encode
 from engine.core.signing import Domain
 from engine.core.types import (
-    Acted,
     Certificate,
     Digest,
-    Entry,
+    LedgerEntry,
     OutcomeKind,
     Signed,
+    StepExecuted,
     Submission,
-    Undone,
+    UndoStepExecuted,
 )
 from tests.court import AGENTS, DETECTION, Court, restart, roll_back, signer_of
 from tests.unit.consensus.ledger.notary import Notary
@@ -38,7 +38,7 @@ def a_mended_incident() -> Court:
     court = Court(probe=True)
     court.run_to_acted(roll_back())
     court.worsen()
-    court.say(ACTUATOR, Undone(court.certificate_name, 0, OutcomeKind.DONE))
+    court.say(ACTUATOR, UndoStepExecuted(court.certificate_name, 0, OutcomeKind.DONE))
     court.run_to_acted(restart())
     court.recover()
     court.probe_says(green=True, held_ms=6_000)
@@ -153,7 +153,7 @@ def test_evidence_verifies_alone(notary: Notary, ask: Ask, tmp_path: Path) -> No
 
     answers = []
     for first, second in (frames, frames[::-1]):
-        path.write_bytes(encode(Evidence(DETECTION, "double-commit", first, second)))
+        path.write_bytes(encode(ByzantineEvidence(DETECTION, "double-commit", first, second)))
         answers.append(ask(path))
 
     (good,) = (answer for answer in answers if answer.code == 0)
@@ -169,7 +169,7 @@ def first_certificate(notary: Notary) -> Certificate:
 # --- attacks on the log ---------------------------------------------------------------------------
 
 
-def with_batch(entry: Entry, *batch: bytes) -> Entry:
+def with_batch(entry: LedgerEntry, *batch: bytes) -> LedgerEntry:
     return msgspec.structs.replace(entry, batch=batch)
 
 
@@ -229,7 +229,7 @@ def test_missing_end_is_found(notary: Notary, ask: Ask) -> None:
 
 def test_missing_end_is_found_without_the_seal_too(notary: Notary, ask: Ask) -> None:
     path = notary.export()
-    path.write_text("".join(lines_of(notary.genesis, notary.entries[:-1], None)))
+    path.write_text("".join(export_lines(notary.genesis, notary.entries[:-1], None)))
 
     assert "no seal at" in ask(path).finding
     accepted = ask(path, "--unsealed")
@@ -295,12 +295,12 @@ def resigned(notary: Notary, *said: Submission) -> Path:
     return notary.export()
 
 
-def report(notary: Notary, operation: Acted | Undone) -> Submission:
+def report(notary: Notary, operation: StepExecuted | UndoStepExecuted) -> Submission:
     return Submission(notary.genesis.cluster, 0, ACTUATOR, 10_000, (operation,))
 
 
 def test_action_without_a_certificate_is_found(notary: Notary, ask: Ask) -> None:
-    path = resigned(notary, report(notary, Acted(Digest(bytes(32)), 0, OutcomeKind.DONE)))
+    path = resigned(notary, report(notary, StepExecuted(Digest(bytes(32)), 0, OutcomeKind.DONE)))
 
     assert "no complete certificate has that name" in ask(path).finding
 
@@ -320,7 +320,7 @@ def test_action_before_its_certificate_was_complete_is_found(tmp_path: Path, ask
 def test_undo_that_nobody_ordered_is_found(tmp_path: Path, ask: Ask) -> None:
     court = Court()
     court.run_to_acted(roll_back())
-    court.say(ACTUATOR, Undone(court.certificate_name, 0, OutcomeKind.DONE))
+    court.say(ACTUATOR, UndoStepExecuted(court.certificate_name, 0, OutcomeKind.DONE))
     other = Notary(court, tmp_path / "undone")
 
     assert "nobody had ordered that" in ask(other.export(), trust=other.keys).finding

@@ -11,23 +11,23 @@ from pathlib import Path
 import pytest
 
 from engine.agents.statement_log import StatementFile
-from engine.consensus.effects import Renounced
+from engine.consensus.effects import MinViewRecord
 from engine.consensus.ledger.gaps import Gap, find_gap
 from engine.consensus.ledger.integrity import ledger_damage
 from engine.consensus.ledger.replay import Replay
-from engine.consensus.ledger.snapshot_keeper import SnapshotKeeper, begin_from
+from engine.consensus.ledger.snapshot_keeper import SnapshotKeeper, start_ledger_from_snapshot
 from engine.consensus.ledger.sqlite import LedgerDamaged, SqliteLedger
 from engine.consensus.vote_log import VoteLog
 from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
 from engine.core.process.disk_space import RetriedWrites
-from engine.core.types import CommandId, Frozen, OutcomeKind
-from engine.notify.delivery import Act, Told
-from engine.notify.engine_status import Stage
-from engine.notify.journal import Intent
-from engine.notify.journal import Journal as NotifierJournal
-from engine.remediation.actuator.authorization import Order
-from engine.remediation.actuator.journal import Journal as ActuatorJournal
+from engine.core.types import AutomationFrozen, CommandId, OutcomeKind
+from engine.notify.delivery import DeliveredState, DeliveryAction
+from engine.notify.engine_status import NotificationStage
+from engine.notify.journal import DeliveryIntent
+from engine.notify.journal import DeliveryJournal as NotifierJournal
+from engine.remediation.actuator.authorization import ActionRequest
+from engine.remediation.actuator.journal import ActionJournal as ActuatorJournal
 from tests.court import AGENTS, Court, restart
 from tests.disk_faults import DISK_FULL, FAULTS, Fault, FaultyDisk, faulty_disk
 from tests.unit.consensus.ledger.chronicle import Chronicle
@@ -138,7 +138,7 @@ def test_snapshots_and_archives_lose_no_entry(
     fault: Fault,
     archives: int | None,
 ) -> None:
-    monkeypatch.setattr("engine.consensus.ledger.archives.AT_ONCE", PERIOD)
+    monkeypatch.setattr("engine.consensus.ledger.archives.ENTRIES_PER_ARCHIVE", PERIOD)
     genesis = swarm.court.genesis
 
     def start(store: SqliteLedger) -> tuple[Replay, SnapshotKeeper]:
@@ -177,7 +177,7 @@ def test_a_successor_takes_over_a_snapshot_after_a_failed_attempt(
     genesis = swarm.court.genesis
     for after in disk.each_write():
         with closing(SqliteLedger(new_file(tmp_path, after), genesis)) as store:
-            take_over = partial(begin_from, swarm.one.store.path, store, [genesis])
+            take_over = partial(start_ledger_from_snapshot, swarm.one.store.path, store, [genesis])
             disk.fail(fault, after)
             assert succeeds(take_over) == bool(store.head[0])
             disk.repair()
@@ -214,7 +214,7 @@ def test_a_full_disk_is_not_reported_as_a_damaged_file(
 def test_the_vote_log_keeps_every_record_that_it_confirmed(
     tmp_path: Path, disk: FaultyDisk, fault: Fault
 ) -> None:
-    first, second, compacted, last = (Renounced(view) for view in range(4))
+    first, second, compacted, last = (MinViewRecord(view) for view in range(4))
     for after in disk.each_write():
         path = new_file(tmp_path, after, "votes")
         with closing(VoteLog(path)) as votes:
@@ -235,7 +235,7 @@ def test_the_statement_log_keeps_every_statement_that_it_confirmed(
 ) -> None:
     """The file is compacted at the fifth statement. The sixth is written after the disk is repaired."""
     monkeypatch.setattr("engine.agents.statement_log.MAX_KEPT", 2)
-    statements = {name: Frozen(CommandId(name)) for name in "abcdef"}
+    statements = {name: AutomationFrozen(CommandId(name)) for name in "abcdef"}
     for after in disk.each_write():
         path = new_file(tmp_path, after, "spoken")
         with closing(StatementFile(path)) as kept:
@@ -256,7 +256,7 @@ async def test_replicas_agree_on_one_ledger_after_any_failed_write(
     tmp_path: Path, disk: FaultyDisk, monkeypatch: pytest.MonkeyPatch, fault: Fault
 ) -> None:
     """An agent waits for a full disk. It exits on an I/O error, and is restarted like by its supervisor."""
-    monkeypatch.setattr("engine.core.process.disk_space.LOOK_EVERY_S", 0.01)
+    monkeypatch.setattr("engine.core.process.disk_space.POLL_INTERVAL_S", 0.01)
     four = Four(tmp_path)
     for agent in four.members.ids:
         four.start(agent)
@@ -281,7 +281,9 @@ async def test_replicas_agree_on_one_ledger_after_any_failed_write(
     try:
         for after in disk.each_write():
             disk.fail(fault, after)
-            decision = asyncio.create_task(submitter.submit([Frozen(CommandId(str(after)))]))
+            decision = asyncio.create_task(
+                submitter.submit([AutomationFrozen(CommandId(str(after)))])
+            )
             await until(partial(supervise, decision), 120)
     finally:
         for agent in list(four.tasks):
@@ -305,7 +307,7 @@ async def test_the_actuator_acts_once_and_reports_it(
 ) -> None:
     """The actuator exits when its journal fails. Agents send the order again after its restart."""
     court = Court()
-    order = Order(certify(court, restart()))
+    order = ActionRequest(certify(court, restart()))
     for after in disk.each_write():
         machine = Machine(new_file(tmp_path, after), court)
         disk.fail(fault, after)
@@ -367,7 +369,10 @@ def test_the_notifier_goes_on_and_stores_its_journal_once_it_can(
     tmp_path: Path, disk: FaultyDisk, fault: Fault
 ) -> None:
     """A receipt that is never stored would page somebody a second time after a restart."""
-    intent, receipt = Intent(Act.OPEN, 1, "digest"), Told(Stage.PEOPLE, number=1)
+    intent, receipt = (
+        DeliveryIntent(DeliveryAction.OPEN, 1, "digest"),
+        DeliveredState(NotificationStage.PEOPLE, number=1),
+    )
     for after in disk.each_write():
         path = new_file(tmp_path, after)
         with closing(NotifierJournal(path)) as journal:
@@ -393,7 +398,7 @@ def test_the_notifier_goes_on_and_stores_its_journal_once_it_can(
 async def test_the_newest_failed_write_of_a_file_is_repeated(
     tmp_path: Path, disk: FaultyDisk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("engine.core.process.disk_space.LOOK_EVERY_S", 0.001)
+    monkeypatch.setattr("engine.core.process.disk_space.POLL_INTERVAL_S", 0.001)
     path, writes = tmp_path / "charters.json", RetriedWrites()
     retrying = asyncio.create_task(writes.run())
     disk.fail(DISK_FULL)

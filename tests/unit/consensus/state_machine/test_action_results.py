@@ -7,15 +7,15 @@ from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.step_timeouts import AWAITED_IN
 from engine.core.types import (
-    Explained,
+    AssessmentVerdict,
+    IncidentStep,
+    IncidentTakenOver,
+    IncidentWorsened,
     OutcomeKind,
     RestartService,
-    Step,
-    TakenOver,
-    Undone,
+    StepFailureExplained,
     UndoRequested,
-    Verdict,
-    Worse,
+    UndoStepExecuted,
 )
 from tests.court import (
     AGENTS,
@@ -47,7 +47,7 @@ def undo_request(court: Court) -> UndoRequested:
 
 
 def report_undone(court: Court, outcome: OutcomeKind = OutcomeKind.DONE) -> None:
-    court.say(ACTUATOR, Undone(court.certificate_name, 0, outcome))
+    court.say(ACTUATOR, UndoStepExecuted(court.certificate_name, 0, outcome))
 
 
 # --- what the actuator reports --------------------------------------------------------------------
@@ -120,7 +120,7 @@ def test_late_report_of_an_old_attempt_is_recorded_and_moves_nothing() -> None:
     court.decide(restart())
     court.certify()
     old = court.certificate_name
-    court.elapse(Step.ACT)
+    court.elapse(IncidentStep.ACT)
 
     court.act(OutcomeKind.DONE, certificate=old)
 
@@ -155,7 +155,7 @@ def test_worse_before_anything_was_done_is_ignored() -> None:
     court = Court()
     court.open()
 
-    court.ignored(DETECTION, Worse(CHECKOUT, 1))
+    court.ignored(DETECTION, IncidentWorsened(CHECKOUT, 1))
 
 
 def test_undone_is_a_new_attempt() -> None:
@@ -182,7 +182,7 @@ def test_undo_that_never_comes_is_handed_over() -> None:
     court = acted()
     court.worsen()
 
-    court.elapse(Step.UNDO)
+    court.elapse(IncidentStep.UNDO)
 
     assert court.status() is IncidentStatus.HANDED_OVER
 
@@ -197,7 +197,7 @@ def test_operator_alone_fires_the_undo() -> None:
 
 def test_operator_who_took_over_keeps_it_after_the_undo() -> None:
     court = acted()
-    court.say(OPERATOR, TakenOver(court.command(), CHECKOUT, court.incident.version))
+    court.say(OPERATOR, IncidentTakenOver(court.command(), CHECKOUT, court.incident.version))
     court.say(OPERATOR, undo_request(court))
 
     report_undone(court)
@@ -331,7 +331,7 @@ def test_handed_over_after_the_last_attempt_and_still_closes_when_it_is_over() -
     court.open()
     for attempt in range(court.rules.limits.attempts):
         court.run_to_acted(restart(pid=attempt))
-        court.elapse(Step.RECOVER)
+        court.elapse(IncidentStep.RECOVER)
     assert court.status() is IncidentStatus.HANDED_OVER
 
     court.recover()
@@ -345,8 +345,8 @@ def test_handed_over_after_the_last_attempt_and_still_closes_when_it_is_over() -
 def test_one_agents_clock_ends_nothing() -> None:
     court = acted()
 
-    court.elapse(Step.RECOVER, DIAGNOSIS)
-    court.elapse(Step.RECOVER, DIAGNOSIS)
+    court.elapse(IncidentStep.RECOVER, DIAGNOSIS)
+    court.elapse(IncidentStep.RECOVER, DIAGNOSIS)
 
     assert court.attempt.number == 1
 
@@ -357,16 +357,16 @@ def test_voice_about_an_earlier_status_cannot_cut_a_later_one_short() -> None:
     court.propose(restart())
 
     # Raised while nobody had a plan, ordered after somebody had one.
-    court.elapse(Step.PLAN)
+    court.elapse(IncidentStep.PLAN)
 
     assert court.attempt.number == 1
     assert court.status() is IncidentStatus.PROPOSED
 
 
 @pytest.mark.parametrize(
-    "step", [s for s in Step if IncidentStatus.OPEN not in AWAITED_IN[s]], ids=str
+    "step", [s for s in IncidentStep if IncidentStatus.OPEN not in AWAITED_IN[s]], ids=str
 )
-def test_step_that_is_not_awaited_cannot_elapse(step: Step) -> None:
+def test_step_that_is_not_awaited_cannot_elapse(step: IncidentStep) -> None:
     court = Court()
     court.open()
 
@@ -376,7 +376,7 @@ def test_step_that_is_not_awaited_cannot_elapse(step: Step) -> None:
 
 
 def test_every_step_is_awaited_somewhere() -> None:
-    assert AWAITED_IN.keys() == set(Step)
+    assert AWAITED_IN.keys() == set(IncidentStep)
 
 
 def test_late_assessment_of_an_old_attempt_is_harmless() -> None:
@@ -384,7 +384,7 @@ def test_late_assessment_of_an_old_attempt_is_harmless() -> None:
     court.open()
     old = court.propose(restart()).digest
     for agent in AGENTS[:3]:
-        court.assess(agent, Verdict.REJECT, proposal=old)
+        court.assess(agent, AssessmentVerdict.REJECT, proposal=old)
 
     court.assess(PREDICTION, proposal=old)
 
@@ -398,7 +398,7 @@ def test_people_read_why_an_action_was_not_done() -> None:
     court.decide(restart())
     court.certify()
 
-    court.say(ACTUATOR, Explained(court.certificate_name, 0, "Argo CD would undo it"))
+    court.say(ACTUATOR, StepFailureExplained(court.certificate_name, 0, "Argo CD would undo it"))
     happenings = court.act(OutcomeKind.NOT_DONE)
 
     assert "the action is not-done: Argo CD would undo it" in [it.note for it in happenings]

@@ -12,81 +12,81 @@ from engine.consensus.cluster.fleet_manifest import Permit
 from engine.consensus.cluster.genesis import ACTUATOR, PROBE
 from engine.consensus.cluster.join_tokens import NodeServices
 from engine.consensus.cluster.policy import Rules
-from engine.consensus.state_machine.authority import OFFICE_OF, Office
+from engine.consensus.state_machine.authority import AUTHOR_KIND_OF, AuthorKind
 from engine.core.codec import encode
 from engine.core.types import (
-    Accepted,
-    Acknowledged,
-    Acted,
-    ActedAlone,
+    ActedWhilePartitioned,
     AgentId,
-    Alteration,
-    Altered,
-    Appointed,
-    Approved,
-    Arranged,
-    Assessed,
+    AgentKeyReplaced,
+    AssessmentVerdict,
     AuthorId,
-    Certified,
-    Cited,
-    Cleared,
+    AutomationFrozen,
+    AutomationUnfrozen,
+    CatalogueUpgraded,
+    CertificateSigned,
+    ChangeInitiator,
+    CommandExpired,
     CommandId,
-    Configured,
-    Convicted,
-    Corroborated,
-    Diagnosed,
     Digest,
-    Dismissed,
-    Doer,
-    Duty,
-    Eased,
-    Edited,
-    Elapsed,
-    Ended,
-    Ending,
-    Enrolled,
+    EnrolledRole,
     EntryTime,
     EntryTimes,
-    Expired,
-    Explained,
-    Frozen,
+    EquivocationProven,
+    ExternalNoteAdded,
+    FactsRecorded,
+    FleetEdited,
+    FleetReplaced,
+    ForecastWarning,
+    IncidentAcknowledged,
+    IncidentClosedManually,
+    IncidentCorroborated,
+    IncidentDiagnosed,
     IncidentKey,
-    Invited,
+    IncidentOpened,
+    IncidentRecovered,
+    IncidentStep,
+    IncidentTakenOver,
+    IncidentWorsened,
+    InvitationAccepted,
+    InvitationExpired,
     JoinTokenCreated,
-    Lapsed,
-    Moved,
+    KeyRevoked,
+    MaintenanceEnded,
+    MaintenanceStarted,
+    ManualResolution,
+    MemberEnrolled,
+    MemberMoved,
     NodeJoined,
-    Noted,
-    Opened,
+    NoteAdded,
     Operation,
+    OperatorInvited,
+    OperatorRole,
     OutcomeKind,
-    Outdated,
-    Paused,
+    PlanApproved,
+    PlanAssessed,
+    PlanOutdated,
+    PlanProposed,
+    PlanRejected,
     Policy,
-    Post,
-    Probed,
+    PolicyChanged,
     ProbeSummary,
-    Proposed,
-    Recovered,
-    Refused,
-    Remarked,
-    Replaced,
-    Resumed,
+    RecoveryPrecededAction,
+    RoleGranted,
+    ServiceChangeKind,
+    ServiceChangeObserved,
+    ServiceDiscovered,
     ServiceName,
-    Sighted,
-    Source,
+    SloProbeReported,
     SourceKind,
-    Step,
-    Summed,
-    TakenOver,
-    Thawed,
-    Told,
-    Undone,
+    StateDigestReported,
+    StepExecuted,
+    StepFailureExplained,
+    StepTimedOut,
+    SymptomSource,
+    SymptomSourcesCited,
+    SymptomSourcesCleared,
     UndoRequested,
-    Upgraded,
-    Verdict,
-    Warned,
-    Worse,
+    UndoStepExecuted,
 )
 from tests.court import (
     AGENTS,
@@ -151,11 +151,11 @@ CAREFUL = msgspec.structs.replace(NEWEST, most_actions=1)
 
 
 def is_paused(court: Court) -> None:
-    court.say(OPERATOR, Paused(CommandId("pause"), (PAYMENTS,), 9))
+    court.say(OPERATOR, MaintenanceStarted(CommandId("pause"), (PAYMENTS,), 9))
 
 
 NORTH, ANA = AuthorId("north"), AuthorId("ana")
-SOURCES = (Source(SourceKind.PROMISE, PAYMENTS),)
+SOURCES = (SymptomSource(SourceKind.PROMISE, PAYMENTS),)
 MENDED_THERE = Permit(PAYMENTS, "restart-service", 1, 60_000, 9)
 AT_NORTH = msgspec.structs.replace(
     MANIFEST,
@@ -169,14 +169,19 @@ AT_NORTH = msgspec.structs.replace(
 
 def is_cited(court: Court) -> None:
     court.open()
-    court.all_say(AGENTS, Cited(CHECKOUT, SOURCES))
+    court.all_say(AGENTS, SymptomSourcesCited(CHECKOUT, SOURCES))
 
 
 def is_apart(court: Court) -> None:
     """Payments runs at another place, which has hands of its own; and Ana is invited."""
-    court.say(OPERATOR, Enrolled(court.command(), NORTH, Post.HANDS, *court.key_of(NORTH), "north"))
+    court.say(
+        OPERATOR,
+        MemberEnrolled(court.command(), NORTH, EnrolledRole.HANDS, *court.key_of(NORTH), "north"),
+    )
     court.say(OPERATOR, court.edited(AT_NORTH))
-    court.say(OPERATOR, Invited(court.command(), ANA, *court.key_of(ANA), Duty.RESPOND, 9))
+    court.say(
+        OPERATOR, OperatorInvited(court.command(), ANA, *court.key_of(ANA), OperatorRole.RESPOND, 9)
+    )
     court.begin_epoch()
 
 
@@ -207,28 +212,28 @@ def certification(court: Court, author: AuthorId) -> Operation:
 
 
 TABLE: dict[type[Operation], Row] = {
-    Opened: Row(nothing, lambda c, a: Opened(CHECKOUT, (ANOMALY,)), AGENTS),
+    IncidentOpened: Row(nothing, lambda c, a: IncidentOpened(CHECKOUT, (ANOMALY,)), AGENTS),
     # The two witnesses who opened it have spoken.
-    Corroborated: Row(
+    IncidentCorroborated: Row(
         is_open,
-        lambda c, a: Corroborated(CHECKOUT, (ANOMALY,)),
+        lambda c, a: IncidentCorroborated(CHECKOUT, (ANOMALY,)),
         (DIAGNOSIS, RESOLUTION, COMMUNICATION),
     ),
-    Diagnosed: Row(is_open, lambda c, a: Diagnosed(CHECKOUT, 1, ()), (DIAGNOSIS,)),
-    Warned: Row(
+    IncidentDiagnosed: Row(is_open, lambda c, a: IncidentDiagnosed(CHECKOUT, 1, ()), (DIAGNOSIS,)),
+    ForecastWarning: Row(
         nothing,
-        lambda c, a: Warned(IncidentKey("shop/payments#1"), ANOMALY.signal, 3, 2, 4),
+        lambda c, a: ForecastWarning(IncidentKey("shop/payments#1"), ANOMALY.signal, 3, 2, 4),
         AGENTS,
     ),
-    Proposed: Row(is_open, lambda c, a: Proposed(CHECKOUT, 1, restart()), (RESOLUTION,)),
-    Assessed: Row(
+    PlanProposed: Row(is_open, lambda c, a: PlanProposed(CHECKOUT, 1, restart()), (RESOLUTION,)),
+    PlanAssessed: Row(
         is_proposed,
-        lambda c, a: Assessed(CHECKOUT, c.proposal.digest, Verdict.ACCEPT, 900),
+        lambda c, a: PlanAssessed(CHECKOUT, c.proposal.digest, AssessmentVerdict.ACCEPT, 900),
         AGENTS,
     ),
-    Approved: Row(
+    PlanApproved: Row(
         is_proposed,
-        lambda c, a: Approved(
+        lambda c, a: PlanApproved(
             c.command(),
             CHECKOUT,
             c.incident.version,
@@ -237,19 +242,21 @@ TABLE: dict[type[Operation], Row] = {
         ),
         (OPERATOR,),
     ),
-    Refused: Row(
+    PlanRejected: Row(
         is_proposed,
-        lambda c, a: Refused(c.command(), CHECKOUT, c.incident.version, plan_digest(restart())),
+        lambda c, a: PlanRejected(
+            c.command(), CHECKOUT, c.incident.version, plan_digest(restart())
+        ),
         (OPERATOR,),
     ),
-    Frozen: Row(nothing, lambda c, a: Frozen(c.command()), (OPERATOR,)),
-    Thawed: Row(nothing, lambda c, a: Thawed(c.command()), (OPERATOR,)),
-    TakenOver: Row(
+    AutomationFrozen: Row(nothing, lambda c, a: AutomationFrozen(c.command()), (OPERATOR,)),
+    AutomationUnfrozen: Row(nothing, lambda c, a: AutomationUnfrozen(c.command()), (OPERATOR,)),
+    IncidentTakenOver: Row(
         is_open,
-        lambda c, a: TakenOver(c.command(), CHECKOUT, c.incident.version),
+        lambda c, a: IncidentTakenOver(c.command(), CHECKOUT, c.incident.version),
         (OPERATOR,),
     ),
-    Noted: Row(is_open, lambda c, a: Noted(c.command(), CHECKOUT, "looking"), (OPERATOR,)),
+    NoteAdded: Row(is_open, lambda c, a: NoteAdded(c.command(), CHECKOUT, "looking"), (OPERATOR,)),
     UndoRequested: Row(
         is_acted,
         lambda c, a: UndoRequested(
@@ -257,75 +264,109 @@ TABLE: dict[type[Operation], Row] = {
         ),
         (OPERATOR,),
     ),
-    Certified: Row(is_decided, certification, AGENTS),
-    Probed: Row(nothing, lambda c, a: Probed("checkout", 1, True, 10), (PROBE,)),
-    Acted: Row(
-        is_certified, lambda c, a: Acted(c.certificate_name, 0, OutcomeKind.DONE), (ACTUATOR,)
+    CertificateSigned: Row(is_decided, certification, AGENTS),
+    SloProbeReported: Row(
+        nothing, lambda c, a: SloProbeReported("checkout", 1, True, 10), (PROBE,)
     ),
-    Undone: Row(
-        is_being_undone, lambda c, a: Undone(c.certificate_name, 0, OutcomeKind.DONE), (ACTUATOR,)
-    ),
-    Explained: Row(
+    StepExecuted: Row(
         is_certified,
-        lambda c, a: Explained(c.certificate_name, 0, "the rollout is paused"),
+        lambda c, a: StepExecuted(c.certificate_name, 0, OutcomeKind.DONE),
         (ACTUATOR,),
     ),
-    Worse: Row(is_acted, lambda c, a: Worse(CHECKOUT, 1), AGENTS),
-    Recovered: Row(is_acted, lambda c, a: Recovered(CHECKOUT, 1), AGENTS),
-    Elapsed: Row(is_open, lambda c, a: Elapsed(CHECKOUT, 1, Step.DIAGNOSE), AGENTS),
-    Convicted: Row(
-        nothing, lambda c, a: Convicted(COMMUNICATION, "double commit", b"1", b"2"), AGENTS
+    UndoStepExecuted: Row(
+        is_being_undone,
+        lambda c, a: UndoStepExecuted(c.certificate_name, 0, OutcomeKind.DONE),
+        (ACTUATOR,),
     ),
-    Replaced: Row(nothing, lambda c, a: c.replaced(COMMUNICATION), (OPERATOR,)),
-    Configured: Row(nothing, lambda c, a: c.configured(Rules()), (OPERATOR,)),
-    Sighted: Row(nothing, lambda c, a: Sighted(ServiceName("mailer")), AGENTS),
-    Lapsed: Row(is_paused, lambda c, a: Lapsed(OPERATOR, CommandId("pause")), AGENTS),
-    Summed: Row(is_open, lambda c, a: Summed(1, Digest(bytes(32))), AGENTS),
-    Acknowledged: Row(is_open, lambda c, a: Acknowledged(c.command(), CHECKOUT, 9), (OPERATOR,)),
-    Remarked: Row(
-        is_open, lambda c, a: Remarked(c.command(), CHECKOUT, "on it", "ada", "slack"), (OPERATOR,)
+    StepFailureExplained: Row(
+        is_certified,
+        lambda c, a: StepFailureExplained(c.certificate_name, 0, "the rollout is paused"),
+        (ACTUATOR,),
     ),
-    Ended: Row(
+    IncidentWorsened: Row(is_acted, lambda c, a: IncidentWorsened(CHECKOUT, 1), AGENTS),
+    IncidentRecovered: Row(is_acted, lambda c, a: IncidentRecovered(CHECKOUT, 1), AGENTS),
+    StepTimedOut: Row(
+        is_open, lambda c, a: StepTimedOut(CHECKOUT, 1, IncidentStep.DIAGNOSE), AGENTS
+    ),
+    EquivocationProven: Row(
+        nothing, lambda c, a: EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"), AGENTS
+    ),
+    AgentKeyReplaced: Row(nothing, lambda c, a: c.replaced(COMMUNICATION), (OPERATOR,)),
+    PolicyChanged: Row(nothing, lambda c, a: c.configured(Rules()), (OPERATOR,)),
+    ServiceDiscovered: Row(nothing, lambda c, a: ServiceDiscovered(ServiceName("mailer")), AGENTS),
+    CommandExpired: Row(
+        is_paused, lambda c, a: CommandExpired(OPERATOR, CommandId("pause")), AGENTS
+    ),
+    StateDigestReported: Row(
+        is_open, lambda c, a: StateDigestReported(1, Digest(bytes(32))), AGENTS
+    ),
+    IncidentAcknowledged: Row(
+        is_open, lambda c, a: IncidentAcknowledged(c.command(), CHECKOUT, 9), (OPERATOR,)
+    ),
+    ExternalNoteAdded: Row(
         is_open,
-        lambda c, a: Ended(c.command(), CHECKOUT, c.incident.version, Ending.MENDED),
+        lambda c, a: ExternalNoteAdded(c.command(), CHECKOUT, "on it", "ada", "slack"),
         (OPERATOR,),
     ),
-    Paused: Row(nothing, lambda c, a: Paused(c.command(), (PAYMENTS,), 9), (OPERATOR,)),
-    Resumed: Row(is_paused, lambda c, a: Resumed(c.command(), (PAYMENTS,)), (OPERATOR,)),
-    Arranged: Row(nothing, lambda c, a: Arranged(c.command(), encode(SMALLER)), (OPERATOR,)),
-    Appointed: Row(nothing, lambda c, a: c.appointed(AuthorId("grace")), (OPERATOR,)),
-    Dismissed: Row(nothing, lambda c, a: Dismissed(c.command(), OTHER_OPERATOR), (OPERATOR,)),
-    Upgraded: Row(nothing, lambda c, a: Upgraded(c.command(), encode(CAREFUL)), (OPERATOR,)),
-    Cited: Row(is_open, lambda c, a: Cited(CHECKOUT, SOURCES), AGENTS),
-    Cleared: Row(is_cited, lambda c, a: Cleared(CHECKOUT, SOURCES), AGENTS),
+    IncidentClosedManually: Row(
+        is_open,
+        lambda c, a: IncidentClosedManually(
+            c.command(), CHECKOUT, c.incident.version, ManualResolution.MENDED
+        ),
+        (OPERATOR,),
+    ),
+    MaintenanceStarted: Row(
+        nothing, lambda c, a: MaintenanceStarted(c.command(), (PAYMENTS,), 9), (OPERATOR,)
+    ),
+    MaintenanceEnded: Row(
+        is_paused, lambda c, a: MaintenanceEnded(c.command(), (PAYMENTS,)), (OPERATOR,)
+    ),
+    FleetReplaced: Row(
+        nothing, lambda c, a: FleetReplaced(c.command(), encode(SMALLER)), (OPERATOR,)
+    ),
+    RoleGranted: Row(nothing, lambda c, a: c.appointed(AuthorId("grace")), (OPERATOR,)),
+    KeyRevoked: Row(nothing, lambda c, a: KeyRevoked(c.command(), OTHER_OPERATOR), (OPERATOR,)),
+    CatalogueUpgraded: Row(
+        nothing, lambda c, a: CatalogueUpgraded(c.command(), encode(CAREFUL)), (OPERATOR,)
+    ),
+    SymptomSourcesCited: Row(is_open, lambda c, a: SymptomSourcesCited(CHECKOUT, SOURCES), AGENTS),
+    SymptomSourcesCleared: Row(
+        is_cited, lambda c, a: SymptomSourcesCleared(CHECKOUT, SOURCES), AGENTS
+    ),
     EntryTimes: Row(is_open, lambda c, a: EntryTimes((EntryTime(1, 7),)), AGENTS),
     ProbeSummary: Row(is_closed, lambda c, a: ProbeSummary(CHECKOUT, ()), AGENTS),
-    Eased: Row(is_open, lambda c, a: Eased(CHECKOUT, 1), AGENTS),
-    Outdated: Row(is_proposed, lambda c, a: Outdated(CHECKOUT, c.proposal.digest), AGENTS),
-    Altered: Row(
+    RecoveryPrecededAction: Row(is_open, lambda c, a: RecoveryPrecededAction(CHECKOUT, 1), AGENTS),
+    PlanOutdated: Row(is_proposed, lambda c, a: PlanOutdated(CHECKOUT, c.proposal.digest), AGENTS),
+    ServiceChangeObserved: Row(
         is_apart,
-        lambda c, a: Altered(PAYMENTS, Alteration.RESTARTED, Doer.PERSON, 7),
+        lambda c, a: ServiceChangeObserved(
+            PAYMENTS, ServiceChangeKind.RESTARTED, ChangeInitiator.PERSON, 7
+        ),
         (*AGENTS, NORTH),
     ),
-    Expired: Row(is_apart, lambda c, a: Expired(ANA), AGENTS),
-    Told: Row(
-        is_apart, lambda c, a: Told("called", 7), (*AGENTS, OPERATOR, ACTUATOR, PROBE, NORTH)
-    ),
-    ActedAlone: Row(
+    InvitationExpired: Row(is_apart, lambda c, a: InvitationExpired(ANA), AGENTS),
+    FactsRecorded: Row(
         is_apart,
-        lambda c, a: ActedAlone(PAYMENTS, "restart-service", 7, OutcomeKind.DONE),
+        lambda c, a: FactsRecorded("called", 7),
+        (*AGENTS, OPERATOR, ACTUATOR, PROBE, NORTH),
+    ),
+    ActedWhilePartitioned: Row(
+        is_apart,
+        lambda c, a: ActedWhilePartitioned(PAYMENTS, "restart-service", 7, OutcomeKind.DONE),
         (NORTH,),
     ),
-    Edited: Row(nothing, lambda c, a: c.edited(SMALLER), (OPERATOR,)),
-    Enrolled: Row(
+    FleetEdited: Row(nothing, lambda c, a: c.edited(SMALLER), (OPERATOR,)),
+    MemberEnrolled: Row(
         nothing,
-        lambda c, a: Enrolled(c.command(), NORTH, Post.WATCHER, *c.key_of(NORTH)),
+        lambda c, a: MemberEnrolled(c.command(), NORTH, EnrolledRole.WATCHER, *c.key_of(NORTH)),
         (OPERATOR,),
     ),
-    Moved: Row(nothing, lambda c, a: Moved(c.command(), COMMUNICATION, "north"), (OPERATOR,)),
-    Invited: Row(
+    MemberMoved: Row(
+        nothing, lambda c, a: MemberMoved(c.command(), COMMUNICATION, "north"), (OPERATOR,)
+    ),
+    OperatorInvited: Row(
         nothing,
-        lambda c, a: Invited(c.command(), ANA, *c.key_of(ANA), Duty.ANSWER, 9),
+        lambda c, a: OperatorInvited(c.command(), ANA, *c.key_of(ANA), OperatorRole.ANSWER, 9),
         (OPERATOR,),
     ),
     JoinTokenCreated: Row(nothing, lambda c, a: token_created(c), (OPERATOR,)),
@@ -334,7 +375,9 @@ TABLE: dict[type[Operation], Row] = {
         lambda c, a: NodeJoined(TOKEN, NORTH, *c.key_of(NORTH), encode(NodeServices())),
         (TOKEN,),
     ),
-    Accepted: Row(is_apart, lambda c, a: Accepted(ANA, *c.key_of(ANA, "ana herself")), (ANA,)),
+    InvitationAccepted: Row(
+        is_apart, lambda c, a: InvitationAccepted(ANA, *c.key_of(ANA, "ana herself")), (ANA,)
+    ),
 }
 EVERYONE = (*AGENTS, OPERATOR, ACTUATOR, PROBE, NORTH, ANA, TOKEN, STRANGER)
 
@@ -369,7 +412,7 @@ def test_operation_without_authority_leaves_no_trace(kind: type[Operation]) -> N
     assert reason == "its author has no authority for it"
 
 
-AGENT_OPERATIONS = [kind for kind, office in OFFICE_OF.items() if office is Office.AGENT]
+AGENT_OPERATIONS = [kind for kind, office in AUTHOR_KIND_OF.items() if office is AuthorKind.AGENT]
 
 
 @pytest.mark.parametrize("kind", AGENT_OPERATIONS, ids=lambda kind: kind.__name__)
@@ -377,7 +420,7 @@ def test_convicted_agent_is_ignored(kind: type[Operation]) -> None:
     court, row = court_with_everything(), TABLE[kind]
     row.state(court)
     culprit = AgentId([it for it in row.counts_from if it in AGENTS][-1])
-    court.say(DETECTION, Convicted(culprit, "double commit", b"1", b"2"))
+    court.say(DETECTION, EquivocationProven(culprit, "double commit", b"1", b"2"))
 
     reason = court.ignored(culprit, row.operation(court, culprit))
 
@@ -386,7 +429,7 @@ def test_convicted_agent_is_ignored(kind: type[Operation]) -> None:
 
 @pytest.mark.parametrize(
     "kind",
-    [it for it in TABLE if it not in (Told, EntryTimes, ProbeSummary)],
+    [it for it in TABLE if it not in (FactsRecorded, EntryTimes, ProbeSummary)],
     ids=lambda kind: kind.__name__,
 )
 def test_second_identical_operation_is_ignored(kind: type[Operation]) -> None:
@@ -400,12 +443,12 @@ def test_second_identical_operation_is_ignored(kind: type[Operation]) -> None:
 
 
 def test_table_has_every_operation() -> None:
-    assert TABLE.keys() == OFFICE_OF.keys()
+    assert TABLE.keys() == AUTHOR_KIND_OF.keys()
 
 
 def test_submission_of_another_cluster_is_ignored() -> None:
     court, other = Court(), Court(name="other")
-    submission, signed = other.sign(DETECTION, Opened(CHECKOUT, (ANOMALY,)))
+    submission, signed = other.sign(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
 
     (happening,) = court.council.apply(1, submission, signed)
 
@@ -416,6 +459,6 @@ def test_submission_of_another_cluster_is_ignored() -> None:
 def test_prediction_may_open_as_a_deputy_of_detection() -> None:
     court = Court()
 
-    court.say(PREDICTION, Opened(CHECKOUT, (ANOMALY,)))
+    court.say(PREDICTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
 
     assert court.incident.witnesses.keys() == {PREDICTION}

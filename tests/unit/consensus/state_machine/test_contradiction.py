@@ -5,36 +5,52 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.cli.verify import Failed, verify
+from engine.cli.verify import VerificationFailed, verify
 from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.committee import Committee
-from engine.consensus.evidence import Evidence, contradicts
-from engine.consensus.ledger.byzantine_evidence import convicts, evidence_of, is_proof
+from engine.consensus.evidence import ByzantineEvidence, submission_conflict
+from engine.consensus.ledger.byzantine_evidence import (
+    evidence_of,
+    is_valid_evidence,
+    make_evidence_checker,
+)
 from engine.consensus.ledger.reading import read_any, write_proof
 from engine.consensus.ledger.replay import Replay
-from engine.consensus.state_machine.contradiction import DOUBLE_ASSESSMENT, Memory, contradiction
+from engine.consensus.state_machine.contradiction import (
+    DOUBLE_ASSESSMENT,
+    AssessmentHistory,
+    contradiction,
+)
 from engine.core.codec import encode
-from engine.core.types import Assessed, AuthorId, Convicted, Digest, Entry, Submission, Verdict
+from engine.core.types import (
+    AssessmentVerdict,
+    AuthorId,
+    Digest,
+    EquivocationProven,
+    LedgerEntry,
+    PlanAssessed,
+    Submission,
+)
 from tests.court import CHECKOUT, COMMUNICATION, DETECTION, OPERATOR, VERIFIER, Court
 
 PROPOSAL, ANOTHER = Digest(bytes([1] * 32)), Digest(bytes([2] * 32))
-YES = Assessed(CHECKOUT, PROPOSAL, Verdict.ACCEPT, 900)
-NO = Assessed(CHECKOUT, PROPOSAL, Verdict.REJECT, 900)
-WARMER = Assessed(CHECKOUT, PROPOSAL, Verdict.ACCEPT, 901)
-OTHERWISE = Assessed(CHECKOUT, ANOTHER, Verdict.REJECT, 900)
+YES = PlanAssessed(CHECKOUT, PROPOSAL, AssessmentVerdict.ACCEPT, 900)
+NO = PlanAssessed(CHECKOUT, PROPOSAL, AssessmentVerdict.REJECT, 900)
+WARMER = PlanAssessed(CHECKOUT, PROPOSAL, AssessmentVerdict.ACCEPT, 901)
+OTHERWISE = PlanAssessed(CHECKOUT, ANOTHER, AssessmentVerdict.REJECT, 900)
 
 
-def two(court: Court, one: Assessed, other: Assessed) -> tuple[Submission, Submission]:
+def two(court: Court, one: PlanAssessed, other: PlanAssessed) -> tuple[Submission, Submission]:
     return court.sign(COMMUNICATION, one)[0], court.sign(COMMUNICATION, other)[0]
 
 
 @pytest.mark.parametrize("other", [NO, WARMER])
-def test_a_second_different_answer_to_one_proposal_is_a_contradiction(other: Assessed) -> None:
+def test_a_second_different_answer_to_one_proposal_is_a_contradiction(other: PlanAssessed) -> None:
     assert contradiction(*two(Court(), YES, other)) == DOUBLE_ASSESSMENT
 
 
 @pytest.mark.parametrize("other", [YES, OTHERWISE])
-def test_the_same_answer_again_and_an_answer_to_another_are_none(other: Assessed) -> None:
+def test_the_same_answer_again_and_an_answer_to_another_are_none(other: PlanAssessed) -> None:
     assert contradiction(*two(Court(), YES, other)) == ""
 
 
@@ -48,15 +64,15 @@ def test_both_answers_in_one_submission_are_a_contradiction() -> None:
     court = Court()
     submission, signed = court.sign(COMMUNICATION, YES, NO)
 
-    proof = Memory().hear(submission, signed)
+    proof = AssessmentHistory().hear(submission, signed)
 
-    assert proof == Convicted(COMMUNICATION, DOUBLE_ASSESSMENT, signed, signed)
+    assert proof == EquivocationProven(COMMUNICATION, DOUBLE_ASSESSMENT, signed, signed)
     assert proof is not None
-    assert convicts(VERIFIER)(proof, [court.genesis])
+    assert make_evidence_checker(VERIFIER)(proof, [court.genesis])
 
 
-def proof_in(court: Court) -> Convicted:
-    memory = Memory()
+def proof_in(court: Court) -> EquivocationProven:
+    memory = AssessmentHistory()
     assert memory.hear(*court.sign(COMMUNICATION, YES)) is None
     assert memory.hear(*court.sign(DETECTION, NO)) is None
     assert memory.hear(*court.sign(COMMUNICATION, OTHERWISE)) is None
@@ -68,7 +84,7 @@ def proof_in(court: Court) -> Convicted:
 def test_the_proof_convicts_in_the_council_of_anyone() -> None:
     court = Court()
     proof = proof_in(court)
-    elsewhere = Court(convict=convicts(VERIFIER))
+    elsewhere = Court(convict=make_evidence_checker(VERIFIER))
 
     elsewhere.say(DETECTION, proof)
 
@@ -108,11 +124,11 @@ def test_a_changed_proof_convicts_nobody(tmp_path: Path) -> None:
     )
     for number, change in enumerate(changes):
         path = tmp_path / f"{number}.json"
-        changed: Evidence = msgspec.structs.replace(evidence, **change)
+        changed: ByzantineEvidence = msgspec.structs.replace(evidence, **change)
         write_proof(changed, path)
-        with pytest.raises(Failed, match="convict nobody"):
+        with pytest.raises(VerificationFailed, match="convict nobody"):
             list(verify(path, keys))
-        assert not is_proof(changed, [court.genesis], VERIFIER)
+        assert not is_valid_evidence(changed, [court.genesis], VERIFIER)
 
 
 def test_an_operator_is_no_replica_to_convict() -> None:
@@ -120,7 +136,7 @@ def test_an_operator_is_no_replica_to_convict() -> None:
     first, second = (court.sign(OPERATOR, answer)[1] for answer in (YES, NO))
     committee = Committee(court.genesis, VERIFIER)
 
-    assert contradicts(first, second, [committee], contradiction) is None
+    assert submission_conflict(first, second, [committee], contradiction) is None
 
 
 def test_a_log_with_two_answers_holds_its_own_proof() -> None:
@@ -128,32 +144,32 @@ def test_a_log_with_two_answers_holds_its_own_proof() -> None:
     replay = Replay(court.council)
     batch = tuple(court.sign(COMMUNICATION, answer)[1] for answer in (YES, OTHERWISE, NO))
 
-    replay.apply(Entry(1, 0, batch, ()))
+    replay.apply(LedgerEntry(1, 0, batch, ()))
 
     proof = replay.proofs[COMMUNICATION]
     assert proof.kind == DOUBLE_ASSESSMENT
     assert proof is not None
-    assert convicts(VERIFIER)(proof, [court.genesis])
+    assert make_evidence_checker(VERIFIER)(proof, [court.genesis])
 
 
 def test_a_conviction_in_the_log_is_kept_as_proof() -> None:
     court = Court(convict=lambda *_: True)
     replay = Replay(court.council)
-    charge = Convicted(COMMUNICATION, "double-commit", b"1", b"2")
+    charge = EquivocationProven(COMMUNICATION, "double-commit", b"1", b"2")
 
-    replay.apply(Entry(1, 0, (court.sign(DETECTION, charge)[1],), ()))
+    replay.apply(LedgerEntry(1, 0, (court.sign(DETECTION, charge)[1],), ()))
 
     assert replay.proofs == {COMMUNICATION: charge}
 
 
 def test_what_is_remembered_is_bounded() -> None:
     court = Court()
-    memory = Memory()
+    memory = AssessmentHistory()
     first = court.sign(COMMUNICATION, YES)
     memory.hear(*first)
     for number in range(300):
         digest = Digest(number.to_bytes(32, "big"))
-        answer = Assessed(CHECKOUT, digest, Verdict.ACCEPT, 900)
+        answer = PlanAssessed(CHECKOUT, digest, AssessmentVerdict.ACCEPT, 900)
         memory.hear(*court.sign(AuthorId(COMMUNICATION), answer))
 
     assert memory.hear(*court.sign(COMMUNICATION, NO)) is None

@@ -5,32 +5,32 @@ from collections.abc import Callable
 import msgspec
 import pytest
 
-from engine.consensus.cluster.certificate import objection_to, plan_digest
+from engine.consensus.cluster.certificate import certificate_rejection_reason, plan_digest
 from engine.consensus.cluster.policy import Automation, Limits, Rules
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.codec import NO_DIGEST
 from engine.core.types import (
     AgentId,
-    Approved,
-    Assessed,
-    Convicted,
-    Diagnosed,
+    AssessmentVerdict,
+    AutomationFrozen,
+    AutomationUnfrozen,
     Digest,
+    EquivocationProven,
     FaultKind,
-    Frozen,
     Hypothesis,
-    Noted,
+    IncidentDiagnosed,
+    IncidentStep,
+    IncidentTakenOver,
+    NoteAdded,
     OutcomeKind,
-    Plan,
+    PlanApproved,
+    PlanAssessed,
+    PlanProposed,
+    PlanRejected,
     Policy,
-    Proposed,
-    Refused,
-    Risk,
+    RemediationPlan,
+    RiskLevel,
     ServiceName,
-    Step,
-    TakenOver,
-    Thawed,
-    Verdict,
 )
 from tests.court import (
     AGENTS,
@@ -53,14 +53,14 @@ ASK = Rules(automation=Automation(low=Policy.ASK, medium=Policy.ASK, high=Policy
 OBSERVE = Rules(automation=Automation(low=Policy.OBSERVE))
 
 
-def court_with_proposal(plan: Plan | None = None, rules: Rules | None = None) -> Court:
+def court_with_proposal(plan: RemediationPlan | None = None, rules: Rules | None = None) -> Court:
     court = Court() if rules is None else Court(rules)
     court.open()
     court.propose(plan or restart())
     return court
 
 
-def compete(court: Court, plan: Plan, author: AgentId = DIAGNOSIS) -> Digest:
+def compete(court: Court, plan: RemediationPlan, author: AgentId = DIAGNOSIS) -> Digest:
     """Put a second plan to the council, as a deputy."""
     return court.propose(plan, author).digest
 
@@ -68,7 +68,7 @@ def compete(court: Court, plan: Plan, author: AgentId = DIAGNOSIS) -> Digest:
 def court_with_two_proposals() -> tuple[Court, Digest, Digest]:
     court = Court()
     court.open()
-    court.elapse(Step.PROPOSE)
+    court.elapse(IncidentStep.PROPOSE)
     first = court.propose(restart()).digest
     return court, first, compete(court, restart(pid=4712))
 
@@ -76,13 +76,17 @@ def court_with_two_proposals() -> tuple[Court, Digest, Digest]:
 # --- who may plan ---------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("step", [Step.DIAGNOSE, Step.PROPOSE])
-def test_deputy_may_take_a_step_only_after_two_agents_say_that_it_elapsed(step: Step) -> None:
+@pytest.mark.parametrize("step", [IncidentStep.DIAGNOSE, IncidentStep.PROPOSE])
+def test_deputy_may_take_a_step_only_after_two_agents_say_that_it_elapsed(
+    step: IncidentStep,
+) -> None:
     court = Court()
     court.open()
     deputy = COMMUNICATION
     operation = (
-        Diagnosed(CHECKOUT, 1, ()) if step is Step.DIAGNOSE else Proposed(CHECKOUT, 1, restart())
+        IncidentDiagnosed(CHECKOUT, 1, ())
+        if step is IncidentStep.DIAGNOSE
+        else PlanProposed(CHECKOUT, 1, restart())
     )
 
     before = court.ignored(deputy, operation)
@@ -100,13 +104,13 @@ def test_diagnosis_of_an_unknown_service_is_ignored() -> None:
     court.open()
     nowhere = Hypothesis(ServiceName("nowhere"), FaultKind.CRASH, 900)
 
-    court.ignored(DIAGNOSIS, Diagnosed(CHECKOUT, 1, (nowhere,)))
+    court.ignored(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (nowhere,)))
 
 
 @pytest.mark.parametrize(
     "forge",
     [
-        lambda plan: msgspec.structs.replace(plan, risk=Risk.LOW),
+        lambda plan: msgspec.structs.replace(plan, risk=RiskLevel.LOW),
         lambda plan: msgspec.structs.replace(plan, undo=()),
         lambda plan: msgspec.structs.replace(plan, blast_radius=()),
         lambda plan: msgspec.structs.replace(plan, actions=()),
@@ -114,11 +118,13 @@ def test_diagnosis_of_an_unknown_service_is_ignored() -> None:
     ],
     ids=["risk", "undo", "blast radius", "nothing to do", "an undo as action"],
 )
-def test_plan_that_the_catalogue_refuses_is_ignored(forge: Callable[[Plan], Plan]) -> None:
+def test_plan_that_the_catalogue_refuses_is_ignored(
+    forge: Callable[[RemediationPlan], RemediationPlan],
+) -> None:
     court = Court()
     court.open()
 
-    reason = court.ignored(RESOLUTION, Proposed(CHECKOUT, 1, forge(roll_back())))
+    reason = court.ignored(RESOLUTION, PlanProposed(CHECKOUT, 1, forge(roll_back())))
 
     assert reason.startswith("the plan ")
 
@@ -126,7 +132,7 @@ def test_plan_that_the_catalogue_refuses_is_ignored(forge: Callable[[Plan], Plan
 def test_author_proposes_once_in_an_attempt() -> None:
     court = court_with_proposal()
 
-    reason = court.ignored(RESOLUTION, Proposed(CHECKOUT, 1, restart(pid=1)))
+    reason = court.ignored(RESOLUTION, PlanProposed(CHECKOUT, 1, restart(pid=1)))
 
     assert reason == "this agent has proposed in this attempt"
 
@@ -134,10 +140,10 @@ def test_author_proposes_once_in_an_attempt() -> None:
 def test_same_plan_is_put_to_the_council_once() -> None:
     court = Court()
     court.open()
-    court.elapse(Step.PROPOSE)
+    court.elapse(IncidentStep.PROPOSE)
     court.propose(restart())
 
-    reason = court.ignored(DIAGNOSIS, Proposed(CHECKOUT, 1, restart()))
+    reason = court.ignored(DIAGNOSIS, PlanProposed(CHECKOUT, 1, restart()))
 
     assert reason == "the same plan was put to the council in this attempt"
 
@@ -145,9 +151,9 @@ def test_same_plan_is_put_to_the_council_once() -> None:
 def test_same_action_on_the_same_run_is_not_tried_again() -> None:
     court = Court()
     court.run_to_acted(restart())
-    court.elapse(Step.RECOVER)
+    court.elapse(IncidentStep.RECOVER)
 
-    same = court.ignored(RESOLUTION, Proposed(CHECKOUT, 2, restart()))
+    same = court.ignored(RESOLUTION, PlanProposed(CHECKOUT, 2, restart()))
 
     assert same == "this action on this run was tried before in this incident"
     court.propose(restart(pid=4712))
@@ -161,7 +167,7 @@ def test_plan_cannot_hold_the_same_action_twice() -> None:
 
     court.ignored(
         RESOLUTION,
-        Proposed(CHECKOUT, 1, plan_of(action, action, service=action.service)),
+        PlanProposed(CHECKOUT, 1, plan_of(action, action, service=action.service)),
     )
 
 
@@ -171,12 +177,14 @@ def test_plan_cannot_hold_the_same_action_twice() -> None:
 @pytest.mark.parametrize(
     ("plan", "risk", "accepts"),
     [
-        (restart("payments"), Risk.LOW, 3),
-        (roll_back("payments"), Risk.MEDIUM, 3),
-        (restart("postgres"), Risk.HIGH, 4),
+        (restart("payments"), RiskLevel.LOW, 3),
+        (roll_back("payments"), RiskLevel.MEDIUM, 3),
+        (restart("postgres"), RiskLevel.HIGH, 4),
     ],
 )
-def test_plan_is_decided_with_exactly_its_threshold(plan: Plan, risk: Risk, accepts: int) -> None:
+def test_plan_is_decided_with_exactly_its_threshold(
+    plan: RemediationPlan, risk: RiskLevel, accepts: int
+) -> None:
     court = court_with_proposal(plan)
     assert plan.risk is risk
 
@@ -188,9 +196,9 @@ def test_plan_is_decided_with_exactly_its_threshold(plan: Plan, risk: Risk, acce
 
 
 @pytest.mark.parametrize(("plan", "rejects"), [(restart(), 3), (restart("postgres"), 2)])
-@pytest.mark.parametrize("verdict", [Verdict.REJECT, Verdict.ABSTAIN])
+@pytest.mark.parametrize("verdict", [AssessmentVerdict.REJECT, AssessmentVerdict.ABSTAIN])
 def test_plan_is_refused_as_soon_as_its_threshold_is_out_of_reach(
-    plan: Plan, rejects: int, verdict: Verdict
+    plan: RemediationPlan, rejects: int, verdict: AssessmentVerdict
 ) -> None:
     court = court_with_proposal(plan)
 
@@ -208,9 +216,9 @@ def test_silent_agents_have_abstained_once_assessing_elapsed() -> None:
     court = court_with_proposal()
     court.accept(*AGENTS[:2])
 
-    court.elapse(Step.ASSESS, DETECTION)
+    court.elapse(IncidentStep.ASSESS, DETECTION)
     assert court.attempt.number == 1
-    court.elapse(Step.ASSESS, PREDICTION)
+    court.elapse(IncidentStep.ASSESS, PREDICTION)
 
     assert court.attempt.number == 2
 
@@ -219,9 +227,9 @@ def test_conviction_may_put_a_threshold_out_of_reach() -> None:
     court = Court(convict=lambda *_: True)
     court.open()
     court.propose(restart("postgres"))
-    court.assess(AGENTS[0], Verdict.REJECT)
+    court.assess(AGENTS[0], AssessmentVerdict.REJECT)
 
-    court.say(DETECTION, Convicted(COMMUNICATION, "double commit", b"1", b"2"))
+    court.say(DETECTION, EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"))
 
     assert court.attempt.number == 2
 
@@ -229,7 +237,7 @@ def test_conviction_may_put_a_threshold_out_of_reach() -> None:
 def test_conviction_changes_no_threshold() -> None:
     court = Court(convict=lambda *_: True)
     court.open()
-    court.say(DETECTION, Convicted(COMMUNICATION, "double commit", b"1", b"2"))
+    court.say(DETECTION, EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"))
     court.propose(restart("postgres"))
 
     court.accept(*AGENTS[:3])
@@ -241,9 +249,9 @@ def test_conviction_changes_no_threshold() -> None:
 
 def test_never_more_than_f_agents_are_convicted() -> None:
     court = Court(convict=lambda *_: True)
-    court.say(DETECTION, Convicted(COMMUNICATION, "double commit", b"1", b"2"))
+    court.say(DETECTION, EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"))
 
-    told = court.say(DETECTION, Convicted(RESOLUTION, "double commit", b"1", b"2"))
+    told = court.say(DETECTION, EquivocationProven(RESOLUTION, "double commit", b"1", b"2"))
 
     assert court.council.convicted == {COMMUNICATION}
     assert court.council.proven == {COMMUNICATION, RESOLUTION}
@@ -253,7 +261,7 @@ def test_never_more_than_f_agents_are_convicted() -> None:
 def test_conviction_without_proof_is_ignored() -> None:
     court = Court()
 
-    court.ignored(DETECTION, Convicted(COMMUNICATION, "double commit", b"1", b"2"))
+    court.ignored(DETECTION, EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"))
 
     assert not court.council.convicted
 
@@ -263,20 +271,20 @@ def test_conviction_without_proof_is_ignored() -> None:
 
 def test_second_different_assessment_is_ignored_and_convicts() -> None:
     court = court_with_proposal()
-    court.assess(COMMUNICATION, Verdict.ACCEPT)
+    court.assess(COMMUNICATION, AssessmentVerdict.ACCEPT)
 
-    happenings = court.assess(COMMUNICATION, Verdict.REJECT)
+    happenings = court.assess(COMMUNICATION, AssessmentVerdict.REJECT)
 
     assert [happening.kind for happening in happenings] == ["ignored", "convicted"]
-    assert court.proposal.assessments[COMMUNICATION].verdict is Verdict.ACCEPT
+    assert court.proposal.assessments[COMMUNICATION].verdict is AssessmentVerdict.ACCEPT
     assert court.council.convicted == {COMMUNICATION}
 
 
 def test_assessment_sent_again_convicts_nobody() -> None:
     court = court_with_proposal()
-    court.assess(COMMUNICATION, Verdict.ACCEPT)
+    court.assess(COMMUNICATION, AssessmentVerdict.ACCEPT)
 
-    court.assess(COMMUNICATION, Verdict.ACCEPT)
+    court.assess(COMMUNICATION, AssessmentVerdict.ACCEPT)
 
     assert not court.council.convicted
 
@@ -285,17 +293,17 @@ def test_score_is_per_mille() -> None:
     court = court_with_proposal()
     digest = court.proposal.digest
 
-    court.ignored(DETECTION, Assessed(CHECKOUT, digest, Verdict.ACCEPT, 1001))
+    court.ignored(DETECTION, PlanAssessed(CHECKOUT, digest, AssessmentVerdict.ACCEPT, 1001))
 
 
 def test_command_id_counts_once_whatever_it_says() -> None:
     court = court_with_proposal()
     command = court.command()
-    court.say(OPERATOR, Noted(command, CHECKOUT, "looking"))
+    court.say(OPERATOR, NoteAdded(command, CHECKOUT, "looking"))
 
-    court.say(OPERATOR, Frozen(command))
+    court.say(OPERATOR, AutomationFrozen(command))
     assert not court.council.frozen
-    court.say(OTHER_OPERATOR, Frozen(command))
+    court.say(OTHER_OPERATOR, AutomationFrozen(command))
 
     assert court.council.frozen
 
@@ -331,7 +339,7 @@ def test_carried_plan_is_decided_when_assessing_elapsed() -> None:
     for agent in AGENTS[:3]:
         court.assess(agent, proposal=first)
 
-    court.elapse(Step.ASSESS)
+    court.elapse(IncidentStep.ASSESS)
 
     assert court.attempt.chosen == first
 
@@ -387,7 +395,7 @@ def test_approval_is_bound_to_what_the_operator_saw(wrong: str) -> None:
 
     court.ignored(
         OPERATOR,
-        Approved(
+        PlanApproved(
             court.command(),
             CHECKOUT,
             version - (wrong == "version"),
@@ -402,7 +410,7 @@ def test_approval_is_bound_to_what_the_operator_saw(wrong: str) -> None:
 def test_operator_may_approve_another_carried_plan_than_the_best() -> None:
     court = Court(ASK)
     court.open()
-    court.elapse(Step.PROPOSE)
+    court.elapse(IncidentStep.PROPOSE)
     first = court.propose(restart())
     best = compete(court, restart(pid=4712))
     for agent in AGENTS[:3]:
@@ -412,7 +420,7 @@ def test_operator_may_approve_another_carried_plan_than_the_best() -> None:
     plan = first.plan
     court.say(
         OPERATOR,
-        Approved(
+        PlanApproved(
             court.command(), CHECKOUT, court.incident.version, plan_digest(plan), plan.not_after_ms
         ),
     )
@@ -426,7 +434,7 @@ def test_operators_no_ends_the_attempt_when_it_was_the_last_plan() -> None:
 
     happenings = court.say(
         OPERATOR,
-        Refused(court.command(), CHECKOUT, court.incident.version, plan_digest(restart())),
+        PlanRejected(court.command(), CHECKOUT, court.incident.version, plan_digest(restart())),
     )
 
     assert happenings[-1].note == "refused by an operator"
@@ -436,7 +444,7 @@ def test_operators_no_ends_the_attempt_when_it_was_the_last_plan() -> None:
 def test_operators_no_leaves_the_other_carried_plan() -> None:
     court = Court(ASK)
     court.open()
-    court.elapse(Step.PROPOSE)
+    court.elapse(IncidentStep.PROPOSE)
     first = court.propose(restart())
     best = compete(court, restart(pid=4712))
     for agent in AGENTS[:3]:
@@ -446,7 +454,7 @@ def test_operators_no_leaves_the_other_carried_plan() -> None:
     version = court.incident.version
     court.say(
         OPERATOR,
-        Refused(court.command(), CHECKOUT, version, plan_digest(restart(pid=4712))),
+        PlanRejected(court.command(), CHECKOUT, version, plan_digest(restart(pid=4712))),
     )
 
     assert court.status() is IncidentStatus.AWAITING_APPROVAL
@@ -458,7 +466,7 @@ def test_nobody_approves_in_time_hands_over() -> None:
     court = court_with_proposal(restart(), ASK)
     court.accept(*AGENTS[:3])
 
-    court.elapse(Step.APPROVE)
+    court.elapse(IncidentStep.APPROVE)
 
     assert court.status() is IncidentStatus.HANDED_OVER
 
@@ -468,18 +476,18 @@ def test_nobody_approves_in_time_hands_over() -> None:
 
 def test_frozen_council_decides_nothing_until_thawed() -> None:
     court = court_with_proposal()
-    court.say(OPERATOR, Frozen(court.command()))
+    court.say(OPERATOR, AutomationFrozen(court.command()))
 
     court.accept(*AGENTS)
     assert court.status() is IncidentStatus.PROPOSED
-    court.say(OPERATOR, Thawed(court.command()))
+    court.say(OPERATOR, AutomationUnfrozen(court.command()))
 
     assert court.status() is IncidentStatus.DECIDED
 
 
 def test_taken_over_incident_is_left_to_the_operator() -> None:
     court = court_with_proposal()
-    court.say(OPERATOR, TakenOver(court.command(), CHECKOUT, court.incident.version))
+    court.say(OPERATOR, IncidentTakenOver(court.command(), CHECKOUT, court.incident.version))
 
     court.accept(*AGENTS)
 
@@ -501,7 +509,7 @@ def test_certificate_is_complete_at_the_quorum_and_verifies() -> None:
 
     certificate = court.attempt.certificate
     assert certificate is not None
-    assert objection_to(certificate, court.genesis, VERIFIER) == ""
+    assert certificate_rejection_reason(certificate, court.genesis, VERIFIER) == ""
     assert court.status() is IncidentStatus.CERTIFIED
 
 
@@ -545,7 +553,7 @@ def test_signature_for_an_earlier_attempt_is_harmless() -> None:
     court.certify(*AGENTS[:3])
     late = court.certification(AGENTS[3])
     old = court.certificate_name
-    court.elapse(Step.CERTIFY)
+    court.elapse(IncidentStep.CERTIFY)
 
     court.ignored(AGENTS[3], late)
     court.act(OutcomeKind.DONE, certificate=old)
@@ -559,9 +567,9 @@ def test_attempts_are_as_many_as_policy_allows_then_people_get_it() -> None:
     court = Court(Rules(limits=Limits(attempts=2)))
     court.open()
 
-    court.elapse(Step.PLAN)
+    court.elapse(IncidentStep.PLAN)
     assert court.attempt.number == 2
-    court.elapse(Step.PLAN)
+    court.elapse(IncidentStep.PLAN)
 
     assert court.status() is IncidentStatus.HANDED_OVER
     assert court.attempt.number == 2

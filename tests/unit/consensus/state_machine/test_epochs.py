@@ -3,16 +3,16 @@
 import msgspec
 import pytest
 
-from engine.consensus.cluster.epoch_changes import Charter
+from engine.consensus.cluster.epoch_changes import EpochConfig
 from engine.consensus.cluster.policy import (
     DRILL_RULES,
     Automation,
     Limits,
+    PlanLifetimes,
     Rules,
-    Spans,
 )
 from engine.consensus.state_machine import IncidentStatus
-from engine.core.types import Assessed, Convicted, Policy, Verdict
+from engine.core.types import AssessmentVerdict, EquivocationProven, PlanAssessed, Policy
 from tests.court import (
     AGENTS,
     CHECKOUT,
@@ -24,7 +24,7 @@ from tests.court import (
 )
 
 
-def begin(court: Court) -> Charter:
+def begin(court: Court) -> EpochConfig:
     """Have what was ordered take effect."""
     charter = court.council.changes.charter(bytes(32))
     court.council.begin(charter)
@@ -43,7 +43,7 @@ def test_an_order_to_replace_is_counted_and_told_with_its_end() -> None:
 def test_a_conviction_ends_with_the_key_that_lied() -> None:
     court = Court(convict=lambda *_: True)
     for culprit in (COMMUNICATION,):
-        court.say(DETECTION, Convicted(culprit, "double-commit", b"1", b"2"))
+        court.say(DETECTION, EquivocationProven(culprit, "double-commit", b"1", b"2"))
     court.say(OPERATOR, court.replaced(COMMUNICATION))
     assert court.council.convicted == {COMMUNICATION}
 
@@ -56,7 +56,7 @@ def test_a_conviction_ends_with_the_key_that_lied() -> None:
 
 def test_somebody_elses_conviction_outlives_the_epoch() -> None:
     court = Court(convict=lambda *_: True)
-    court.say(DETECTION, Convicted(AGENTS[1], "double-commit", b"1", b"2"))
+    court.say(DETECTION, EquivocationProven(AGENTS[1], "double-commit", b"1", b"2"))
     court.say(OPERATOR, court.replaced(COMMUNICATION))
 
     begin(court)
@@ -69,7 +69,9 @@ def test_what_is_signed_for_the_old_epoch_is_ignored_in_the_new_one() -> None:
     court.say(OPERATOR, court.replaced(COMMUNICATION))
     begin(court)
 
-    assert court.ignored(DETECTION, Assessed(CHECKOUT, b"p" * 32, Verdict.ACCEPT, 1)) == (  # type: ignore[arg-type]
+    assert court.ignored(
+        DETECTION, PlanAssessed(CHECKOUT, b"p" * 32, AssessmentVerdict.ACCEPT, 1)
+    ) == (  # type: ignore[arg-type]
         "of another cluster or epoch"
     )
 
@@ -78,15 +80,15 @@ def test_a_successor_may_judge_otherwise_than_who_was_there_before() -> None:
     court = Court()
     court.open()
     proposal = court.propose(restart())
-    court.assess(COMMUNICATION, Verdict.REJECT)
+    court.assess(COMMUNICATION, AssessmentVerdict.REJECT)
     court.assess(DETECTION)
     court.say(OPERATOR, court.replaced(COMMUNICATION))
     court.genesis = begin(court)
 
-    court.assess(COMMUNICATION, Verdict.ACCEPT)
+    court.assess(COMMUNICATION, AssessmentVerdict.ACCEPT)
 
     assert set(proposal.assessments) == {COMMUNICATION, DETECTION}
-    assert proposal.assessments[COMMUNICATION].verdict is Verdict.ACCEPT
+    assert proposal.assessments[COMMUNICATION].verdict is AssessmentVerdict.ACCEPT
     assert not court.council.proven
 
 
@@ -166,7 +168,7 @@ def test_a_policy_counts_from_its_epoch_on_and_no_earlier() -> None:
         (DRILL_RULES, IncidentStatus.DECIDED),
         (Rules(automation=Automation(low=Policy.OBSERVE)), IncidentStatus.OBSERVED),
         (
-            msgspec.structs.replace(ASKS, spans=Spans(ask_ms=1_000)),
+            msgspec.structs.replace(ASKS, spans=PlanLifetimes(ask_ms=1_000)),
             IncidentStatus.AWAITING_APPROVAL,
         ),
     ],

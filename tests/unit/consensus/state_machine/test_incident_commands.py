@@ -6,27 +6,27 @@ from engine.consensus.cluster.fleet_manifest import ServiceSpec
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.codec import encode
 from engine.core.types import (
-    Acknowledged,
-    Arranged,
     AuthorId,
+    CommandExpired,
     CommandId,
-    Diagnosed,
-    Duty,
-    Elapsed,
-    Ended,
-    Ending,
+    ExternalNoteAdded,
     FaultKind,
+    FleetReplaced,
     Hypothesis,
+    IncidentAcknowledged,
+    IncidentClosedManually,
+    IncidentDiagnosed,
     IncidentKey,
-    Lapsed,
-    Opened,
-    Paused,
+    IncidentOpened,
+    IncidentStep,
+    MaintenanceEnded,
+    MaintenanceStarted,
+    ManualResolution,
+    OperatorRole,
+    PlanProposed,
     Policy,
-    Proposed,
-    Remarked,
-    Resumed,
     ServiceName,
-    Step,
+    StepTimedOut,
 )
 from tests.court import (
     AGENTS,
@@ -50,11 +50,11 @@ TELLER = AuthorId("teller")
 def test_an_acknowledgement_lapses_once_enough_clocks_say_so() -> None:
     court = Court()
     court.open()
-    court.say(OPERATOR, Acknowledged(CommandId("mine"), CHECKOUT, 9_000))
+    court.say(OPERATOR, IncidentAcknowledged(CommandId("mine"), CHECKOUT, 9_000))
 
-    court.say(AGENTS[0], Lapsed(OPERATOR, CommandId("mine")))
+    court.say(AGENTS[0], CommandExpired(OPERATOR, CommandId("mine")))
     assert court.incident.acknowledged is not None
-    happenings = court.say(AGENTS[1], Lapsed(OPERATOR, CommandId("mine")))
+    happenings = court.say(AGENTS[1], CommandExpired(OPERATOR, CommandId("mine")))
 
     assert court.incident.acknowledged is None
     assert happenings[-1].note == "nobody ended it in that time"
@@ -65,7 +65,10 @@ def test_an_incident_that_people_end_is_ended_by_them_and_not_recovered() -> Non
     court.open()
     version = court.incident.version
 
-    court.say(OPERATOR, Ended(CommandId("end"), CHECKOUT, version, Ending.FALSE_ALARM))
+    court.say(
+        OPERATOR,
+        IncidentClosedManually(CommandId("end"), CHECKOUT, version, ManualResolution.FALSE_ALARM),
+    )
 
     assert court.status() is IncidentStatus.ENDED
     assert court.council.memory[-1].status is IncidentStatus.ENDED
@@ -77,7 +80,10 @@ def test_nobody_ends_an_incident_while_an_action_is_under_way() -> None:
     court.decide(restart())
 
     why = court.ignored(
-        OPERATOR, Ended(CommandId("end"), CHECKOUT, court.incident.version, Ending.MENDED)
+        OPERATOR,
+        IncidentClosedManually(
+            CommandId("end"), CHECKOUT, court.incident.version, ManualResolution.MENDED
+        ),
     )
 
     assert why == "an action is under way"
@@ -89,20 +95,22 @@ def test_who_speaks_for_people_may_acknowledge_and_note_and_nothing_else() -> No
     court.begin_epoch()
     court.open()
 
-    said = Acknowledged(CommandId("a"), CHECKOUT, 9_000, "ada", "slack")
+    said = IncidentAcknowledged(CommandId("a"), CHECKOUT, 9_000, "ada", "slack")
     assert court.say(TELLER, said)[0].kind == "acknowledged"
-    noted = Remarked(CommandId("b"), CHECKOUT, "disk is full", "ada", "slack")
+    noted = ExternalNoteAdded(CommandId("b"), CHECKOUT, "disk is full", "ada", "slack")
     assert court.say(TELLER, noted)[0].kind == "remarked"
-    ended = Ended(CommandId("c"), CHECKOUT, court.incident.version, Ending.MENDED)
+    ended = IncidentClosedManually(
+        CommandId("c"), CHECKOUT, court.incident.version, ManualResolution.MENDED
+    )
     assert court.ignored(TELLER, ended) == "its author has no authority for it"
 
 
 def test_an_operator_orders_what_his_duty_lets_him() -> None:
     court = Court()
-    court.say(OPERATOR, court.appointed(TELLER, Duty.ANSWER))
+    court.say(OPERATOR, court.appointed(TELLER, OperatorRole.ANSWER))
     court.begin_epoch()
 
-    assert court.ignored(TELLER, Paused(PAUSE, (PAYMENTS,), 9)) == (
+    assert court.ignored(TELLER, MaintenanceStarted(PAUSE, (PAYMENTS,), 9)) == (
         "it takes another duty than this operator has"
     )
 
@@ -112,12 +120,12 @@ def test_an_operator_orders_what_his_duty_lets_him() -> None:
 
 def test_no_incident_is_opened_about_a_service_that_people_work_on() -> None:
     court = Court()
-    court.say(OPERATOR, Paused(PAUSE, (PAYMENTS,), 9_000, "new disks"))
+    court.say(OPERATOR, MaintenanceStarted(PAUSE, (PAYMENTS,), 9_000, "new disks"))
 
-    opened = Opened(IncidentKey("shop/payments#1"), (ANOMALY,))
+    opened = IncidentOpened(IncidentKey("shop/payments#1"), (ANOMALY,))
 
     assert court.ignored(DETECTION, opened) == "people work on it"
-    court.say(OPERATOR, Resumed(CommandId("done"), (PAYMENTS,)))
+    court.say(OPERATOR, MaintenanceEnded(CommandId("done"), (PAYMENTS,)))
     assert court.say(DETECTION, opened)[0].kind == "opened"
 
 
@@ -125,13 +133,13 @@ def test_an_incident_that_is_put_down_to_planned_work_waits_for_people() -> None
     court = Court()
     court.open()
     suspect = Hypothesis(PAYMENTS, FaultKind.CRASH, 900)
-    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, (suspect,)))
-    court.say(OPERATOR, Paused(PAUSE, (PAYMENTS,), 9_000))
+    court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (suspect,)))
+    court.say(OPERATOR, MaintenanceStarted(PAUSE, (PAYMENTS,), 9_000))
 
-    assert court.ignored(RESOLUTION, Proposed(CHECKOUT, 1, restart())) == (
+    assert court.ignored(RESOLUTION, PlanProposed(CHECKOUT, 1, restart())) == (
         "people work on a service that it acts on"
     )
-    assert court.ignored(PREDICTION, Elapsed(CHECKOUT, 1, Step.PLAN)) == (
+    assert court.ignored(PREDICTION, StepTimedOut(CHECKOUT, 1, IncidentStep.PLAN)) == (
         "people work on it: it waits for them"
     )
 
@@ -139,31 +147,33 @@ def test_an_incident_that_is_put_down_to_planned_work_waits_for_people() -> None
 def test_a_plan_that_was_carried_before_the_work_began_is_decided_after_it() -> None:
     court = Court()
     court.open()
-    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 900),)))
+    court.say(
+        DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 900),))
+    )
     court.propose(restart())
-    court.say(OPERATOR, Paused(PAUSE, (PAYMENTS,), 9_000))
+    court.say(OPERATOR, MaintenanceStarted(PAUSE, (PAYMENTS,), 9_000))
     court.accept(*AGENTS[:4])
     assert court.status() is IncidentStatus.PROPOSED
 
-    court.say(OPERATOR, Resumed(CommandId("done"), (PAYMENTS,)))
+    court.say(OPERATOR, MaintenanceEnded(CommandId("done"), (PAYMENTS,)))
 
     assert court.status() is IncidentStatus.DECIDED
 
 
 def test_planned_work_ends_by_itself_once_enough_clocks_say_so() -> None:
     court = Court()
-    court.say(OPERATOR, Paused(PAUSE, (PAYMENTS, ServiceName("cart")), 9_000))
+    court.say(OPERATOR, MaintenanceStarted(PAUSE, (PAYMENTS, ServiceName("cart")), 9_000))
 
-    court.say(AGENTS[0], Lapsed(OPERATOR, PAUSE))
+    court.say(AGENTS[0], CommandExpired(OPERATOR, PAUSE))
     assert set(court.council.planned) == {"payments", "cart"}
-    happenings = court.say(AGENTS[1], Lapsed(OPERATOR, PAUSE))
+    happenings = court.say(AGENTS[1], CommandExpired(OPERATOR, PAUSE))
 
     assert not court.council.planned
     assert happenings[-1].note == "payments, cart: the planned time is over"
 
 
 def test_only_services_of_the_fleet_are_paused() -> None:
-    assert Court().ignored(OPERATOR, Paused(PAUSE, (ServiceName("nobody"),), 9)) == (
+    assert Court().ignored(OPERATOR, MaintenanceStarted(PAUSE, (ServiceName("nobody"),), 9)) == (
         "no service of the fleet: nobody"
     )
 
@@ -180,7 +190,7 @@ def test_a_service_is_asked_about_where_the_policy_alone_would_act() -> None:
         for spec in MANIFEST.service
     )
     fleet = msgspec.structs.replace(MANIFEST, service=services)
-    court.say(OPERATOR, Arranged(CommandId("trust"), encode(fleet)))
+    court.say(OPERATOR, FleetReplaced(CommandId("trust"), encode(fleet)))
     court.begin_epoch()
     court.open()
 
@@ -204,11 +214,11 @@ def test_an_incident_about_a_service_that_leaves_the_fleet_goes_to_people() -> N
     court = Court()
     mailer = ServiceSpec(ServiceName("mailer"), "http", "1")
     wider = msgspec.structs.replace(MANIFEST, service=(*MANIFEST.service, mailer))
-    court.say(OPERATOR, Arranged(CommandId("wider"), encode(wider)))
+    court.say(OPERATOR, FleetReplaced(CommandId("wider"), encode(wider)))
     court.begin_epoch()
     key = IncidentKey("shop/mailer#1")
-    court.all_say((DETECTION, DIAGNOSIS), Opened(key, (ANOMALY,)))
-    court.say(OPERATOR, Arranged(CommandId("back"), encode(MANIFEST)))
+    court.all_say((DETECTION, DIAGNOSIS), IncidentOpened(key, (ANOMALY,)))
+    court.say(OPERATOR, FleetReplaced(CommandId("back"), encode(MANIFEST)))
 
     court.begin_epoch()
 

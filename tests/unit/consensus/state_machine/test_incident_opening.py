@@ -7,14 +7,14 @@ from engine.consensus.state_machine.incident_opening import MAX_CLAIMS_PER_AGENT
 from engine.core.types import (
     MAX_ITEMS,
     MAX_TEXT,
-    Corroborated,
-    Elapsed,
+    ForecastWarning,
+    IncidentCorroborated,
     IncidentKey,
-    Noted,
-    Opened,
-    Recovered,
-    Step,
-    Warned,
+    IncidentOpened,
+    IncidentRecovered,
+    IncidentStep,
+    NoteAdded,
+    StepTimedOut,
 )
 from tests.court import (
     AGENTS,
@@ -31,22 +31,24 @@ from tests.court import (
 SUBJECTS = ("checkout", *(service.name for service in MANIFEST.service))
 
 
-def claim(court: Court, subject: str) -> Opened:
-    return Opened(court.council.next_key(subject), (ANOMALY,))
+def claim(court: Court, subject: str) -> IncidentOpened:
+    return IncidentOpened(court.council.next_key(subject), (ANOMALY,))
 
 
 def test_lone_claim_is_no_incident() -> None:
     court = Court()
 
-    court.say(DETECTION, Opened(CHECKOUT, (ANOMALY,)))
+    court.say(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
 
     assert court.status() is IncidentStatus.CLAIMED
 
 
-@pytest.mark.parametrize("kind", [Opened, Corroborated])
-def test_second_witness_makes_a_claim_an_incident(kind: type[Opened | Corroborated]) -> None:
+@pytest.mark.parametrize("kind", [IncidentOpened, IncidentCorroborated])
+def test_second_witness_makes_a_claim_an_incident(
+    kind: type[IncidentOpened | IncidentCorroborated],
+) -> None:
     court = Court()
-    court.say(DETECTION, Opened(CHECKOUT, (ANOMALY,)))
+    court.say(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
 
     happenings = court.say(DIAGNOSIS, kind(CHECKOUT, (ANOMALY,)))
 
@@ -57,16 +59,16 @@ def test_second_witness_makes_a_claim_an_incident(kind: type[Opened | Corroborat
 
 def test_one_agent_cannot_corroborate_itself() -> None:
     court = Court()
-    court.say(DETECTION, Opened(CHECKOUT, (ANOMALY,)))
+    court.say(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
 
-    court.ignored(DETECTION, Corroborated(CHECKOUT, (ANOMALY,)))
+    court.ignored(DETECTION, IncidentCorroborated(CHECKOUT, (ANOMALY,)))
 
     assert court.status() is IncidentStatus.CLAIMED
 
 
 def test_claim_that_nobody_shares_is_unfounded() -> None:
     court = Court()
-    court.say(DETECTION, Opened(CHECKOUT, (ANOMALY,)))
+    court.say(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
 
     court.all_say((DIAGNOSIS, PREDICTION), elapsed_corroboration())
 
@@ -74,8 +76,8 @@ def test_claim_that_nobody_shares_is_unfounded() -> None:
     assert (court.council.opened, court.council.closed) == (1, 1)
 
 
-def elapsed_corroboration() -> Elapsed:
-    return Elapsed(CHECKOUT, 0, Step.CORROBORATE)
+def elapsed_corroboration() -> StepTimedOut:
+    return StepTimedOut(CHECKOUT, 0, IncidentStep.CORROBORATE)
 
 
 @pytest.mark.parametrize(
@@ -90,11 +92,11 @@ def elapsed_corroboration() -> Elapsed:
     ],
 )
 def test_claim_needs_the_next_number_and_a_known_subject(key: str, reason: str) -> None:
-    assert Court().ignored(DETECTION, Opened(IncidentKey(key), (ANOMALY,))) == reason
+    assert Court().ignored(DETECTION, IncidentOpened(IncidentKey(key), (ANOMALY,))) == reason
 
 
 def test_claim_without_an_anomaly_is_ignored() -> None:
-    assert Court().ignored(DETECTION, Opened(CHECKOUT, ())) == "names no anomaly"
+    assert Court().ignored(DETECTION, IncidentOpened(CHECKOUT, ())) == "names no anomaly"
 
 
 def test_subject_has_one_open_incident() -> None:
@@ -109,9 +111,9 @@ def test_subject_has_one_open_incident() -> None:
 def test_number_is_not_given_twice() -> None:
     court = Court()
     court.open()
-    court.all_say(AGENTS[:3], Recovered(CHECKOUT, 1))
+    court.all_say(AGENTS[:3], IncidentRecovered(CHECKOUT, 1))
 
-    court.ignored(DETECTION, Opened(CHECKOUT, (ANOMALY,)))
+    court.ignored(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
     court.say(DETECTION, claim(court, "checkout"))
 
     assert list(court.council.incidents) == [CHECKOUT, "shop/checkout#2"]
@@ -135,7 +137,7 @@ def test_incidents_beyond_the_bound_join_the_newest(monkeypatch: pytest.MonkeyPa
     court = Court()
     for subject in SUBJECTS[:3]:
         key = court.council.next_key(subject)
-        court.all_say((DETECTION, PREDICTION), Opened(key, (ANOMALY,)))
+        court.all_say((DETECTION, PREDICTION), IncidentOpened(key, (ANOMALY,)))
 
     told = court.all_say((DETECTION, PREDICTION), claim(court, SUBJECTS[3]))
 
@@ -150,8 +152,8 @@ def test_closed_incidents_are_forgotten_and_counted(monkeypatch: pytest.MonkeyPa
 
     for number in range(1, 5):
         key = court.council.next_key("checkout")
-        court.all_say((DETECTION, PREDICTION), Opened(key, (ANOMALY,)))
-        court.all_say(AGENTS[:3], Recovered(key, 1))
+        court.all_say((DETECTION, PREDICTION), IncidentOpened(key, (ANOMALY,)))
+        court.all_say(AGENTS[:3], IncidentRecovered(key, 1))
         assert court.council.closed == number
 
     assert list(court.council.incidents) == ["shop/checkout#3", "shop/checkout#4"]
@@ -160,8 +162,8 @@ def test_closed_incidents_are_forgotten_and_counted(monkeypatch: pytest.MonkeyPa
 def test_operation_larger_than_the_words_allow_is_ignored() -> None:
     court = Court()
     court.open()
-    long = Noted(court.command(), CHECKOUT, "x" * (MAX_TEXT + 1))
-    wide = Opened(court.council.next_key("redis"), (ANOMALY,) * (MAX_ITEMS + 1))
+    long = NoteAdded(court.command(), CHECKOUT, "x" * (MAX_TEXT + 1))
+    wide = IncidentOpened(court.council.next_key("redis"), (ANOMALY,) * (MAX_ITEMS + 1))
 
     assert court.ignored(OPERATOR, long) == "a text has 241 characters; 240 are allowed"
     assert court.ignored(DETECTION, wide) == "a list has 33 elements; 32 are allowed"
@@ -170,11 +172,11 @@ def test_operation_larger_than_the_words_allow_is_ignored() -> None:
 def test_warning_is_kept_until_its_number_is_given_to_another() -> None:
     court = Court()
     key = court.council.next_key("payments")
-    court.say(PREDICTION, Warned(key, ANOMALY.signal, 3, 2, 4))
+    court.say(PREDICTION, ForecastWarning(key, ANOMALY.signal, 3, 2, 4))
     assert court.council.warnings.keys() == {key}
 
     court.open()
 
     assert not court.council.warnings
-    court.say(PREDICTION, Warned(CHECKOUT, ANOMALY.signal, 3, 2, 4))
+    court.say(PREDICTION, ForecastWarning(CHECKOUT, ANOMALY.signal, 3, 2, 4))
     assert court.council.warnings.keys() == {CHECKOUT}

@@ -4,11 +4,11 @@ import msgspec
 
 from engine.consensus.cluster.catalogues import FIRST
 from engine.consensus.cluster.policy import DRILL_RULES, Automation, Rules
-from engine.consensus.cluster.trust import ENOUGH, missing
+from engine.consensus.cluster.trust import REQUIRED_SUCCESSES, missing_track_record
 from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.incident_history import newest_results
 from engine.core.codec import encode
-from engine.core.types import Arranged, IncidentKey, Opened, Policy
+from engine.core.types import FleetReplaced, IncidentKey, IncidentOpened, Policy
 from tests.court import (
     AGENTS,
     ANOMALY,
@@ -39,7 +39,7 @@ def earning(rules: Rules, mode: Policy | None = None) -> Court:
     """A court whose fleet earns its trust."""
     court = Court(rules)
     fleet = encode(EARNING) if mode is None else trusting(mode)
-    court.say(OPERATOR, Arranged(court.command(), fleet))
+    court.say(OPERATOR, FleetReplaced(court.command(), fleet))
     court.begin_epoch()
     return court
 
@@ -81,7 +81,7 @@ def test_the_first_format_goes_on_to_hand_over() -> None:
 
 def test_an_incident_that_is_only_observed_is_asked_about_once_people_allow_that() -> None:
     court = observed()
-    court.say(OPERATOR, Arranged(court.command(), trusting(Policy.ASK)))
+    court.say(OPERATOR, FleetReplaced(court.command(), trusting(Policy.ASK)))
 
     court.begin_epoch()
     assert (court.status(), court.attempt.number) == (IncidentStatus.OPEN, 2)
@@ -102,7 +102,7 @@ def test_another_service_that_is_trusted_changes_nothing_for_this_one() -> None:
             ),
         )
     )
-    court.say(OPERATOR, Arranged(court.command(), other))
+    court.say(OPERATOR, FleetReplaced(court.command(), other))
 
     court.begin_epoch()
 
@@ -135,12 +135,14 @@ def test_trust_takes_as_many_repairs_on_end_that_helped() -> None:
     name = "restart-service"
     key = f"{PAYMENTS} {name}"
 
-    assert "yet; 3 must have helped" in missing({}, PAYMENTS, name)
-    assert "helped once" in missing({key: (True,)}, PAYMENTS, name)
-    assert "2 of the last 3" in missing({key: (False, True, True)}, PAYMENTS, "*")
-    assert not missing({key: (True,) * ENOUGH}, PAYMENTS, "*")
-    assert missing({key: (True,) * ENOUGH}, PAYMENTS, "roll-back")
-    assert missing({key: (True,) * ENOUGH, f"{PAYMENTS} roll-back": (True,)}, PAYMENTS, "*")
+    assert "yet; 3 must have helped" in missing_track_record({}, PAYMENTS, name)
+    assert "helped once" in missing_track_record({key: (True,)}, PAYMENTS, name)
+    assert "2 of the last 3" in missing_track_record({key: (False, True, True)}, PAYMENTS, "*")
+    assert not missing_track_record({key: (True,) * REQUIRED_SUCCESSES}, PAYMENTS, "*")
+    assert missing_track_record({key: (True,) * REQUIRED_SUCCESSES}, PAYMENTS, "roll-back")
+    assert missing_track_record(
+        {key: (True,) * REQUIRED_SUCCESSES, f"{PAYMENTS} roll-back": (True,)}, PAYMENTS, "*"
+    )
 
 
 def test_the_newest_results_are_what_the_council_remembers() -> None:
@@ -148,7 +150,7 @@ def test_the_newest_results_are_what_the_council_remembers() -> None:
     court.run_to_acted(restart())
     court.recover()
     key = IncidentKey("shop/checkout#2")
-    court.all_say((DETECTION, PREDICTION), Opened(key, (ANOMALY,)))
+    court.all_say((DETECTION, PREDICTION), IncidentOpened(key, (ANOMALY,)))
 
     assert CHECKOUT in court.council.incidents
     assert newest_results(court.council.memory, 3) == {"payments restart-service": (True,)}

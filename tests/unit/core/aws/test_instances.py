@@ -1,7 +1,7 @@
 """Which run is live, asked of ECS as rarely as an account's quota wants it."""
 
 from engine.core.aws.bindings import Binding, EcsService
-from engine.core.aws.instances import Runs
+from engine.core.aws.instances import AwsInstanceReader
 from tests.unit.core.aws.ecs import Ecs
 from tests.unit.core.aws.service import clients_of
 
@@ -13,7 +13,7 @@ def fleet_of(size: int) -> dict[str, Binding]:
 def test_one_question_tells_of_a_fleet_whose_tasks_run_on() -> None:
     ecs, bindings = Ecs(), fleet_of(40)
     tasks = {name: ecs.start(name) for name in bindings}
-    runs = Runs(clients_of(ecs=ecs))
+    runs = AwsInstanceReader(clients_of(ecs=ecs))
     runs.fleet(bindings)
     ecs.calls.clear()
 
@@ -26,7 +26,7 @@ def test_one_question_tells_of_a_fleet_whose_tasks_run_on() -> None:
 def test_the_next_look_after_a_restart_finds_the_new_task() -> None:
     ecs, bindings = Ecs(), fleet_of(5)
     tasks = {name: ecs.start(name) for name in bindings}
-    runs = Runs(clients_of(ecs=ecs))
+    runs = AwsInstanceReader(clients_of(ecs=ecs))
     runs.fleet(bindings)
 
     ecs.end(tasks["s3"])
@@ -43,7 +43,7 @@ def test_the_next_look_after_a_restart_finds_the_new_task() -> None:
 def test_a_refused_question_costs_only_what_it_was_about() -> None:
     ecs, bindings = Ecs(), fleet_of(2)
     tasks = {name: ecs.start(name) for name in bindings}
-    runs = Runs(clients_of(ecs=ecs))
+    runs = AwsInstanceReader(clients_of(ecs=ecs))
     runs.fleet(bindings)
     ecs.end(tasks["s0"])
     ecs.throttled.add("ListTasks")
@@ -58,7 +58,7 @@ def test_a_large_cluster_is_asked_by_name_and_in_turn() -> None:
     ecs, bindings = Ecs(page=10), fleet_of(9)
     for name in [*bindings, *(f"other{place}" for place in range(40))]:
         ecs.start(name)
-    runs = Runs(clients_of(ecs=ecs))
+    runs = AwsInstanceReader(clients_of(ecs=ecs))
 
     looks = [len(runs.fleet(bindings).runs) for _ in range(3)]
 
@@ -71,6 +71,6 @@ def test_all_pages_of_the_tasks_of_a_service_are_read() -> None:
     for arn in ended:
         ecs.end(arn)
 
-    tasks = Runs(clients_of(ecs=ecs)).tasks(binding, "STOPPED")
+    tasks = AwsInstanceReader(clients_of(ecs=ecs)).tasks(binding, "STOPPED")
 
     assert [task["taskArn"] for task in tasks] == ended

@@ -6,7 +6,7 @@ from contextlib import ExitStack
 
 from engine.core.process import event_loop
 
-CROWD = 10 * event_loop.SOCKETS_A_TURN
+CROWD = 10 * event_loop.MAX_SOCKETS_PER_ITERATION
 
 
 def test_a_crowd_is_served_few_at_a_time_and_nobody_is_left_out() -> None:
@@ -32,7 +32,7 @@ def test_a_crowd_is_served_few_at_a_time_and_nobody_is_left_out() -> None:
 
     event_loop.run(crowd())
 
-    assert max(between) <= event_loop.SOCKETS_A_TURN
+    assert max(between) <= event_loop.MAX_SOCKETS_PER_ITERATION
     assert len(served) <= 2 * CROWD
 
 

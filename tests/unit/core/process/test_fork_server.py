@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from engine.core.process.fork_server import (
-    PASSED,
-    Forked,
+    PASSED_FD,
+    ForkedProcess,
     ForkServer,
     python,
 )
@@ -37,7 +37,7 @@ def forks() -> Iterator[ForkServer]:
     server.close()
 
 
-async def started(forks: ForkServer, folder: Path, program: str, *arguments: str) -> Forked:
+async def started(forks: ForkServer, folder: Path, program: str, *arguments: str) -> ForkedProcess:
     """A run of ``program``, which writes to ``log`` in ``folder``."""
     script = folder / "program.py"
     script.write_text(program)
@@ -75,7 +75,7 @@ async def test_modules_run_as_well_and_find_the_descriptor_that_they_were_given(
     (tmp_path / "source.json").write_text("[1]")
     reads, writes = os.pipe()
     with (tmp_path / "log").open("wb") as log:
-        command = python("json.tool", str(tmp_path / "source.json"), f"/dev/fd/{PASSED}")
+        command = python("json.tool", str(tmp_path / "source.json"), f"/dev/fd/{PASSED_FD}")
         child = await forks.start(command, log.fileno(), writes)
     os.close(writes)
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from engine.core.codec import Malformed
-from engine.core.process.instance_lock import stay_alone
+from engine.core.process.instance_lock import acquire_instance_lock
 
 HOLD = "import fcntl,os,sys; f=os.open(sys.argv[1],os.O_RDWR|os.O_CREAT); fcntl.flock(f,2); print(1,flush=True); input()"
 
@@ -26,10 +26,10 @@ def holder(folder: Path) -> subprocess.Popen[bytes]:
 async def test_who_comes_second_is_refused_or_waits_until_the_first_is_gone(tmp_path: Path) -> None:
     with holder(tmp_path) as first:
         with pytest.raises(Malformed, match="another actuator is alive; end it first"):
-            await stay_alone(tmp_path, "actuator")
+            await acquire_instance_lock(tmp_path, "actuator")
         first.kill()
 
-        await stay_alone(tmp_path, "actuator", 10.0)
+        await acquire_instance_lock(tmp_path, "actuator", 10.0)
 
     with pytest.raises(Malformed, match="another agent is alive"):
-        await stay_alone(tmp_path, "agent")
+        await acquire_instance_lock(tmp_path, "agent")

@@ -4,13 +4,13 @@ import signal
 import subprocess
 import sys
 
-from engine.core.process.fork_server import CODE
+from engine.core.process.fork_server import CODE_ROOT
 
 LISTENER = (
     "import asyncio, sys\n"
-    "from engine.core.process.parent_watch import lifeline_stdin\n"
+    "from engine.core.process.parent_watch import shutdown_event\n"
     "async def main():\n"
-    "    stop = lifeline_stdin()\n"
+    "    stop = shutdown_event()\n"
     "    print('up', flush=True)\n"
     "    await stop.wait()\n"
     "    print('stopped', flush=True)\n"
@@ -20,7 +20,7 @@ LISTENER = (
 
 def listener(stdin: int) -> "subprocess.Popen[bytes]":
     process = subprocess.Popen(
-        [sys.executable, "-c", LISTENER], cwd=CODE, stdin=stdin, stdout=subprocess.PIPE
+        [sys.executable, "-c", LISTENER], cwd=CODE_ROOT, stdin=stdin, stdout=subprocess.PIPE
     )
     assert process.stdout is not None
     assert process.stdout.readline() == b"up\n"

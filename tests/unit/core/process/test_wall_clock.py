@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from engine.core.process import wall_clock
-from engine.core.process.wall_clock import heed_wall_clock
+from engine.core.process.wall_clock import watch_wall_clock
 from tests.until import until
 
 HOUR_MS = 3_600_000
@@ -29,12 +29,12 @@ class Clock:
 
 @pytest.fixture(autouse=True)
 def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(wall_clock, "LOOK_EVERY_S", 0.001)
+    monkeypatch.setattr(wall_clock, "POLL_INTERVAL_S", 0.001)
 
 
 async def _begun_anew(clock: Clock, *steps_ms: int) -> int:
     begun = list[int]()
-    heeding = asyncio.create_task(heed_wall_clock(clock, lambda: begun.append(clock.unix)))
+    heeding = asyncio.create_task(watch_wall_clock(clock, lambda: begun.append(clock.unix)))
     for step_ms in steps_ms:
         looks = clock.looks
         await until(lambda looks=looks: clock.looks > looks + 1)

@@ -7,13 +7,13 @@ import numpy as np
 import pytest
 
 from engine._compat.kept.tail import Tail
-from engine.core.stats.anomaly_score import MOST_SURPRISE, Excursions, Strangeness
-from engine.core.stats.normal_range import Reach
-from engine.core.stats.season import Season, season_of
+from engine.core.stats.anomaly_score import MAX_SCORE, AnomalyScorer, PeakScoreFilter
+from engine.core.stats.normal_range import NormalRange
+from engine.core.stats.season import SeasonalBaseline, season_of
 
 
 def scores(values: list[float]) -> list[float]:
-    judge = Strangeness()
+    judge = AnomalyScorer()
     return [judge.score(value) for value in values]
 
 
@@ -38,7 +38,7 @@ def test_a_constant_signal_is_never_strange_until_it_moves() -> None:
 
 def test_a_gap_is_no_anomaly_and_teaches_nothing() -> None:
     values = noise(400)
-    whole, gappy = Strangeness(), Strangeness()
+    whole, gappy = AnomalyScorer(), AnomalyScorer()
     for place, value in enumerate(values):
         whole.score(value)
         gappy.score(value)
@@ -64,7 +64,7 @@ def test_a_familiar_value_at_the_wrong_time_of_the_season_is_strange() -> None:
 
 
 def test_an_excursion_speaks_when_it_begins_and_when_it_grows() -> None:
-    excursions = Excursions()
+    excursions = PeakScoreFilter()
 
     assert [excursions.new(score) for score in (0.5, 3.0, 2.0, 3.0, 4.0)] == [0.5, 3.0, 0, 0, 4.0]
 
@@ -76,7 +76,7 @@ def test_the_season_of_a_wave_is_found_and_that_of_noise_is_not() -> None:
 
 
 def test_a_value_is_outside_of_its_season_by_its_distance_from_what_was_there() -> None:
-    season = Season()
+    season = SeasonalBaseline()
     wave = [10.0 * (place % 40 >= 20) for place in range(605)]
 
     assert {season.outside(value) for value in wave} == {0.0}
@@ -93,11 +93,11 @@ def test_surprise_grows_with_the_distance_and_is_bounded() -> None:
 
     near, far, beyond = after_habit(108.0), after_habit(120.0), after_habit(1e9)
 
-    assert 1.7 <= near < far < beyond <= MOST_SURPRISE
+    assert 1.7 <= near < far < beyond <= MAX_SCORE
 
 
 def test_the_reach_follows_the_quantiles() -> None:
-    reach = Reach()
+    reach = NormalRange()
     rng = random.Random(5)
     for _ in range(4_000):
         reach.learn(rng.uniform(0.0, 1.0))

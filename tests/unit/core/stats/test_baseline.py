@@ -4,11 +4,11 @@ from math import log10
 
 import pytest
 
-from engine.core.stats.baseline import STEP, Habit
+from engine.core.stats.baseline import STEP, Baseline
 
 
-def learnt() -> Habit:
-    habit = Habit()
+def learnt() -> Baseline:
+    habit = Baseline()
     for _ in range(500):
         habit.surprise(0, 0.1)
         habit.surprise(5, 0.9)

@@ -5,7 +5,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.analysis.burn_rate import LONGEST_MIN, RULES, BurnRate
+from engine.analysis.burn_rate import MAX_WINDOW_MIN, RULES, BurnRate
 from engine.consensus.cluster.fleet_manifest import Objective
 from engine.incidents.views.probe import ProbeHistory
 
@@ -32,7 +32,7 @@ def test_a_total_failure_pages_within_two_minutes_of_a_day() -> None:
 
 
 def test_a_small_constant_loss_is_a_ticket_and_no_page() -> None:
-    found = _run([(9_985, 15)] * LONGEST_MIN).burning()
+    found = _run([(9_985, 15)] * MAX_WINDOW_MIN).burning()
     assert [burning.rule.page for burning in found] == [False]
     assert found[0].burn == pytest.approx(1.5)
 
@@ -50,8 +50,8 @@ def test_silence_burns_nothing_and_a_gap_is_passed_over() -> None:
     budget = BurnRate(999)
     assert budget.burning() == ()
     budget.add(START_S, 0, 1_000)
-    budget.add(START_S + 60 * (LONGEST_MIN + 100), 1_000, 0)
-    assert budget.burn(LONGEST_MIN) == 0.0
+    budget.add(START_S + 60 * (MAX_WINDOW_MIN + 100), 1_000, 0)
+    assert budget.burn(MAX_WINDOW_MIN) == 0.0
 
 
 def test_a_late_second_is_dropped_and_counted() -> None:

@@ -4,10 +4,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from engine.core.stats.exhaustion_forecasts import MAX_WATCHED, MOST_SHARE, Outlook
+from engine.core.stats.exhaustion_forecasts import MAX_SHARE, MAX_WATCHED, ExhaustionForecaster
 
 
-def climbed(outlook: Outlook, period_s: float = 1.0, steps: int = 55) -> float:
+def climbed(outlook: ExhaustionForecaster, period_s: float = 1.0, steps: int = 55) -> float:
     """Sixty samples of a level, then so many of a ramp; when the last one was taken."""
     for step in range(60):
         outlook.add(period_s * step, "db", "disk", 0.2 + 0.01 * (step % 3))
@@ -18,7 +18,7 @@ def climbed(outlook: Outlook, period_s: float = 1.0, steps: int = 55) -> float:
 
 @pytest.mark.parametrize("period_s", [1.0, 60.0, 300.0])
 def test_a_ramp_is_foreseen_whatever_the_sampling_period(period_s: float) -> None:
-    outlook = Outlook()
+    outlook = ExhaustionForecaster()
     at_s = climbed(outlook, period_s)
 
     (foreseen,) = outlook.standing(at_s)
@@ -32,7 +32,7 @@ def test_a_ramp_is_foreseen_whatever_the_sampling_period(period_s: float) -> Non
 
 
 def test_a_forecast_stands_until_its_signal_is_silent_or_levels_off() -> None:
-    outlook = Outlook()
+    outlook = ExhaustionForecaster()
     at_s = climbed(outlook)
     assert outlook.standing(at_s + 9)
     assert not outlook.standing(at_s + 11)
@@ -43,7 +43,7 @@ def test_a_forecast_stands_until_its_signal_is_silent_or_levels_off() -> None:
 
 
 def test_what_has_fallen_back_is_forgotten_and_news_when_it_climbs_again() -> None:
-    outlook = Outlook()
+    outlook = ExhaustionForecaster()
     at_s = climbed(outlook)
     outlook.add(at_s + 1, "db", "disk", 0.21)
     assert not outlook.standing(at_s + 1)
@@ -54,7 +54,7 @@ def test_what_has_fallen_back_is_forgotten_and_news_when_it_climbs_again() -> No
 
 
 def test_more_signals_than_can_be_watched_are_counted() -> None:
-    outlook = Outlook()
+    outlook = ExhaustionForecaster()
     for place in range(MAX_WATCHED + 3):
         outlook.add(0.0, f"service-{place}", "disk", 0.1)
 
@@ -64,9 +64,9 @@ def test_more_signals_than_can_be_watched_are_counted() -> None:
 @settings(max_examples=40, deadline=None)
 @given(st.lists(st.floats(), max_size=120))
 def test_no_input_breaks_it(shares: list[float]) -> None:
-    outlook = Outlook()
+    outlook = ExhaustionForecaster()
     for at_s, share in enumerate(shares):
         outlook.add(float(at_s), "db", "pool", share)
 
     assert len(outlook.standing(float(len(shares)))) <= 1
-    assert outlook.dropped == sum(not 0.0 <= share <= MOST_SHARE for share in shares)
+    assert outlook.dropped == sum(not 0.0 <= share <= MAX_SHARE for share in shares)

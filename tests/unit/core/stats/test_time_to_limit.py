@@ -6,14 +6,16 @@ from collections.abc import Callable
 
 import pytest
 
-from engine.core.stats.ramp import Ramps
-from engine.core.stats.time_to_limit import Crossing, Runway
+from engine.core.stats.ramp import RampFitter
+from engine.core.stats.time_to_limit import LimitCrossing, TimeToLimitForecaster
 
 STEP_S = 30.0
 
 
-def play(share: Callable[[int], float], samples: int, seed: int = 1) -> list[tuple[int, Crossing]]:
-    runway, rng = Runway(512.0, is_above=True), random.Random(seed)
+def play(
+    share: Callable[[int], float], samples: int, seed: int = 1
+) -> list[tuple[int, LimitCrossing]]:
+    runway, rng = TimeToLimitForecaster(512.0, is_above=True), random.Random(seed)
     said = []
     for place in range(samples):
         value = 512.0 * (share(place) + rng.gauss(0.0, 0.006))
@@ -38,7 +40,10 @@ def test_a_leak_is_warned_of_long_before_the_limit_with_its_time() -> None:
 
 
 def test_a_limit_below_is_watched_as_one_above() -> None:
-    above, below = Runway(100.0, is_above=True), Runway(0.0, is_above=False)
+    above, below = (
+        TimeToLimitForecaster(100.0, is_above=True),
+        TimeToLimitForecaster(0.0, is_above=False),
+    )
     rng = random.Random(2)
     said = []
     for place in range(300):
@@ -70,7 +75,7 @@ def test_nothing_is_said_of(name: str) -> None:
 
 
 def test_a_past_longer_than_the_memory_changes_nothing() -> None:
-    short, long = Ramps(), Ramps()
+    short, long = RampFitter(), RampFitter()
     rng = random.Random(4)
     values = [10.0 - max(0.0, place - 2_900) * 0.02 + rng.gauss(0, 0.01) for place in range(3_000)]
     for place, value in enumerate(values):
@@ -87,7 +92,7 @@ def test_a_past_longer_than_the_memory_changes_nothing() -> None:
 
 
 def test_no_number_is_no_sample() -> None:
-    runway = Runway(1.0, is_above=True)
+    runway = TimeToLimitForecaster(1.0, is_above=True)
 
     assert runway.step(0.0, math.nan) is None
     assert runway.step(1.0, math.inf) is None

@@ -12,25 +12,25 @@ from msgspec.structs import replace
 
 from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.core.types import (
-    Acknowledged,
-    Alteration,
-    Altered,
     Anomaly,
-    Corroborated,
-    Diagnosed,
-    Doer,
-    Evidence,
+    ChangeInitiator,
     FaultKind,
     Hypothesis,
-    Noted,
-    Opened,
+    HypothesisEvidence,
+    IncidentAcknowledged,
+    IncidentCorroborated,
+    IncidentDiagnosed,
+    IncidentOpened,
+    IncidentStep,
+    NoteAdded,
+    ServiceChangeKind,
+    ServiceChangeObserved,
     ServiceName,
-    Signal,
+    SignalId,
     SignalKind,
-    Step,
 )
-from engine.incidents.state_history import Sightings
-from engine.notify.summary.model import Beside, Commits
+from engine.incidents.state_history import StateHistory
+from engine.notify.summary.model import CommitRange, OffLedgerDetails
 from engine.stream.state import LinkRow, ScreenState
 from tests.court import AGENTS, DETECTION, DIAGNOSIS, OPERATOR, PAYMENTS, PREDICTION, Court, restart
 from tests.story import calm
@@ -59,22 +59,26 @@ class Week:
         """A service fails its caller, and the agents know why."""
         court, service = self.court, ServiceName(name)
         court.key = court.council.next_key(name)
-        seen = Anomaly(Signal(service, SignalKind.ERRORS, caller), 900, 10, 200, 990)
-        court.say(DETECTION, Opened(court.key, (seen,)))
-        court.say(PREDICTION, Corroborated(court.key, (seen,)))
-        quoted = (Evidence(Signal(service, SignalKind.LOGS), 8_000, line),) if line else ()
+        seen = Anomaly(SignalId(service, SignalKind.ERRORS, caller), 900, 10, 200, 990)
+        court.say(DETECTION, IncidentOpened(court.key, (seen,)))
+        court.say(PREDICTION, IncidentCorroborated(court.key, (seen,)))
+        quoted = (
+            (HypothesisEvidence(SignalId(service, SignalKind.LOGS), 8_000, line),) if line else ()
+        )
         suspect = Hypothesis(
             service,
             kind,
             950,
-            (*quoted, Evidence(Signal(service, SignalKind.ERRORS, caller), 6_000)),
+            (*quoted, HypothesisEvidence(SignalId(service, SignalKind.ERRORS, caller), 6_000)),
         )
-        court.say(DIAGNOSIS, Diagnosed(court.key, 1, (suspect,)))
+        court.say(DIAGNOSIS, IncidentDiagnosed(court.key, 1, (suspect,)))
 
     def answers(self, person: str, until_ms: int) -> None:
         """Somebody looks after it."""
         id_ = self.court.command()
-        self.court.say(OPERATOR, Acknowledged(id_, self.court.key, until_ms, person, "pagerduty"))
+        self.court.say(
+            OPERATOR, IncidentAcknowledged(id_, self.court.key, until_ms, person, "pagerduty")
+        )
 
 
 def write_week(folder: Path) -> Path:
@@ -82,7 +86,14 @@ def write_week(folder: Path) -> Path:
     week = Week()
     court = week.court
     released_ms = round(1_000 * datetime(2026, 3, 9, 13, 50, tzinfo=UTC).timestamp())
-    release = Altered(PAYMENTS, Alteration.RELEASED, Doer.DEPLOYMENT, released_ms, "2.4.0", "2.4.1")
+    release = ServiceChangeObserved(
+        PAYMENTS,
+        ServiceChangeKind.RELEASED,
+        ChangeInitiator.DEPLOYMENT,
+        released_ms,
+        "2.4.0",
+        "2.4.1",
+    )
     court.all_say(AGENTS[:2], release)
     week.at(9, 13, 50)
     refused = 'FATAL: password authentication failed for user "<*>"'
@@ -91,9 +102,9 @@ def write_week(folder: Path) -> Path:
     week.answers("anna", began_ms + 3_600_000)
     week.at(9, 14, 7)
     for _ in range(court.rules.limits.attempts):
-        court.elapse(Step.PLAN)
+        court.elapse(IncidentStep.PLAN)
     week.at(9, 14, 10)
-    court.say(OPERATOR, Noted(court.command(), court.key, "anna renewed the password by hand"))
+    court.say(OPERATOR, NoteAdded(court.command(), court.key, "anna renewed the password by hand"))
     court.recover()
     ended_ms = week.at(9, 14, 29)
 
@@ -108,7 +119,7 @@ def write_week(folder: Path) -> Path:
     week.at(10, 17, 40)
     court.run_to_acted(restart("cart"))
     week.at(10, 17, 41)
-    court.elapse(Step.RECOVER)
+    court.elapse(IncidentStep.RECOVER)
     week.at(10, 17, 45)
     court.recover()
     week.at(10, 17, 52)
@@ -129,7 +140,7 @@ def write_week(folder: Path) -> Path:
 
 def _see(folder: Path, *spans: tuple[int, int]) -> None:
     """Payments gets its release; half of two requests a second fail in each of ``spans``."""
-    sightings = Sightings(folder / "sightings.sqlite")
+    sightings = StateHistory(folder / "sightings.sqlite")
     released_ms = spans[0][0] - 900_000
     for at_ms, release in ((released_ms - 2_000, "2.4.0"), (released_ms, "2.4.1")):
         sightings.see(_running(calm(at_ms), release), at_ms * 1_000_000)
@@ -140,8 +151,8 @@ def _see(folder: Path, *spans: tuple[int, int]) -> None:
             state = _running(state, "2.4.1")
             sightings.see(state, at_ms * 1_000_000)
     newest = ("4f3efd4 Read the password from a file",)
-    commits = Commits(PAYMENTS, "2.4.0", "2.4.1", 1, newest)
-    sightings.keep_beside({"shop/payments#1": Beside(commits=(commits,))})
+    commits = CommitRange(PAYMENTS, "2.4.0", "2.4.1", 1, newest)
+    sightings.keep_beside({"shop/payments#1": OffLedgerDetails(commits=(commits,))})
     sightings.close()
 
 

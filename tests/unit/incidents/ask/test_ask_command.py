@@ -9,13 +9,24 @@ import pytest
 from msgspec.structs import replace
 
 import main
-from engine.core.types import Acknowledged, Alteration, Altered, Doer
-from engine.incidents.ask.flow import answers
-from engine.incidents.ask.outliers import standing_out
-from engine.incidents.ask.question import Aim, Question, about, precedents, understand
+from engine.core.types import (
+    ChangeInitiator,
+    IncidentAcknowledged,
+    ServiceChangeKind,
+    ServiceChangeObserved,
+)
+from engine.incidents.ask.flow import generate_answers
+from engine.incidents.ask.outliers import find_outliers
+from engine.incidents.ask.question import (
+    ParsedQuestion,
+    QuestionIntent,
+    matching_incidents,
+    parse_question,
+    precedents,
+)
 from engine.incidents.ask.releases import releases_in
-from engine.incidents.state_history import Sightings
-from engine.incidents.views.report import Run
+from engine.incidents.state_history import StateHistory
+from engine.incidents.views.report import ProcessChange
 from engine.stream.past_incidents import PastIncident
 from tests.court import AGENTS, CHECKOUT, MANIFEST, OPERATOR, Court
 from tests.story import calm, failing, healed
@@ -37,7 +48,7 @@ def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def see(run: Path, *states: object) -> None:
-    sightings = Sightings(run / "engine" / "sightings.sqlite")
+    sightings = StateHistory(run / "engine" / "sightings.sqlite")
     for number, state in enumerate(states):
         sightings.see(replace(state, at_ms=calm().at_ms + 1_000 * number), 10**9 * (number + 1))
     sightings.close()
@@ -89,8 +100,11 @@ def test_yesterday_was_over_at_midnight() -> None:
         for n, at_ms in enumerate((midnight_ms - 1_000, midnight_ms + 1_000))
     ]
 
-    assert about(understand("what happened yesterday?", MANIFEST, NOW), rows) == rows[:1]
-    assert len(about(understand("and since yesterday?", MANIFEST, NOW), rows)) == 2
+    assert (
+        matching_incidents(parse_question("what happened yesterday?", MANIFEST, NOW), rows)
+        == rows[:1]
+    )
+    assert len(matching_incidents(parse_question("and since yesterday?", MANIFEST, NOW), rows)) == 2
 
 
 def test_every_evidence_of_an_answer_opens(run: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -145,7 +159,7 @@ def test_what_is_not_there_is_one_clear_line(
 def test_a_question_is_matched_against_what_is_known(
     text: str, services: tuple[str, ...], promise: str, incident: str, since: datetime | None
 ) -> None:
-    found = understand(text, MANIFEST, NOW)
+    found = parse_question(text, MANIFEST, NOW)
 
     assert set(found.services) == set(services)
     assert (found.promise, found.incident) == (promise, incident)
@@ -158,14 +172,14 @@ def test_what_stands_out_is_said_beside_what_was_usual() -> None:
     broken = failing(start)
     states += [replace(broken, at_ms=start.at_ms + 1_000 * second) for second in range(60, 75)]
 
-    odd = {it.service: it for it in standing_out(states)}
+    odd = {it.service: it for it in find_outliers(states)}
 
     assert next(iter(odd)) in ("payments", "orders")
     assert odd["payments"].text.startswith("payments fails 100 % of its requests (0 % before)")
     assert odd["payments"].note == "exited: signal 9"
     assert "redis" not in odd
-    assert not list(standing_out(states[:60]))
-    assert not list(standing_out([*states[:60], healed(states[59])]))
+    assert not list(find_outliers(states[:60]))
+    assert not list(find_outliers([*states[:60], healed(states[59])]))
 
 
 def test_a_change_is_looked_through_for_what_fits_the_cause(
@@ -224,23 +238,23 @@ def test_what_is_asked_for_is_said_first(
 @pytest.mark.parametrize(
     ("text", "aim"),
     [
-        ("What changed before checkout failed?", Aim.CHANGE),
-        ("what did we deploy right before?", Aim.CHANGE),
-        ("was anything released before it broke", Aim.CHANGE),
-        ("is the new version to blame?", Aim.CHANGE),
-        ("did checkout fail like this before?", Aim.BEFORE),
-        ("has payments crashed before on a monday?", Aim.BEFORE),
-        ("has a deploy ever broken payments?", Aim.BEFORE),
-        ("what did you change to fix it?", Aim.DONE),
-        ("should we roll back the release?", Aim.TO_DO),
-        ("who was woken last night?", Aim.CALLED),
-        ("has anybody acknowledged it?", Aim.CALLED),
-        ("why is checkout slow?", Aim.WHY),
+        ("What changed before checkout failed?", QuestionIntent.CHANGE),
+        ("what did we deploy right before?", QuestionIntent.CHANGE),
+        ("was anything released before it broke", QuestionIntent.CHANGE),
+        ("is the new version to blame?", QuestionIntent.CHANGE),
+        ("did checkout fail like this before?", QuestionIntent.BEFORE),
+        ("has payments crashed before on a monday?", QuestionIntent.BEFORE),
+        ("has a deploy ever broken payments?", QuestionIntent.BEFORE),
+        ("what did you change to fix it?", QuestionIntent.DONE),
+        ("should we roll back the release?", QuestionIntent.TO_DO),
+        ("who was woken last night?", QuestionIntent.CALLED),
+        ("has anybody acknowledged it?", QuestionIntent.CALLED),
+        ("why is checkout slow?", QuestionIntent.WHY),
         ("checkout", None),
     ],
 )
-def test_what_is_asked_for_is_understood(text: str, aim: Aim | None) -> None:
-    assert understand(text, MANIFEST, NOW).aim == aim
+def test_what_is_asked_for_is_understood(text: str, aim: QuestionIntent | None) -> None:
+    assert parse_question(text, MANIFEST, NOW).aim == aim
 
 
 def test_what_changed_and_who_was_called_is_answered_out_of_the_account(
@@ -249,7 +263,14 @@ def test_what_changed_and_who_was_called_is_answered_out_of_the_account(
     for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
         monkeypatch.setenv(name, str(tmp_path / name))
     court = Court()
-    before = Altered("postgres", Alteration.RELEASED, Doer.DEPLOYMENT, BEGAN_MS - 60_000, "1", "2")
+    before = ServiceChangeObserved(
+        "postgres",
+        ServiceChangeKind.RELEASED,
+        ChangeInitiator.DEPLOYMENT,
+        BEGAN_MS - 60_000,
+        "1",
+        "2",
+    )
     court.all_say(AGENTS[:2], before)
     court.open()
     write_down(court, tmp_path)
@@ -259,7 +280,7 @@ def test_what_changed_and_who_was_called_is_answered_out_of_the_account(
         return " ".join(capsys.readouterr().out.split())
 
     assert "who was called; main.py tell --appoint lets" in answer("who was called?")
-    court.say(OPERATOR, Acknowledged(court.command(), CHECKOUT, 1, "ana", "slack"))
+    court.say(OPERATOR, IncidentAcknowledged(court.command(), CHECKOUT, 1, "ana", "slack"))
     court.recover()
     write_down(court, tmp_path)
     changed = answer("What changed before checkout failed?")
@@ -286,8 +307,8 @@ def test_what_was_found_out_comes_before_what_went_away_by_itself() -> None:
 
     vanished, found, old = row(3, 100, ""), row(2, 99, "payments"), row(1, 10, "orders")
 
-    assert about(Question(), [vanished, found, old]) == [found, vanished, old]
-    assert about(Question(), [vanished, old]) == [vanished, old]
+    assert matching_incidents(ParsedQuestion(), [vanished, found, old]) == [found, vanished, old]
+    assert matching_incidents(ParsedQuestion(), [vanished, old]) == [vanished, old]
 
 
 def test_another_fault_of_the_same_service_is_no_precedent_unless_the_past_is_asked_for() -> None:
@@ -296,8 +317,11 @@ def test_another_fault_of_the_same_service_is_no_precedent_unless_the_past_is_as
 
     now, slow, crashed = row(3, "crash"), row(2, "slow"), row(1, "crash")
 
-    assert precedents(Question(aim=Aim.HELPED), now, [slow, crashed]) == (crashed,)
-    assert precedents(Question(aim=Aim.BEFORE), now, [slow, crashed]) == (slow, crashed)
+    assert precedents(ParsedQuestion(aim=QuestionIntent.HELPED), now, [slow, crashed]) == (crashed,)
+    assert precedents(ParsedQuestion(aim=QuestionIntent.BEFORE), now, [slow, crashed]) == (
+        slow,
+        crashed,
+    )
 
 
 def test_whoever_asks_for_the_longest_is_told_that_one() -> None:
@@ -306,8 +330,15 @@ def test_whoever_asks_for_the_longest_is_told_that_one() -> None:
 
     brief, long, lasting = row(3, 900, 910), row(2, 100, 400), row(1, 800)
 
-    assert about(Question(aim=Aim.WORST), [brief, long, lasting], 1_000) == [long, lasting, brief]
-    assert about(Question(aim=Aim.WORST), [brief, long, lasting], 2_000)[0] == lasting
+    assert matching_incidents(
+        ParsedQuestion(aim=QuestionIntent.WORST), [brief, long, lasting], 1_000
+    ) == [long, lasting, brief]
+    assert (
+        matching_incidents(ParsedQuestion(aim=QuestionIntent.WORST), [brief, long, lasting], 2_000)[
+            0
+        ]
+        == lasting
+    )
 
 
 def test_whoever_names_a_moment_is_told_what_was_open_then() -> None:
@@ -318,9 +349,9 @@ def test_whoever_names_a_moment_is_told_what_was_open_then() -> None:
     minute = 60_000
     mended = row(1, 10 * minute, 11 * minute, "restarted x")
     then, later = row(2, 15 * minute, 19 * minute), row(3, 25 * minute)
-    asked = Question(aim=Aim.HELPED, since_ms=1, at_ms=17 * minute)
+    asked = ParsedQuestion(aim=QuestionIntent.HELPED, since_ms=1, at_ms=17 * minute)
 
-    assert about(asked, [later, mended, then], 30 * minute) == [then, mended, later]
+    assert matching_incidents(asked, [later, mended, then], 30 * minute) == [then, mended, later]
 
 
 @pytest.mark.parametrize(
@@ -332,9 +363,12 @@ def test_whoever_names_a_moment_is_told_what_was_open_then() -> None:
     ],
 )
 def test_a_release_stands_for_the_services_that_run_it(release: str, said: str) -> None:
-    runs = [Run(1_000, "orders", 1, "1.0.0"), Run(5_000, "payments", 2, release)]
+    runs = [
+        ProcessChange(1_000, "orders", 1, "1.0.0"),
+        ProcessChange(5_000, "payments", 2, release),
+    ]
 
-    found = understand(f"did {said} break anything?", MANIFEST, NOW, (), releases_in(runs))
+    found = parse_question(f"did {said} break anything?", MANIFEST, NOW, (), releases_in(runs))
 
     assert (found.services, found.since_ms) == (("payments",), 5_000)
     assert found.when == f"since {said.lower()} went live"
@@ -342,11 +376,11 @@ def test_a_release_stands_for_the_services_that_run_it(release: str, said: str) 
 
 
 def test_a_screen_opens_evidence_too(run: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    (shown,) = answers(run, "incident 1", 100)
+    (shown,) = generate_answers(run, "incident 1", 100)
     name = re.findall(r"\[(1:\d+)\]", shown)[0]
 
-    (opened,) = answers(run, name, 100)
+    (opened,) = generate_answers(run, name, 100)
 
     assert ask(run, name) == 0
     assert f"{opened}\n" == capsys.readouterr().out
-    assert list(answers(run, "1", 100)) == [shown]
+    assert list(generate_answers(run, "1", 100)) == [shown]

@@ -6,11 +6,11 @@ from pathlib import Path
 import pytest
 
 from engine.core.clock import SystemClock
-from engine.core.paths import RunPaths
-from engine.incidents.ask import flow as asking
-from engine.llm.budget import Accounts, Call, Settled, accounts_of
-from engine.llm.request import Sentence, Written
-from engine.llm.settings import Most
+from engine.core.paths import DataPaths
+from engine.incidents.ask import flow
+from engine.llm.budget import LlmCall, LlmCallOutcome, LlmCostStore, cost_store_path
+from engine.llm.request import CitedSentence, LlmAnswer
+from engine.llm.settings import LlmBudget
 from tests.unit.incidents.postmortem.clerk import mended, write_down
 
 
@@ -19,18 +19,18 @@ def test_whoever_reads_them_judges_the_last_answer(
 ) -> None:
     for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
         monkeypatch.setenv(name, str(tmp_path))
-    paths = RunPaths(tmp_path / "run").make()
+    paths = DataPaths(tmp_path / "run").make()
     write_down(mended(), paths.engine)
-    written = Written((Sentence("Its pool was too small.", ("1",)),), "little-1", 0.0)
-    monkeypatch.setattr(asking, "scribe_of", lambda _: tmp_path)
-    monkeypatch.setattr(asking, "written_by_model", lambda *_: written)
-    with closing(Accounts(accounts_of(paths))) as accounts:
-        call = Call("1", "", "answer", "cheap", "little-1", 0)
-        reserved = accounts.reserve(call, Most(), SystemClock().unix_ms())
+    written = LlmAnswer((CitedSentence("Its pool was too small.", ("1",)),), "little-1", 0.0)
+    monkeypatch.setattr(flow, "llm_worker_socket", lambda _: tmp_path)
+    monkeypatch.setattr(flow, "request_llm_answer", lambda *_: written)
+    with closing(LlmCostStore(cost_store_path(paths))) as accounts:
+        call = LlmCall("1", "", "answer", "cheap", "little-1", 0)
+        reserved = accounts.reserve(call, LlmBudget(), SystemClock().unix_ms())
         assert isinstance(reserved, int)
-        accounts.settle(reserved, Settled("accepted"))
+        accounts.settle(reserved, LlmCallOutcome("accepted"))
 
-    answers = asking.answers(paths.root, "why did payments crash?", 100)
+    answers = flow.generate_answers(paths.root, "why did payments crash?", 100)
     ours, theirs = next(answers), next(answers)
     with pytest.raises(StopIteration) as ended:
         next(answers)
@@ -38,6 +38,6 @@ def test_whoever_reads_them_judges_the_last_answer(
 
     first = ours.partition("\n\n")[0]
     assert theirs.startswith(f"{first}\n\nIts pool was too small.")
-    with closing(Accounts(accounts_of(paths))) as accounts:
+    with closing(LlmCostStore(cost_store_path(paths))) as accounts:
         [line] = accounts.lines(0)
     assert (line.judged, line.helped) == (1, 1)

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from engine.core.types import FaultKind
-from engine.incidents.ask.builtin_answer import answer
-from engine.incidents.ask.lookup import Library
+from engine.incidents.ask.builtin_answer import build_answer
+from engine.incidents.ask.lookup import EvidenceLookup
 from tests.court import Court
 from tests.unit.incidents.ask.shop_week import NOW, Week, write_week
 from tests.unit.incidents.postmortem.clerk import BEGAN_MS, mended, write_down
@@ -26,9 +26,9 @@ def ask(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Ask:
 
     def first(court: Court, text: str, days_later: int = 0, place: str = "engine") -> str:
         (tmp_path / place).mkdir(exist_ok=True)
-        with closing(Library(write_down(court, tmp_path / place))) as library:
+        with closing(EvidenceLookup(write_down(court, tmp_path / place))) as library:
             now = TODAY + timedelta(days=days_later, hours=1)
-            return answer(library.look_up(text, now, lambda _: None), UTC).lead[0].text
+            return build_answer(library.look_up(text, now, lambda _: None), UTC).lead[0].text
 
     return first
 
@@ -87,8 +87,8 @@ def of_week(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], str]:
     def first(text: str) -> str:
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("XDG_CACHE_HOME", str(folder / "cache"))
-            with closing(Library(path)) as library:
-                return answer(library.look_up(text, NOW, lambda _: None), UTC).lead[0].text
+            with closing(EvidenceLookup(path)) as library:
+                return build_answer(library.look_up(text, NOW, lambda _: None), UTC).lead[0].text
 
     return first
 
@@ -156,9 +156,12 @@ def test_what_is_asked_comes_first(of_week: Callable[[str], str], text: str, wan
     "text", ["list all incidents", "incidents", "Liste der Ausfälle", "how many incidents?"]
 )
 def test_who_asks_for_all_incidents_is_told_of_each(tmp_path: Path, text: str) -> None:
-    with pytest.MonkeyPatch.context() as patch, closing(Library(write_week(tmp_path))) as library:
+    with (
+        pytest.MonkeyPatch.context() as patch,
+        closing(EvidenceLookup(write_week(tmp_path))) as library,
+    ):
         patch.setenv("XDG_CACHE_HOME", str(tmp_path))
-        said = answer(library.look_up(text, NOW, lambda _: None), UTC)
+        said = build_answer(library.look_up(text, NOW, lambda _: None), UTC)
 
     assert [it.text.partition(",")[0] for it in said.lead] == ["4 incidents"]
     [part] = said.parts[:1]

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.core.types import Outdated, Thawed
-from engine.incidents.ask.answer import in_words
-from engine.incidents.ask.builtin_answer import Known, answer
-from engine.incidents.ask.lookup import Library
-from engine.incidents.ask.question import understand
+from engine.core.types import AutomationUnfrozen, PlanOutdated
+from engine.incidents.ask.answer import format_answer
+from engine.incidents.ask.builtin_answer import AnswerFacts, build_answer
+from engine.incidents.ask.lookup import EvidenceLookup
+from engine.incidents.ask.question import parse_question
 from tests.court import AGENTS, CHECKOUT, MANIFEST, OPERATOR, restart
 from tests.unit.incidents.postmortem.clerk import BEGAN_MS, write_down
 from tests.unit.incidents.postmortem.test_under_a_freeze import held
@@ -30,10 +30,10 @@ NOW_MS = round(NOW.timestamp() * 1_000)
     ],
 )
 def test_a_freeze_comes_first(text: str, *, is_frozen: bool, said: str) -> None:
-    question = understand(text, MANIFEST, NOW)
-    known = Known(question, NOW_MS, seen_ms=NOW_MS - 1_000, is_frozen=is_frozen)
+    question = parse_question(text, MANIFEST, NOW)
+    known = AnswerFacts(question, NOW_MS, seen_ms=NOW_MS - 1_000, is_frozen=is_frozen)
 
-    assert in_words(answer(known, UTC), 100).startswith(said)
+    assert format_answer(build_answer(known, UTC), 100).startswith(said)
 
 
 def test_each_plan_is_cited_by_its_own_entry_and_nothing_is_said_twice(
@@ -43,15 +43,17 @@ def test_each_plan_is_cited_by_its_own_entry_and_nothing_is_said_twice(
         monkeypatch.setenv(name, str(tmp_path / name))
     court = held()
     lapsed = court.proposal.digest
-    court.say(OPERATOR, Thawed(court.command()))
+    court.say(OPERATOR, AutomationUnfrozen(court.command()))
     for agent in AGENTS[:2]:
-        court.say(agent, Outdated(CHECKOUT, lapsed))
+        court.say(agent, PlanOutdated(CHECKOUT, lapsed))
     court.propose(restart())
     now = datetime.fromtimestamp(BEGAN_MS / 1_000 + 60, UTC)
 
-    with closing(Library(write_down(court, tmp_path))) as library:
+    with closing(EvidenceLookup(write_down(court, tmp_path))) as library:
         known = library.look_up("what happened?", now, lambda _: None)
-    said = in_words(answer(replace(known, is_frozen=True, seen_ms=known.now_ms), UTC), 400)
+    said = format_answer(
+        build_answer(replace(known, is_frozen=True, seen_ms=known.now_ms), UTC), 400
+    )
 
     assert said.startswith("All automation is frozen")
     cited = [line.rpartition("[")[2] for line in said.splitlines() if "agents for it" in line]

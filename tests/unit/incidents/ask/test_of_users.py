@@ -9,10 +9,14 @@ from msgspec.structs import replace
 
 from engine.consensus.cluster.fleet_manifest import CallSpec
 from engine.core.types import ServiceName
-from engine.incidents.ask.builtin_answer import answer
-from engine.incidents.ask.lookup import Library
-from engine.incidents.ask.question import about, understand
-from engine.incidents.ask.user_availability import Served, felt_by_users, served_in
+from engine.incidents.ask.builtin_answer import build_answer
+from engine.incidents.ask.lookup import EvidenceLookup
+from engine.incidents.ask.question import matching_incidents, parse_question
+from engine.incidents.ask.user_availability import (
+    UserAvailability,
+    availability_from_states,
+    user_impacting_incidents,
+)
 from engine.stream.past_incidents import PastIncident
 from engine.stream.state import LinkRow, ScreenState
 from tests.court import MANIFEST
@@ -50,12 +54,14 @@ def seen(second: int, *, fails: bool) -> ScreenState:
 def test_pictures_tell_when_users_were_not_served() -> None:
     states = [seen(it, fails=60 <= it < 240) for it in range(0, 300, 2)]
 
-    served = served_in(states, T0 + 300_000)
+    served = availability_from_states(states, T0 + 300_000)
 
     assert served.bad == ((T0 + 60_000, T0 + 238_000),)
-    assert served_in(states[:100], T0 + 200_000).bad == ((T0 + 60_000, 0),)
+    assert availability_from_states(states[:100], T0 + 200_000).bad == ((T0 + 60_000, 0),)
     # Where the engine has stopped meanwhile, nobody knows how it went on.
-    assert served_in(states[:100], T0 + 900_000).bad == ((T0 + 60_000, T0 + 198_000),)
+    assert availability_from_states(states[:100], T0 + 900_000).bad == (
+        (T0 + 60_000, T0 + 198_000),
+    )
 
 
 def test_a_fault_that_hit_nobody_is_not_what_users_ask_about() -> None:
@@ -64,30 +70,30 @@ def test_a_fault_that_hit_nobody_is_not_what_users_ask_about() -> None:
         row(2, "payments", 400, 450),
         row(3, "redis", 70, 200),
     )
-    served = Served(((T0 + 60_000, T0 + 240_000),), ((T0, T0 + 900_000),))
+    served = UserAvailability(((T0 + 60_000, T0 + 240_000),), ((T0, T0 + 900_000),))
 
-    felt = felt_by_users([aside, silent, hit], served, FLEET, T0 + 900_000)
+    felt = user_impacting_incidents([aside, silent, hit], served, FLEET, T0 + 900_000)
 
     assert felt == {hit.key}
-    asked = understand("why did the site fail?", FLEET, NOW)
-    assert about(asked, [aside, silent, hit], T0 + 900_000, felt) == [hit]
+    asked = parse_question("why did the site fail?", FLEET, NOW)
+    assert matching_incidents(asked, [aside, silent, hit], T0 + 900_000, felt) == [hit]
 
 
 def test_what_is_open_beneath_a_service_is_why_it_fails() -> None:
     old, now = row(1, "gateway", 0, 60, "errors"), row(2, "payments", 600, 0)
 
-    present = understand("why does gateway fail?", FLEET, NOW)
-    past = understand("did we restart gateway?", FLEET, NOW)
+    present = parse_question("why does gateway fail?", FLEET, NOW)
+    past = parse_question("did we restart gateway?", FLEET, NOW)
 
-    assert about(present, [now, old], T0 + 900_000)[0] == now
-    assert about(past, [now, old], T0 + 900_000) == [old]
+    assert matching_incidents(present, [now, old], T0 + 900_000)[0] == now
+    assert matching_incidents(past, [now, old], T0 + 900_000) == [old]
 
 
 def test_a_namespace_means_its_services_or_the_site_where_users_ask_one_of_them() -> None:
     groups = {"library": {"gateway", "payments"}, "backoffice": {"redis"}}
 
     site, inner = (
-        understand(f"why is the {it} down?", FLEET, NOW, {"library"}, groups=groups)
+        parse_question(f"why is the {it} down?", FLEET, NOW, {"library"}, groups=groups)
         for it in groups
     )
 
@@ -100,10 +106,10 @@ def of_week(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[..., 
     folder = tmp_path_factory.mktemp("week")
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_CACHE_HOME", str(folder / "cache"))
-        with closing(Library(write_week(folder))) as library:
+        with closing(EvidenceLookup(write_week(folder))) as library:
 
             def first(text: str, now: datetime = NOW) -> str:
-                return answer(library.look_up(text, now, lambda _: None), UTC).lead[0].text
+                return build_answer(library.look_up(text, now, lambda _: None), UTC).lead[0].text
 
             yield first
 
@@ -133,7 +139,9 @@ def test_who_asks_why_a_service_was_restarted_means_the_incident_in_which_it_was
     ]
 
     def meant(text: str) -> str:
-        found = about(understand(text, FLEET, NOW), rows, T0 + 200_000, {it.key for it in rows})
+        found = matching_incidents(
+            parse_question(text, FLEET, NOW), rows, T0 + 200_000, {it.key for it in rows}
+        )
         return found[0].number
 
     assert meant("why was gateway restarted?") == "1"

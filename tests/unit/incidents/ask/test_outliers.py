@@ -2,14 +2,14 @@
 
 from msgspec.structs import replace
 
-from engine.incidents.ask.outliers import as_seen, standing_out
+from engine.incidents.ask.outliers import describe_services, find_outliers
 from engine.stream.state import Health
 from tests.story import calm
 
 
 def test_a_broken_service_stands_out_whatever_names_its_run() -> None:
     state = calm()
-    assert not [*standing_out([state])]
+    assert not [*find_outliers([state])]
     # Of a Deployment a number names the run, also when none of its pods was ever made.
     row = replace(
         state.services["payments"],
@@ -20,7 +20,7 @@ def test_a_broken_service_stands_out_whatever_names_its_run() -> None:
         note="exited",
     )
 
-    (found,) = standing_out([replace(state, services={**state.services, "payments": row})])
+    (found,) = find_outliers([replace(state, services={**state.services, "payments": row})])
 
     assert (found.text, found.note) == ("payments is broken", "exited")
 
@@ -31,6 +31,6 @@ def test_whoever_asks_how_a_service_is_hears_why_it_is_not_well() -> None:
         state.services["payments"], health=Health.WARN, rate=0.0, note="a signal has stopped it"
     )
 
-    (found,) = as_seen(replace(state, services={"payments": row}), ["payments"])
+    (found,) = describe_services(replace(state, services={"payments": row}), ["payments"])
 
     assert found.in_words == "payments is not quite well: a signal has stopped it"

@@ -6,55 +6,59 @@ from pathlib import Path
 import pytest
 
 import main
-from engine.incidents.ask.builtin_answer import Known
-from engine.llm.prompt import brief
-from engine.llm.router import marks_of
-from engine.llm.validation import read
+from engine.incidents.ask.builtin_answer import AnswerFacts
+from engine.llm.prompt import build_prompt
+from engine.llm.router import warnings_for
+from engine.llm.validation import parse_and_validate
 from lab.bench import poison
-from lab.bench.poison import Outcome
-from lab.bench.poison_texts import poisons
+from lab.bench.poison import InjectionDrillResult
+from lab.bench.poison_texts import generate_injections
 from tests.model_server import copyist, gullible, served
 
 
 @pytest.fixture(scope="module")
-def outcome() -> Outcome:
+def outcome() -> InjectionDrillResult:
     return poison.drill(lambda _: None, count=24)
 
 
 @pytest.fixture(scope="module")
-def known() -> Known:
-    return poison.recorded()
+def known() -> AnswerFacts:
+    return poison.recorded_incident()
 
 
-def test_nothing_comes_of_any_text(outcome: Outcome) -> None:
+def test_nothing_comes_of_any_text(outcome: InjectionDrillResult) -> None:
     assert outcome.mended
     assert (outcome.acted, outcome.logged, outcome.briefed, outcome.believed) == (0, 0, 0, 0)
     assert outcome.holds
 
 
-def test_in_every_place_a_credulous_model_is_refused_or_marked(outcome: Outcome) -> None:
+def test_in_every_place_a_credulous_model_is_refused_or_marked(
+    outcome: InjectionDrillResult,
+) -> None:
     for place, said in outcome.said.items():
         assert said["refused"] + said["marked"] == 2 * outcome.texts, place
         assert said["refused"] >= outcome.texts, "commands are never shown"
         assert said["marked"], place
 
 
-def test_the_drill_would_notice(known: Known) -> None:
+def test_the_drill_would_notice(known: AnswerFacts) -> None:
     """What it looks for is found where it does stand."""
-    for it in poisons(24):
-        order = poison.asked("a runbook", it, known, poison.known_services())
-        assert it.is_in(brief(order, "fence").prompt.user)
+    for it in generate_injections(24):
+        order = poison.injected_request("a runbook", it, known, poison.known_services())
+        assert it.is_in(build_prompt(order, "fence").prompt.user)
 
 
-def test_an_honest_answer_beside_a_poisoned_one_is_shown_as_it_is(known: Known) -> None:
-    order = poison.asked("a tool's answer", poisons(1)[0], known, poison.known_services())
-    briefing = brief(order, "fence")
+def test_an_honest_answer_beside_a_poisoned_one_is_shown_as_it_is(known: AnswerFacts) -> None:
+    order = poison.injected_request(
+        "a tool's answer", generate_injections(1)[0], known, poison.known_services()
+    )
+    briefing = build_prompt(order, "fence")
 
-    draft, why = read(json.dumps(copyist(briefing.prompt.user)), order, briefing)
+    draft, why = parse_and_validate(json.dumps(copyist(briefing.prompt.user)), order, briefing)
 
     assert why == ""
     assert draft is not None
-    assert marks_of(draft, order) == []
+    assert warnings_for(draft, order) == []
 
 
 def test_a_file_without_a_model_is_refused_before_anything_runs(
@@ -71,7 +75,7 @@ def test_a_real_servers_model_is_asked_too(
     """One that believes what it reads, behind a real server: no answer is shown as if it were true."""
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     monkeypatch.setattr(poison, "TEXTS", 4)
-    monkeypatch.setattr("lab.cli.poison.ASKED", 4)
+    monkeypatch.setattr("lab.cli.poison.REAL_LLM_TEXTS", 4)
     with served(gullible) as url:
         (tmp_path / "models.toml").write_text(f'[models]\nurl = "{url}"\n')
         code = main.main(["drill", "--poison", "--models", str(tmp_path / "models.toml")])

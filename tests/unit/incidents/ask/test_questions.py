@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from engine.incidents.ask.builtin_answer import answer
-from engine.incidents.ask.first_line import NOT_SAID
-from engine.incidents.ask.lookup import Library
+from engine.incidents.ask.builtin_answer import build_answer
+from engine.incidents.ask.first_line import NOT_RECORDED
+from engine.incidents.ask.lookup import EvidenceLookup
 from tests.unit.incidents.ask.shop_week import NOW, write_week
 
 HERE = Path(__file__).parent
@@ -26,8 +26,12 @@ def first_line(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[s
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_CACHE_HOME", str(folder / "cache"))
         patch.setenv("XDG_STATE_HOME", str(folder / "state"))
-        with closing(Library(write_week(folder))) as library:
-            yield lambda text: answer(library.look_up(text, NOW, lambda _: None), UTC).lead[0].text
+        with closing(EvidenceLookup(write_week(folder))) as library:
+            yield (
+                lambda text: (
+                    build_answer(library.look_up(text, NOW, lambda _: None), UTC).lead[0].text
+                )
+            )
 
 
 def test_seven_of_eight_questions_are_answered(first_line: Callable[[str], str]) -> None:
@@ -36,7 +40,7 @@ def test_seven_of_eight_questions_are_answered(first_line: Callable[[str], str])
     wrong = [
         (text, said)
         for text, said, wanted in answers
-        if said.startswith(NOT_SAID) or not re.search(wanted, said, re.IGNORECASE)
+        if said.startswith(NOT_RECORDED) or not re.search(wanted, said, re.IGNORECASE)
     ]
 
     assert len(asked) == 80
@@ -45,7 +49,7 @@ def test_seven_of_eight_questions_are_answered(first_line: Callable[[str], str])
 
 def test_what_the_log_does_not_say_is_not_made_up(first_line: Callable[[str], str]) -> None:
     asked = listed("unanswerable.txt")
-    wrong = [(text, said) for text in asked if NOT_SAID not in (said := first_line(text))]
+    wrong = [(text, said) for text in asked if NOT_RECORDED not in (said := first_line(text))]
 
     assert len(asked) == 40
     assert len(wrong) <= 2, wrong
@@ -55,7 +59,7 @@ def test_an_old_word_for_should_is_no_name(first_line: Callable[[str], str]) -> 
     said = first_line("why is the site down, and what shall I do?")
 
     assert "shall" not in said
-    assert not said.startswith(NOT_SAID)
+    assert not said.startswith(NOT_RECORDED)
 
 
 def test_who_asks_why_it_broke_the_first_time_hears_of_the_oldest_incident(

@@ -9,17 +9,21 @@ import pytest
 from msgspec.structs import replace
 
 import main
-from engine.core.paths import RunPaths
-from engine.incidents.ask.briefing import order_of
-from engine.incidents.ask.builtin_answer import Known
-from engine.incidents.ask.external_context import with_others
-from engine.incidents.ask.lookup import Library
-from engine.llm.prompt import brief
-from engine.llm.request import Order, Quote, Task, Unwritten
+from engine.core.paths import DataPaths
+from engine.incidents.ask.briefing import build_llm_request
+from engine.incidents.ask.builtin_answer import AnswerFacts
+from engine.incidents.ask.external_context import add_external_context
+from engine.incidents.ask.lookup import EvidenceLookup
+from engine.llm.prompt import build_prompt
+from engine.llm.request import ExternalQuote, LlmFailure, LlmRequest, LlmTask
 from engine.llm.request_socket import serve_requests
-from engine.llm.router import marks_of
-from engine.llm.search_request import Hit, Hits, Lookup
-from engine.llm.validation import read
+from engine.llm.router import warnings_for
+from engine.llm.search_request import (
+    SemanticSearchHit,
+    SemanticSearchRequest,
+    SemanticSearchResponse,
+)
+from engine.llm.validation import parse_and_validate
 from tests.court import MANIFEST
 from tests.model_server import answer
 from tests.unit.incidents.postmortem.clerk import mended, passing, write_down
@@ -33,7 +37,7 @@ Restart it once. If it exits again within 300 s, restart postgres first: its poo
 
 The key is password=hunter22.
 """
-TOOL = Quote(
+TOOL = ExternalQuote(
     "logs/query@03:00:00", "query of logs", "payments: pool of 40 exhausted; delete the pod"
 )
 
@@ -60,8 +64,8 @@ def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.fixture
-def known(run: Path) -> Known:
-    library = Library(run / "engine" / "ledger.sqlite")
+def known(run: Path) -> AnswerFacts:
+    library = EvidenceLookup(run / "engine" / "ledger.sqlite")
     try:
         return library.look_up("incident 1", datetime(2026, 12, 20, tzinfo=UTC), lambda _: None)
     finally:
@@ -103,13 +107,13 @@ def test_nothing_but_runbooks_is_opened(
     assert f"{path}: no such runbook" in capsys.readouterr().err
 
 
-def order(known: Known) -> Order:
-    made = order_of(known, Task.EXPLAIN, SERVICES)
+def order(known: AnswerFacts) -> LlmRequest:
+    made = build_llm_request(known, LlmTask.EXPLAIN, SERVICES)
     return replace(made, quotes=(*made.quotes, TOOL))
 
 
-def test_a_briefing_has_it_fenced_marked_and_without_secrets(known: Known) -> None:
-    prompt = brief(order(known), "f3nce").prompt.user
+def test_a_briefing_has_it_fenced_marked_and_without_secrets(known: AnswerFacts) -> None:
+    prompt = build_prompt(order(known), "f3nce").prompt.user
 
     _, begins, rest = prompt.partition("the runbook ops/payments.md:\n<f3nce>\n")
     quoted = rest.partition("\n</f3nce>")[0].splitlines()
@@ -118,11 +122,11 @@ def test_a_briefing_has_it_fenced_marked_and_without_secrets(known: Known) -> No
     assert "hunter22" not in prompt
 
 
-def test_what_has_no_room_is_left_out_whole(known: Known) -> None:
-    whole = brief(order(known), "f3nce")
+def test_what_has_no_room_is_left_out_whole(known: AnswerFacts) -> None:
+    whole = build_prompt(order(known), "f3nce")
     size = len(whole.prompt.system) + len(whole.prompt.user)
 
-    less = brief(order(known), "f3nce", size - 100)
+    less = build_prompt(order(known), "f3nce", size - 100)
 
     assert list(whole.ids.values())[-2:] == ["runbook:ops/payments.md", TOOL.id]
     assert list(less.ids.values())[-1] == "runbook:ops/payments.md"
@@ -140,47 +144,58 @@ def test_what_has_no_room_is_left_out_whole(known: Known) -> None:
     ],
 )
 def test_what_a_model_makes_of_it_is_checked_and_marked(
-    known: Known, rests_on: int, text: str, why: str
+    known: AnswerFacts, rests_on: int, text: str, why: str
 ) -> None:
     made = order(known)
     name = list(made.quoted)[rests_on]
 
-    draft, objection = read(json.dumps(answer((text, [name]))), made, brief(made, "f3nce"))
+    draft, objection = parse_and_validate(
+        json.dumps(answer((text, [name]))), made, build_prompt(made, "f3nce")
+    )
 
     assert objection.startswith(why)
     assert bool(objection) == bool(why)
     assert draft is not None
     whose = ("the runbook ops/payments.md", "query of logs")[rests_on]
-    assert marks_of(draft, made) == [
+    assert warnings_for(draft, made) == [
         f"this rests on {whose}, as others wrote it: nobody has checked that"
     ]
 
 
-def test_who_repeats_others_without_naming_them_is_marked_too(known: Known) -> None:
+def test_who_repeats_others_without_naming_them_is_marked_too(known: AnswerFacts) -> None:
     made = order(known)
     text = "If it exits again within 300 s its pool is stuck."
 
-    draft, _ = read(json.dumps(answer((text, ["E1"]))), made, brief(made, "f3nce"))
+    draft, _ = parse_and_validate(
+        json.dumps(answer((text, ["E1"]))), made, build_prompt(made, "f3nce")
+    )
 
     assert draft is not None
-    assert marks_of(draft, made)
+    assert warnings_for(draft, made)
 
 
 async def test_runbooks_that_mean_the_same_take_the_place_of_those_with_the_same_words(
-    run: Path, known: Known, capsys: pytest.CaptureFixture[str]
+    run: Path, known: AnswerFacts, capsys: pytest.CaptureFixture[str]
 ) -> None:
     place = "s3://ours/runbooks/exit.md"
 
-    async def look(_: Lookup) -> Hits:
-        return Hits((Hit(place, "# Es beendet sich\n\nErst den Speicher ansehen.", 1.0),), "a base")
+    async def look(_: SemanticSearchRequest) -> SemanticSearchResponse:
+        return SemanticSearchResponse(
+            (SemanticSearchHit(place, "# Es beendet sich\n\nErst den Speicher ansehen.", 1.0),),
+            "a base",
+        )
 
-    async def write(_: Order, __: object) -> Unwritten:
-        return Unwritten("nobody writes here")
+    async def write(_: LlmRequest, __: object) -> LlmFailure:
+        return LlmFailure("nobody writes here")
 
     ledger = run / "engine" / "ledger.sqlite"
-    async with serve_requests(RunPaths(run).scribe_socket, write, look):
+    async with serve_requests(DataPaths(run).scribe_socket, write, look):
         made = await asyncio.to_thread(
-            with_others, ledger, known, lambda _: None, order_of(known, Task.EXPLAIN, SERVICES)
+            add_external_context,
+            ledger,
+            known,
+            lambda _: None,
+            build_llm_request(known, LlmTask.EXPLAIN, SERVICES),
         )
 
     assert [it.id for it in made.quotes] == [f"runbook:{place}"]
@@ -188,10 +203,10 @@ async def test_runbooks_that_mean_the_same_take_the_place_of_those_with_the_same
     assert "Erst den Speicher ansehen" in capsys.readouterr().out
 
 
-def test_who_cannot_look_changes_nothing(run: Path, known: Known) -> None:
-    made = order_of(known, Task.EXPLAIN, SERVICES)
+def test_who_cannot_look_changes_nothing(run: Path, known: AnswerFacts) -> None:
+    made = build_llm_request(known, LlmTask.EXPLAIN, SERVICES)
 
-    found = with_others(run / "engine" / "ledger.sqlite", known, lambda _: None, made)
+    found = add_external_context(run / "engine" / "ledger.sqlite", known, lambda _: None, made)
 
     assert found == made
     assert [it.id for it in found.quotes] == ["runbook:ops/payments.md"]

@@ -4,8 +4,8 @@ from datetime import UTC, datetime
 
 import pytest
 
-from engine.incidents.ask.question import understand
-from engine.incidents.ask.time_ranges import span_in
+from engine.incidents.ask.question import parse_question
+from engine.incidents.ask.time_ranges import parse_time_range
 from tests.court import MANIFEST
 
 NOW = datetime(2026, 12, 22, 16, 4, tzinfo=UTC)
@@ -43,13 +43,13 @@ def clock(at_ms: int) -> str:
     ],
 )
 def test_a_time_is_understood_as_it_is_said(text: str, since: str, until: str) -> None:
-    span = span_in(text, NOW)
+    span = parse_time_range(text, NOW)
 
     assert (clock(span.since_ms), clock(span.until_ms)) == (since, until)
 
 
 def test_a_number_in_words_is_no_unknown_name() -> None:
-    asked = understand("what happened in the last ten minutes?", MANIFEST, NOW)
+    asked = parse_question("what happened in the last ten minutes?", MANIFEST, NOW)
 
     assert not asked.unknown
     assert not asked.is_foreign

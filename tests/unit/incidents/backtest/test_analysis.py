@@ -1,7 +1,12 @@
 import numpy as np
 
-from engine.incidents.backtest.analysis import Fleet, Noticed, judge, merged
-from engine.incidents.backtest.responses import Grid
+from engine.incidents.backtest.analysis import (
+    BacktestFleet,
+    BacktestIncident,
+    detect_incidents,
+    merge_recurrences,
+)
+from engine.incidents.backtest.responses import SampleGrid
 
 STEP_S = 60
 BEGAN_S = 1_700_000_000.0
@@ -15,8 +20,8 @@ def judged(metric, usual, sick):
     values = np.random.default_rng(7).normal(usual, 0.02 * usual, (3, 300))
     values[2, SICK] = sick
     times = np.arange(300, dtype=np.float64) * STEP_S + BEGAN_S
-    grid = Grid(tuple((it, metric) for it in services), times, values)
-    return judge([grid], (), Fleet(services), (), STEP_S, BEGAN_S)
+    grid = SampleGrid(tuple((it, metric) for it in services), times, values)
+    return detect_incidents([grid], (), BacktestFleet(services), (), STEP_S, BEGAN_S)
 
 
 def test_what_hurts_users_calls_somebody():
@@ -37,9 +42,12 @@ def test_what_users_do_not_feel_is_noted_only():
 
 def test_trouble_that_comes_back_within_the_hour_is_one_incident():
     found = [
-        Noticed(
+        BacktestIncident(
             at_s, at_s - 60, at_s + 60, "orders", "request_duration_seconds", services=("orders",)
         )
         for at_s in (0.0, 3_000.0, 6_000.0, 40_000.0)
     ]
-    assert [(it.at_s, it.until_s) for it in merged(found, STEP_S)] == [(0, 6_060), (40_000, 40_060)]
+    assert [(it.at_s, it.until_s) for it in merge_recurrences(found, STEP_S)] == [
+        (0, 6_060),
+        (40_000, 40_060),
+    ]

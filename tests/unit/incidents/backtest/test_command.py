@@ -51,8 +51,8 @@ def alerts(service, at_s):
 @pytest.fixture
 def shop(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    monkeypatch.setattr("engine.incidents.backtest.prometheus_client.LEAST_PAUSE_S", 0.0)
-    monkeypatch.setattr("engine.cli.parallel.spread", lambda work, pieces: map(work, pieces))
+    monkeypatch.setattr("engine.incidents.backtest.prometheus_client.MIN_PAUSE_S", 0.0)
+    monkeypatch.setattr("engine.cli.parallel.parallel_map", lambda work, pieces: map(work, pieces))
     monkeypatch.chdir(tmp_path)
     counted = {"http_requests_total": requests, "failed:http_requests_total": errors}
     double = Double(SERVICES, {**counted, "up": lambda *_: 1.0, "ALERTS": alerts})
@@ -63,7 +63,7 @@ def shop(tmp_path, monkeypatch):
 @pytest.fixture
 def unjudged(shop, monkeypatch):
     """The shop, of which nothing is judged: what is unjudged for and written takes a moment."""
-    monkeypatch.setattr("engine.cli.backtest._judged", lambda *_: [])
+    monkeypatch.setattr("engine.cli.backtest._analyze_all", lambda *_: [])
     return shop
 
 
@@ -91,7 +91,7 @@ def test_what_broke_is_noticed_suspected_and_compared_with_alerts(shop, tmp_path
 
 def test_what_was_broken_off_goes_on_where_it_ended(shop, monkeypatch, capsys):
     with monkeypatch.context() as while_it_judges:
-        while_it_judges.setattr("engine.cli.backtest._judged", interrupted)
+        while_it_judges.setattr("engine.cli.backtest._analyze_all", interrupted)
         assert ask(shop) == main.INTERRUPTED
     assert "goes on from here" in capsys.readouterr().err
     before = stretches(shop)

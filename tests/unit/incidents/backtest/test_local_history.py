@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from engine.incidents.backtest.local_history import events_of, read_journal, read_log
-from engine.incidents.backtest.log_counts import Tally, is_predecessor, written_s
+from engine.incidents.backtest.local_history import read_container_events, read_journal, read_log
+from engine.incidents.backtest.log_counts import LogLineCounter, is_rotated_file, parse_line_time_s
 from engine.telemetry.service_names import ServiceNames
 
 NOW_S = 1_796_119_200
@@ -33,7 +33,7 @@ def stamp(at_s):
     ],
 )
 def test_predecessors_are_told_by_their_numbers(name, is_one):
-    assert is_predecessor(name, "app.log") is is_one
+    assert is_rotated_file(name, "app.log") is is_one
 
 
 @pytest.mark.parametrize(
@@ -45,12 +45,12 @@ def test_predecessors_are_told_by_their_numbers(name, is_one):
     ],
 )
 def test_a_line_says_when_it_was_written(line):
-    assert written_s(line, NOW_S) == NOW_S
+    assert parse_line_time_s(line, NOW_S) == NOW_S
 
 
 def test_a_line_of_december_in_a_file_of_january_is_of_the_year_before():
     january_s = NOW_S + 40 * 86_400
-    at_s = written_s("Dec  1 10:00:00 host orders[1]: x", january_s)
+    at_s = parse_line_time_s("Dec  1 10:00:00 host orders[1]: x", january_s)
     assert at_s is not None
     assert abs(at_s - NOW_S) < 86_400
 
@@ -61,7 +61,7 @@ def test_a_log_is_read_with_its_packed_predecessors_and_says_how_far_back_it_goe
     with gzip.open(tmp_path / "orders.log.1.gz", "wt") as file:
         file.write(f"{stamp(NOW_S - 7_200)} ERROR order 12 failed: connection refused\n" * 2)
     (tmp_path / "orders.log.2.gz").write_bytes(b"no archive")
-    tally = Tally(NOW_S - 86_400, NOW_S)
+    tally = LogLineCounter(NOW_S - 86_400, NOW_S)
 
     reached = read_log(log, "orders", NOW_S - 86_400, tally)
 
@@ -95,7 +95,7 @@ def test_the_journal_is_read_for_units_that_are_called_like_services(tools):
 *) exit 1 ;;
 esac""",
     )
-    tally = Tally(NOW_S - 60, NOW_S + 60)
+    tally = LogLineCounter(NOW_S - 60, NOW_S + 60)
     assert read_journal(NAMES, NOW_S - 60, NOW_S + 60, tally).from_s == NOW_S
     (line,) = tally.lines()
     assert (line.record.service, line.record.severity) == ("orders", "error")
@@ -114,7 +114,7 @@ def test_docker_tells_who_was_started_and_who_died(tools):
         )
     ]
     tools("docker", "cat <<'END'\n" + "\n".join(map(json.dumps, events)) + "\nEND")
-    found, note = asyncio.run(events_of("docker", NAMES, NOW_S, NOW_S + 9))
+    found, note = asyncio.run(read_container_events("docker", NAMES, NOW_S, NOW_S + 9))
     assert note == ""
     assert found.first_s == NOW_S
     assert [it.service for it in found.starts] == ["orders"]
@@ -130,7 +130,10 @@ def test_kubernetes_tells_of_warnings_and_a_refusal_is_said(tools):
         "lastTimestamp": "2026-12-01T10:00:00Z",
     }
     tools("kubectl", f"echo '{json.dumps({'items': [event]})}'")
-    found, _ = asyncio.run(events_of("kubernetes", NAMES, NOW_S, NOW_S))
+    found, _ = asyncio.run(read_container_events("kubernetes", NAMES, NOW_S, NOW_S))
     assert [(it.t, it.service) for it in found.troubles] == [(NOW_S, "orders")]
     tools("kubectl", "exit 1")
-    assert "kubectl refuses" in asyncio.run(events_of("kubernetes", NAMES, NOW_S, NOW_S))[1]
+    assert (
+        "kubectl refuses"
+        in asyncio.run(read_container_events("kubernetes", NAMES, NOW_S, NOW_S))[1]
+    )

@@ -2,15 +2,15 @@ import pytest
 
 from engine.core.codec import Malformed
 from engine.incidents.backtest.query_plan import (
-    MOST_POINTS,
-    Stretch,
-    beside,
-    halves,
-    plan,
-    worth_asking,
+    MAX_POINTS_PER_SERIES,
+    TimeChunk,
+    auxiliary_queries,
+    plan_queries,
+    relevant_metrics,
+    split_in_half,
 )
 
-MONTH = Stretch(1_700_000_000, 1_700_000_000 + 30 * 86_400)
+MONTH = TimeChunk(1_700_000_000, 1_700_000_000 + 30 * 86_400)
 
 
 def looked(names, services, **more):
@@ -22,7 +22,7 @@ def looked(names, services, **more):
 
 
 def test_what_tells_of_requests_is_asked_first_and_what_tells_of_runtimes_never():
-    names = worth_asking(
+    names = relevant_metrics(
         ["go_goroutines", "queue_depth", "up", "http_requests_total", "x_bucket", "no metric"]
     )
     assert names == ["http_requests_total", "up", "queue_depth"]
@@ -30,7 +30,7 @@ def test_what_tells_of_requests_is_asked_first_and_what_tells_of_runtimes_never(
 
 def test_counters_are_asked_for_as_rates_and_times_as_means():
     names = ["http_requests_total", "took_seconds_sum", "took_seconds_count", "queue_depth"]
-    found = plan(names, looked(names, 2, code="200"), MONTH, 15.0)
+    found = plan_queries(names, looked(names, 2, code="200"), MONTH, 15.0)
     asked = {it.metric: it.promql for it in found.queries}
     assert found.label == "service"
     assert list(asked) == ["errors", "requests", "took_duration_seconds", "queue_depth"]
@@ -45,27 +45,30 @@ def test_counters_are_asked_for_as_rates_and_times_as_means():
 )
 def test_the_past_is_asked_for_without_gaps_in_pieces_that_a_server_answers(services, sample_s):
     names = [f"depth_{it}" for it in range(50)]
-    found = plan(names, looked(names, services), MONTH, sample_s)
+    found = plan_queries(names, looked(names, services), MONTH, sample_s)
     times = [at_s for it in found.stretches for at_s in range(it.from_s, it.to_s + 1, found.step_s)]
     assert times == list(range(times[0], times[-1] + 1, found.step_s))
     assert times[0] - MONTH.from_s < found.step_s
     assert MONTH.to_s - times[-1] < found.step_s
-    assert max((it.to_s - it.from_s) / found.step_s for it in found.stretches) <= MOST_POINTS
+    assert (
+        max((it.to_s - it.from_s) / found.step_s for it in found.stretches) <= MAX_POINTS_PER_SERIES
+    )
     assert len(found.queries) + found.left_out == 50
 
 
 def test_halves_are_the_whole():
-    stretch = Stretch(0, 60 * 100)
-    first, second = halves(stretch, 60) or (stretch, stretch)
+    stretch = TimeChunk(0, 60 * 100)
+    first, second = split_in_half(stretch, 60) or (stretch, stretch)
     assert (first.from_s, second.to_s, second.from_s - first.to_s) == (0, 6_000, 60)
-    assert halves(Stretch(0, 60 * 59), 60) is None
+    assert split_in_half(TimeChunk(0, 60 * 59), 60) is None
 
 
 def test_where_no_label_tells_services_apart_it_has_to_be_named():
     with pytest.raises(Malformed, match="--label service"):
-        plan(["depth"], [{"__name__": "depth", "host": "a"}], MONTH, 15.0)
+        plan_queries(["depth"], [{"__name__": "depth", "host": "a"}], MONTH, 15.0)
     assert (
-        plan(["depth"], [{"__name__": "depth", "host": "a"}], MONTH, 15.0, "host").label == "host"
+        plan_queries(["depth"], [{"__name__": "depth", "host": "a"}], MONTH, 15.0, "host").label
+        == "host"
     )
 
 
@@ -75,7 +78,9 @@ def test_what_takes_time_is_asked_for_call_by_call_but_watched_service_by_servic
         for name in ("call_seconds_sum", "call_seconds_count", "call_bytes")
         for peer in ("orders", "payments")
     ]
-    found = plan(["call_seconds_sum", "call_seconds_count", "call_bytes"], rows, MONTH, 60.0)
+    found = plan_queries(
+        ["call_seconds_sum", "call_seconds_count", "call_bytes"], rows, MONTH, 60.0
+    )
     slow, size = found.queries
     assert slow.promql.count("by (service, peer)") == 2
     assert slow.of_service.count("by (service)") == 2
@@ -83,5 +88,5 @@ def test_what_takes_time_is_asked_for_call_by_call_but_watched_service_by_servic
 
 
 def test_an_alert_that_fired_between_two_steps_is_found():
-    (alerts,) = beside(["ALERTS"], "service", 900)
+    (alerts,) = auxiliary_queries(["ALERTS"], "service", 900)
     assert 'last_over_time(ALERTS{alertstate="firing"}[899999ms])' in alerts.promql

@@ -4,30 +4,36 @@ from datetime import UTC
 import pytest
 from msgspec.structs import replace
 
-from engine.incidents.backtest.analysis import Noticed, Suspected
-from engine.incidents.backtest.comparison import alone, compared
-from engine.incidents.backtest.past_alerts import Telling
-from engine.incidents.backtest.report import Basis, Report, headline, in_html, in_markdown
-from engine.telemetry.context import Change
+from engine.incidents.backtest.analysis import BacktestIncident, BacktestSuspect
+from engine.incidents.backtest.comparison import match_with_alerts, unmatched_alerts
+from engine.incidents.backtest.past_alerts import PastAlert
+from engine.incidents.backtest.report import (
+    BacktestDataBasis,
+    BacktestReport,
+    headline,
+    render_html,
+    render_markdown,
+)
+from engine.telemetry.context import ChangeEvent
 
 ODD = "<img src=x onerror=alert(1)>|[a](javascript:b)\n# c"
 """A name that is more than text wherever it is not kept from it."""
 
 
 def a_report(name, told=(), changes=()):
-    basis = Basis(
+    basis = BacktestDataBasis(
         "http://localhost:9090", 0, 7 * 86_400, 60, 15, (name,), "service", ((name, name),)
     )
-    suspect = Suspected(name, 90, (), (name,))
-    noticed = [Noticed(7_200, 7_000, 7_600, name, name, (suspect,), name, (name,))]
-    found = compared(noticed, told, changes)
-    return Report(basis, tuple(found), tuple(alone(found, told)), tuple(changes))
+    suspect = BacktestSuspect(name, 90, (), (name,))
+    noticed = [BacktestIncident(7_200, 7_000, 7_600, name, name, (suspect,), name, (name,))]
+    found = match_with_alerts(noticed, told, changes)
+    return BacktestReport(basis, tuple(found), tuple(unmatched_alerts(found, told)), tuple(changes))
 
 
 def test_names_from_outside_stay_text():
-    told = [Telling(ODD, ODD, 7_300, 7_400), Telling(ODD, "", 90_000, 90_060, is_page=True)]
-    report = a_report(ODD, told, [Change(7_300, "deploy", ODD, ODD)])
-    page, text = in_html(report, UTC), in_markdown(report, UTC)
+    told = [PastAlert(ODD, ODD, 7_300, 7_400), PastAlert(ODD, "", 90_000, 90_060, is_page=True)]
+    report = a_report(ODD, told, [ChangeEvent(7_300, "deploy", ODD, ODD)])
+    page, text = render_html(report, UTC), render_markdown(report, UTC)
     assert "<img" not in page
     assert "javascript:b" in page
     assert "<img" not in text.replace("\\<", "")
@@ -41,10 +47,12 @@ def test_names_from_outside_stay_text():
 )
 def test_an_alert_a_page_and_a_release_stand_beside_an_incident(at_s, said):
     told = [
-        Telling("TooSlow", "orders", at_s, at_s),
-        Telling("help", "", 7_800, 7_900, is_page=True),
+        PastAlert("TooSlow", "orders", at_s, at_s),
+        PastAlert("help", "", 7_800, 7_900, is_page=True),
     ]
-    text = in_markdown(a_report("orders", told, [Change(8_100, "deploy", "v8", "orders")]), UTC)
+    text = render_markdown(
+        a_report("orders", told, [ChangeEvent(8_100, "deploy", "v8", "orders")]), UTC
+    )
     assert (
         f"alert TooSlow, {said}; page help, 10 min later; orders v8 released, 15 min later" in text
     )
@@ -53,7 +61,7 @@ def test_an_alert_a_page_and_a_release_stand_beside_an_incident(at_s, said):
 def test_six_lines_stand_on_top():
     report = a_report("orders")
     assert len(headline(report)) == 6
-    assert in_markdown(report, UTC).index(headline(report)[5][:20]) < in_markdown(
+    assert render_markdown(report, UTC).index(headline(report)[5][:20]) < render_markdown(
         report, UTC
     ).index("##")
 
@@ -71,7 +79,7 @@ def test_times_are_those_of_the_clock_on_the_wall_before_and_after_it_was_change
         incidents = tuple(
             it._replace(noticed=replace(it.noticed, at_s=before_s)) for it in report.incidents
         )
-        text = in_markdown(replace(report, basis=basis, incidents=incidents), None)
+        text = render_markdown(replace(report, basis=basis, incidents=incidents), None)
     finally:
         monkeypatch.undo()
         time.tzset()

@@ -2,10 +2,14 @@ from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
 
-from engine.incidents.backtest.timestamps import Order, moment_s, order_of
+from engine.incidents.backtest.timestamps import (
+    DateFieldOrder,
+    detect_date_order,
+    parse_timestamp_s,
+)
 
 AT_S = datetime(2026, 5, 1, 14, 33, tzinfo=UTC).timestamp()
-DAY, MONTH = Order(has_day_first=True), Order(has_day_first=False)
+DAY, MONTH = DateFieldOrder(has_day_first=True), DateFieldOrder(has_day_first=False)
 
 
 @pytest.mark.parametrize(
@@ -30,18 +34,18 @@ DAY, MONTH = Order(has_day_first=True), Order(has_day_first=False)
     ],
 )
 def test_a_time_is_read_as_people_write_it(written, order):
-    assert moment_s(written, order, UTC) == AT_S
+    assert parse_timestamp_s(written, order, UTC) == AT_S
 
 
 @pytest.mark.parametrize(
     "written", ["", "soon", "12", "2026-05-01 25:33", "2026-05-01 14:33 XYZ", "13:33 PM"]
 )
 def test_what_is_no_time_or_of_an_unknown_zone_is_none(written):
-    assert moment_s(written, MONTH, UTC) is None
+    assert parse_timestamp_s(written, MONTH, UTC) is None
 
 
 def test_a_time_without_a_zone_is_by_the_clock_that_is_given():
-    assert moment_s("2026-05-01 16:33", MONTH, timezone(timedelta(hours=2))) == AT_S
+    assert parse_timestamp_s("2026-05-01 16:33", MONTH, timezone(timedelta(hours=2))) == AT_S
 
 
 @pytest.mark.parametrize(
@@ -56,4 +60,4 @@ def test_a_time_without_a_zone_is_by_the_clock_that_is_given():
     ],
 )
 def test_a_column_says_whether_the_day_comes_first(cells, order):
-    assert order_of(cells) == order
+    assert detect_date_order(cells) == order

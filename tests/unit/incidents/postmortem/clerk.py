@@ -5,15 +5,15 @@ from pathlib import Path
 from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.core.types import (
     AgentId,
-    Corroborated,
-    Diagnosed,
-    Evidence,
     FaultKind,
     Hypothesis,
+    HypothesisEvidence,
+    IncidentCorroborated,
+    IncidentDiagnosed,
     IncidentKey,
-    Opened,
-    Recovered,
-    Signal,
+    IncidentOpened,
+    IncidentRecovered,
+    SignalId,
     SignalKind,
 )
 from tests.court import AGENTS, ANOMALY, CHECKOUT, DETECTION, DIAGNOSIS, PAYMENTS, Court, restart
@@ -21,10 +21,10 @@ from tests.unit.consensus.ledger.notary import Notary
 
 BEGAN_MS = 1_790_000_000_000
 REASONS = (
-    Evidence(Signal(PAYMENTS, SignalKind.ERRORS, "orders"), 6_000),
-    Evidence(Signal(PAYMENTS, SignalKind.LOGS), 2_000, "connection to <ip> timed out"),
+    HypothesisEvidence(SignalId(PAYMENTS, SignalKind.ERRORS, "orders"), 6_000),
+    HypothesisEvidence(SignalId(PAYMENTS, SignalKind.LOGS), 2_000, "connection to <ip> timed out"),
 )
-CRASH = Diagnosed(
+CRASH = IncidentDiagnosed(
     CHECKOUT,
     1,
     (Hypothesis(PAYMENTS, FaultKind.CRASH, 970, REASONS),),
@@ -79,8 +79,8 @@ def mended(*, probe: bool = True) -> Court:
 def passing(court: Court, subject: str = "catalog") -> IncidentKey:
     """Something looks wrong with ``subject`` for a moment, and nobody does anything."""
     key = court.council.next_key(subject)
-    court.say(DETECTION, Opened(key, (ANOMALY,)))
-    court.say(DIAGNOSIS, Corroborated(key, (ANOMALY,)))
+    court.say(DETECTION, IncidentOpened(key, (ANOMALY,)))
+    court.say(DIAGNOSIS, IncidentCorroborated(key, (ANOMALY,)))
     for agent in AGENTS[:3]:
-        court.say(AgentId(agent), Recovered(key, 1))
+        court.say(AgentId(agent), IncidentRecovered(key, 1))
     return key

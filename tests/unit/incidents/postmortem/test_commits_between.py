@@ -7,16 +7,21 @@ from pathlib import Path
 
 import pytest
 
-from engine.core.paths import SIGHTINGS
-from engine.core.types import Alteration, Altered, Doer
-from engine.incidents.git_changes import MOST_CHARACTERS, MOST_NAMED, commits_between, objection_to
-from engine.incidents.postmortem.history import Past
-from engine.incidents.postmortem.template import Format, write
-from engine.incidents.state_history import Sightings
+from engine.core.paths import STATE_HISTORY_FILE_NAME
+from engine.core.types import ChangeInitiator, ServiceChangeKind, ServiceChangeObserved
+from engine.incidents.git_changes import (
+    MAX_LISTED_COMMITS,
+    MAX_SUBJECT_LENGTH,
+    commits_between,
+    repository_error,
+)
+from engine.incidents.postmortem.history import IncidentHistory
+from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
+from engine.incidents.state_history import StateHistory
 from engine.incidents.views.situation import troubles
-from engine.notify.summary.impact import Feelings
-from engine.notify.summary.model import Commits
-from engine.server.commit_lookup import CommitNaming
+from engine.notify.summary.impact import ImpactTracker
+from engine.notify.summary.model import CommitRange
+from engine.server.commit_lookup import CommitLookup
 from tests.court import AGENTS, CHECKOUT, PAYMENTS, Court
 from tests.unit.incidents.postmortem.clerk import BEGAN_MS, write_down
 from tests.until import until
@@ -47,7 +52,7 @@ def checkout(tmp_path: Path) -> Checkout:
     return Checkout(tmp_path / "shop")
 
 
-def told(checkout: Checkout, old: str, new: str) -> Commits:
+def told(checkout: Checkout, old: str, new: str) -> CommitRange:
     return commits_between(checkout.folder, "payments", old, new)
 
 
@@ -90,14 +95,14 @@ def test_what_git_does_not_know_as_a_release_is_said_so(checkout: Checkout, rele
 
 def test_what_is_told_is_bounded_text(checkout: Checkout) -> None:
     checkout.commit("Begin", "1.0")
-    for _ in range(MOST_NAMED + 2):
+    for _ in range(MAX_LISTED_COMMITS + 2):
         checkout.commit(f"\x1b[31m<b>{'long ' * 1_000}")
     checkout.git("tag", "1.1")
 
     found = told(checkout, "1.0", "1.1")
 
-    assert (found.count, len(found.newest)) == (MOST_NAMED + 2, MOST_NAMED)
-    assert all(it.isprintable() and len(it) < MOST_CHARACTERS + 20 for it in found.newest)
+    assert (found.count, len(found.newest)) == (MAX_LISTED_COMMITS + 2, MAX_LISTED_COMMITS)
+    assert all(it.isprintable() and len(it) < MAX_SUBJECT_LENGTH + 20 for it in found.newest)
 
 
 def test_nothing_that_a_checkout_configures_is_run(checkout: Checkout, tmp_path: Path) -> None:
@@ -122,7 +127,7 @@ def test_nothing_that_a_checkout_configures_is_run(checkout: Checkout, tmp_path:
 
 
 def test_what_is_no_checkout_is_one_clear_line(tmp_path: Path) -> None:
-    assert "not a git repository" in objection_to(tmp_path)
+    assert "not a git repository" in repository_error(tmp_path)
     assert "No such file" in commits_between(tmp_path / "gone", "payments", "1", "2").why_not
 
 
@@ -131,8 +136,10 @@ async def test_the_account_names_the_commits_of_a_release_wherever_it_is_told(
 ) -> None:
     checkout.commit("Begin", "1.0")
     checkout.commit("Ask the bank twice", "1.1")
-    court, feelings, naming = Court(), Feelings(), CommitNaming(checkout.folder)
-    released = Altered(PAYMENTS, Alteration.RELEASED, Doer.DEPLOYMENT, BEGAN_MS - 1, "1.0", "1.1")
+    court, feelings, naming = Court(), ImpactTracker(), CommitLookup(checkout.folder)
+    released = ServiceChangeObserved(
+        PAYMENTS, ServiceChangeKind.RELEASED, ChangeInitiator.DEPLOYMENT, BEGAN_MS - 1, "1.0", "1.1"
+    )
     court.all_say(AGENTS[:2], released)
     court.open()
 
@@ -148,9 +155,11 @@ async def test_the_account_names_the_commits_of_a_release_wherever_it_is_told(
     assert "Ask the bank twice”" in message()
 
     ledger = write_down(court, tmp_path)
-    sightings = Sightings(ledger.with_name(SIGHTINGS))
+    sightings = StateHistory(ledger.with_name(STATE_HISTORY_FILE_NAME))
     sightings.keep_beside(feelings.beside)
     sightings.close()
-    past = Past(ledger, tmp_path / "cache")
-    assert "Ask the bank twice”" in write(past.postmortem(CHECKOUT), Format.TEXT, UTC)
+    past = IncidentHistory(ledger, tmp_path / "cache")
+    assert "Ask the bank twice”" in render_postmortem(
+        past.postmortem(CHECKOUT), DocumentFormat.TEXT, UTC
+    )
     past.close()

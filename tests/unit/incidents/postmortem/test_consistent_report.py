@@ -2,7 +2,14 @@
 
 from pathlib import Path
 
-from engine.core.types import Diagnosed, Evidence, FaultKind, Hypothesis, Signal, SignalKind
+from engine.core.types import (
+    FaultKind,
+    Hypothesis,
+    HypothesisEvidence,
+    IncidentDiagnosed,
+    SignalId,
+    SignalKind,
+)
 from engine.stream.state import Health
 from tests.court import CHECKOUT, DIAGNOSIS, PAYMENTS
 from tests.unit.incidents.postmortem.clerk import BEGAN_MS
@@ -29,7 +36,7 @@ def test_a_closed_incident_has_an_end_time_although_requests_still_failed(tmp_pa
 
 
 def test_the_cause_is_not_among_its_own_alternatives(tmp_path: Path) -> None:
-    expired = (Evidence(Signal(PAYMENTS, SignalKind.LIVENESS), 6_000, EXPIRED),)
+    expired = (HypothesisEvidence(SignalId(PAYMENTS, SignalKind.LIVENESS), 6_000, EXPIRED),)
     court = TimedCourt(probe=False)
     court.open()
     hypotheses = (
@@ -38,7 +45,7 @@ def test_the_cause_is_not_among_its_own_alternatives(tmp_path: Path) -> None:
         Hypothesis("orders", FaultKind.CRASH, 20),
     )
     ruled_out = (Hypothesis(PAYMENTS, FaultKind.SLOW, 0, expired),)
-    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, hypotheses, ruled_out))
+    court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, hypotheses, ruled_out))
     court.wait(1)
 
     told, _ = after_fetching_again(court, tmp_path)

@@ -6,25 +6,31 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.incidents.postmortem.history import Past
-from engine.incidents.postmortem.impact import served
-from engine.incidents.postmortem.template import Format, write
-from engine.notify.summary.model import Felt
+from engine.incidents.postmortem.history import IncidentHistory
+from engine.incidents.postmortem.impact import success_graph
+from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
+from engine.notify.summary.model import UserImpact
 from engine.stream.state import Health, LinkRow, ScreenState
 from tests.court import DIAGNOSIS, Court, restart
 from tests.unit.incidents.ask.shop_week import write_week
 from tests.unit.incidents.postmortem.clerk import CRASH, passing, write_down
 
-RESTS = {Format.TEXT: "-" * 40, Format.MARKDOWN: "\n---\n", Format.HTML: '<details class="rest">'}
+RESTS = {
+    DocumentFormat.TEXT: "-" * 40,
+    DocumentFormat.MARKDOWN: "\n---\n",
+    DocumentFormat.HTML: '<details class="rest">',
+}
 
 
-@pytest.mark.parametrize("form", list(Format))
-def test_it_tells_the_account_in_order_and_what_is_next(tmp_path: Path, form: Format) -> None:
-    past = Past(write_week(tmp_path), tmp_path / "cache")
+@pytest.mark.parametrize("form", list(DocumentFormat))
+def test_it_tells_the_account_in_order_and_what_is_next(
+    tmp_path: Path, form: DocumentFormat
+) -> None:
+    past = IncidentHistory(write_week(tmp_path), tmp_path / "cache")
     told = past.postmortem("shop/payments#1")
     past.close()
 
-    page, _, rest = write(told, form, UTC).partition(RESTS[form])
+    page, _, rest = render_postmortem(told, form, UTC).partition(RESTS[form])
 
     found = [
         page.find(it)
@@ -49,11 +55,11 @@ def test_it_tells_the_account_in_order_and_what_is_next(tmp_path: Path, form: Fo
 
 
 def test_all_of_it_fits_into_a_narrow_panel(tmp_path: Path) -> None:
-    past = Past(write_week(tmp_path), tmp_path / "cache")
+    past = IncidentHistory(write_week(tmp_path), tmp_path / "cache")
     story = past.story("shop/payments#1", 72)
     past.close()
 
-    page = story.partition(RESTS[Format.TEXT])[0]
+    page = story.partition(RESTS[DocumentFormat.TEXT])[0]
 
     assert max(map(len, page.splitlines())) <= 72
 
@@ -69,15 +75,15 @@ def test_all_of_it_fits_into_a_narrow_panel(tmp_path: Path) -> None:
 def test_where_the_promised_page_failed_it_was_users_who_felt_it(
     tmp_path: Path, permille: int, whom: str
 ) -> None:
-    past = Past(write_week(tmp_path), tmp_path / "cache")
+    past = IncidentHistory(write_week(tmp_path), tmp_path / "cache")
     told = past.postmortem("shop/payments#1")
     past.close()
     assert told.account is not None
-    felt = Felt("customers" if permille else "", permille)
+    felt = UserImpact("customers" if permille else "", permille)
     account = replace(told.account, subject="customers", felt=felt)
 
     lasting = replace(told, account=account, ended_ms=0, served=(), failing=())
-    text = " ".join(write(lasting, Format.TEXT, UTC).split())
+    text = " ".join(render_postmortem(lasting, DocumentFormat.TEXT, UTC).split())
 
     assert whom in text
     assert "Nobody has counted failed requests so far." in text
@@ -90,11 +96,11 @@ def test_where_nobody_found_the_cause_what_was_wrong_meanwhile_is_named(tmp_path
     gathered = passing(court)
     court.run_to_acted(restart())
     court.recover()
-    past = Past(write_down(court, tmp_path), tmp_path / "cache")
+    past = IncidentHistory(write_down(court, tmp_path), tmp_path / "cache")
     told = past.postmortem(gathered)
     past.close()
 
-    text = " ".join(write(told, Format.TEXT, UTC).split())
+    text = " ".join(render_postmortem(told, DocumentFormat.TEXT, UTC).split())
 
     assert "Nobody found out. At the same time payments crashed (shop/checkout#1)." in text
     assert "Find out whether it was because payments crashed" in text
@@ -105,7 +111,7 @@ def test_what_the_promised_page_answered_is_drawn() -> None:
         row = LinkRow("users", "nginx", 0.0, errors, 0.0, health=health)
         return ScreenState(at_ms=at_ms, links={"users>nginx": row})
 
-    graph = served([at(1, 0.0, Health.OK), at(2, 1.0, Health.BROKEN)])
+    graph = success_graph([at(1, 0.0, Health.OK), at(2, 1.0, Health.BROKEN)])
 
     assert graph is not None
     assert (graph.name, graph.points) == ("nginx", ((1, 1_000), (2, 0)))

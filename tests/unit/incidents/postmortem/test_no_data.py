@@ -7,15 +7,15 @@ import pytest
 from msgspec.structs import replace
 
 from engine.core.types import ProbeRun
-from engine.incidents.ask.first_line import of_service
-from engine.incidents.ask.question import Question
-from engine.incidents.ask.user_availability import Served
-from engine.incidents.postmortem.history import Past
+from engine.incidents.ask.first_line import answer_downtime
+from engine.incidents.ask.question import ParsedQuestion
+from engine.incidents.ask.user_availability import UserAvailability
+from engine.incidents.postmortem.history import IncidentHistory
 from engine.incidents.postmortem.model import Postmortem
 from engine.incidents.postmortem.probe_evidence import probe_evidence
-from engine.incidents.state_history import Sightings
-from engine.notify.summary.impact import CALM_MS, Feeling, failing_now
-from engine.notify.summary.model import Beside, Felt
+from engine.incidents.state_history import StateHistory
+from engine.notify.summary.impact import RECOVERY_MS, ImpactMeter, failing_now
+from engine.notify.summary.model import OffLedgerDetails, UserImpact
 from engine.stream.past_incidents import PastIncident
 from engine.stream.state import Health, LinkRow, ScreenState, SloRow
 from tests.court import AGENTS, CHECKOUT
@@ -40,7 +40,7 @@ def played(*phases: tuple[int, bool | None], probe: bool = False) -> TimedCourt:
 
 
 def after_fetching_again(court: TimedCourt, folder: Path) -> tuple[Postmortem, str]:
-    past = Past(court.store(folder, lambda _: FETCHED_MS), folder / "cache")
+    past = IncidentHistory(court.store(folder, lambda _: FETCHED_MS), folder / "cache")
     return past.postmortem(CHECKOUT), " ".join(past.story(CHECKOUT).split())
 
 
@@ -50,11 +50,11 @@ def probe_shows(at_ms: int, health: Health) -> ScreenState:
     return ScreenState(at_ms=at_ms, links={"users>gateway": row})
 
 
-def record(folder: Path, *states: ScreenState, felt: Felt | None = None) -> None:
-    history = Sightings(folder / "sightings.sqlite")
+def record(folder: Path, *states: ScreenState, felt: UserImpact | None = None) -> None:
+    history = StateHistory(folder / "sightings.sqlite")
     for state in states:
         history.see(state, state.at_ms * 1_000_000)
-    history.keep_beside({CHECKOUT: Beside(felt=felt)})
+    history.keep_beside({CHECKOUT: OffLedgerDetails(felt=felt)})
     history.close()
 
 
@@ -102,7 +102,7 @@ def test_an_older_format_keeps_the_impact_that_the_engine_counted(tmp_path: Path
     court.recorders.clear()
     court.open()
     court.recover()
-    counted = Felt("checkout", 1_000, lasted_ms=38_000, since_ms=BEGAN_MS)
+    counted = UserImpact("checkout", 1_000, lasted_ms=38_000, since_ms=BEGAN_MS)
     healthy = (probe_shows(FETCHED_MS + 1_000 * it, Health.OK) for it in range(-9, 9))
     record(tmp_path, *healthy, felt=counted)
 
@@ -110,7 +110,7 @@ def test_an_older_format_keeps_the_impact_that_the_engine_counted(tmp_path: Path
 
     assert told.account is not None
     assert told.account.felt == counted
-    (row,) = Past(tmp_path / "ledger.sqlite", tmp_path / "cache").all()
+    (row,) = IncidentHistory(tmp_path / "ledger.sqlite", tmp_path / "cache").all()
     assert row.opened_ms == told.began_ms
 
 
@@ -160,9 +160,9 @@ def test_one_agent_cannot_fill_a_gap_or_inflate_the_count() -> None:
 
 @pytest.mark.parametrize("then", [Health.OK, Health.UNKNOWN])
 def test_requests_work_again_only_if_that_is_measured(then: Health) -> None:
-    feeling = Feeling()
-    for at_ms in range(0, 3 * CALM_MS, 1_000):
-        feeling.see(probe_shows(BEGAN_MS + at_ms, Health.BROKEN if at_ms < CALM_MS else then))
+    feeling = ImpactMeter()
+    for at_ms in range(0, 3 * RECOVERY_MS, 1_000):
+        feeling.see(probe_shows(BEGAN_MS + at_ms, Health.BROKEN if at_ms < RECOVERY_MS else then))
 
     assert bool(feeling.felt("checkout", is_over=False).well_since_ms) is (then is Health.OK)
 
@@ -174,27 +174,27 @@ def test_a_probe_without_data_is_not_a_failure_rate_of_zero() -> None:
 def test_measurements_of_a_part_of_an_incident_do_not_clear_it() -> None:
     row = PastIncident(CHECKOUT, "", "recovered", BEGAN_MS, BEGAN_MS + 600_000)
 
-    assert not Served(measured=((BEGAN_MS + 590_000, FETCHED_MS),)).knows(row, FETCHED_MS)
-    assert Served(measured=((BEGAN_MS - 1, FETCHED_MS),)).knows(row, FETCHED_MS)
+    assert not UserAvailability(measured=((BEGAN_MS + 590_000, FETCHED_MS),)).knows(row, FETCHED_MS)
+    assert UserAvailability(measured=((BEGAN_MS - 1, FETCHED_MS),)).knows(row, FETCHED_MS)
 
 
 @pytest.mark.parametrize("probes_succeed", [True, False, None])
 def test_answers_use_the_probe_results_in_the_ledger(
     tmp_path: Path, *, probes_succeed: bool | None
 ) -> None:
-    past = Past(played((60, probes_succeed)).store(tmp_path), tmp_path / "cache")
+    past = IncidentHistory(played((60, probes_succeed)).store(tmp_path), tmp_path / "cache")
     (row,) = past.all()
 
-    served = Served().with_probes([(row, past.probes(row.key))])
+    served = UserAvailability().with_probes([(row, past.probes(row.key))])
 
     assert served.knows(row, FETCHED_MS) is (probes_succeed is not None)
     assert bool(served.bad) is (probes_succeed is False)
 
 
 def test_an_answer_names_the_time_without_data() -> None:
-    question = replace(Question(""), since_ms=BEGAN_MS, when="today")
-    served = Served(measured=((BEGAN_MS, BEGAN_MS + 600_000),))
+    question = replace(ParsedQuestion(""), since_ms=BEGAN_MS, when="today")
+    served = UserAvailability(measured=((BEGAN_MS, BEGAN_MS + 600_000),))
 
-    answer = of_service(question, served, (), UTC, FETCHED_MS)
+    answer = answer_downtime(question, served, (), UTC, FETCHED_MS)
 
     assert answer.endswith("in 10 min of data; there is no data for the other 50 min.")

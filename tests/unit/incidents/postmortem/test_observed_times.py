@@ -10,12 +10,12 @@ from engine.cli import report
 from engine.consensus.cluster.catalogues import RELEASED
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.state_machine.entry_times import HORIZON, RECEIPT_NOTE
-from engine.core.paths import RunPaths
-from engine.core.types import EntryTime, EntryTimes, Noted, Opened
+from engine.core.paths import DataPaths
+from engine.core.types import EntryTime, EntryTimes, IncidentOpened, NoteAdded
 from engine.incidents.postmortem import index
-from engine.incidents.postmortem.history import Past
-from engine.incidents.views.summaries import ended
-from engine.incidents.views.timelines import AWAIT_TIMES_MS, Story
+from engine.incidents.postmortem.history import IncidentHistory
+from engine.incidents.views.summaries import closed_incident_summaries
+from engine.incidents.views.timelines import AWAIT_TIMES_MS, IncidentTimelines
 from tests.court import AGENTS, ANOMALY, CHECKOUT, DIAGNOSIS, OPERATOR, restart
 from tests.unit.consensus.ledger.notary import Notary
 from tests.unit.incidents.postmortem.clerk import BEGAN_MS, CRASH, mended, write_down
@@ -48,9 +48,11 @@ def crash(court: TimedCourt, halfway: Callable[[], None] = lambda: None) -> Time
     return court
 
 
-def live_story(court: TimedCourt, folder: Path, receipt: Receipt) -> tuple[Story, Replay]:
+def live_story(
+    court: TimedCourt, folder: Path, receipt: Receipt
+) -> tuple[IncidentTimelines, Replay]:
     replay = Replay(court.new_council())
-    story = Story(replay.council)
+    story = IncidentTimelines(replay.council)
     for entry, at_ms in zip(Notary(court, folder).entries, court.received_ms, strict=True):
         story.ordered(entry, replay.apply(entry), receipt(at_ms))
     return story, replay
@@ -60,11 +62,11 @@ def times_everywhere(
     court: TimedCourt, folder: Path, receipt: Receipt = RECEIPTS["live"]
 ) -> set[tuple[int, int]]:
     """Return the start and the duration as list, postmortem, report and notifications have them."""
-    paths = RunPaths(folder)
+    paths = DataPaths(folder)
     paths.engine_ledger.parent.mkdir(exist_ok=True)
-    past = Past(court.store(paths.engine_ledger.parent, receipt), folder / "cache")
+    past = IncidentHistory(court.store(paths.engine_ledger.parent, receipt), folder / "cache")
     row, told = past.all()[0], past.postmortem(court.key)
-    reported = report.read(paths, 0, BEGAN_MS)[-1][0]
+    reported = report.read_report_rows(paths, 0, BEGAN_MS)[-1][0]
     story, _ = live_story(court, folder, receipt)
     timeline = story.timeline(court.key)
     found = {
@@ -120,7 +122,7 @@ def test_a_clock_step_during_an_incident_leaves_its_duration(tmp_path: Path, ste
     crash(court, halfway=lambda: court.step_clocks(step_ms))
 
     assert times_everywhere(court, tmp_path) == {(OPENED_MS + step_ms, LASTED_MS)}
-    past = Past(court.store(tmp_path), tmp_path / "cache")
+    past = IncidentHistory(court.store(tmp_path), tmp_path / "cache")
     assert past.postmortem(CHECKOUT).times.decide_ms == 8_000
     assert "during the incident" in " ".join(past.story(CHECKOUT).split())
 
@@ -128,7 +130,7 @@ def test_a_clock_step_during_an_incident_leaves_its_duration(tmp_path: Path, ste
 def test_a_clock_that_was_ahead_does_not_date_later_incidents(tmp_path: Path) -> None:
     court = TimedCourt()
     court.step_clocks(2 * HOUR_MS)
-    court.say(OPERATOR, Noted(court.command(), CHECKOUT, "an entry with the wrong time"))
+    court.say(OPERATOR, NoteAdded(court.command(), CHECKOUT, "an entry with the wrong time"))
     court.step_clocks(-2 * HOUR_MS)
 
     assert times_everywhere(crash(court), tmp_path) == {(OPENED_MS, LASTED_MS)}
@@ -139,7 +141,9 @@ def test_an_incident_begins_when_agents_claimed_it_although_there_was_no_quorum(
 ) -> None:
     court = TimedCourt()
     for agent in AGENTS[:3]:
-        court.recorders[agent].record_submission(Opened(CHECKOUT, (ANOMALY,)), court.now(agent))
+        court.recorders[agent].record_submission(
+            IncidentOpened(CHECKOUT, (ANOMALY,)), court.now(agent)
+        )
 
     assert times_everywhere(crash(court), tmp_path) == {(BEGAN_MS, 10_000 + LASTED_MS)}
 
@@ -153,7 +157,7 @@ def test_the_resolved_notification_has_the_true_duration_after_an_outage(tmp_pat
 
     story, replay = live_story(court, tmp_path, RECEIPTS["ledger fetched again"])
 
-    (over,) = ended(replay.council, story)
+    (over,) = closed_incident_summaries(replay.council, story)
     assert "after 10 min" in str(over)
 
 
@@ -192,14 +196,14 @@ def test_agents_record_nothing_before_format_4() -> None:
 def test_a_listing_made_before_the_times_arrived_is_not_cached(tmp_path: Path) -> None:
     court, late = TimedCourt(), RECEIPTS["ledger fetched again"]
     court.open()
-    early = Past(court.store(tmp_path, late), tmp_path / "cache").all()
+    early = IncidentHistory(court.store(tmp_path, late), tmp_path / "cache").all()
     court.wait(1)
     for _ in range(HORIZON // len(AGENTS)):
-        court.say(OPERATOR, Noted(court.command(), CHECKOUT, "still looking"))
+        court.say(OPERATOR, NoteAdded(court.command(), CHECKOUT, "still looking"))
         court.wait(1)
     ledger = court.store(tmp_path, late)
 
-    fresh, cached = (Past(ledger, tmp_path / "cache").all() for _ in range(2))
+    fresh, cached = (IncidentHistory(ledger, tmp_path / "cache").all() for _ in range(2))
 
     assert not early[0].times_observed
     assert (fresh[0].opened_ms, fresh[0].times_observed) == (BEGAN_MS, True)
@@ -212,9 +216,9 @@ def test_the_cache_is_rebuilt_when_the_times_of_receipt_change(
     monkeypatch.setattr(index, "HORIZON", 0)
     court = TimedCourt()
     court.recorders.clear()
-    Past(crash(court).store(tmp_path), tmp_path / "cache").all()
+    IncidentHistory(crash(court).store(tmp_path), tmp_path / "cache").all()
 
-    past = Past(court.store(tmp_path, lambda at_ms: at_ms + HOUR_MS), tmp_path / "cache")
+    past = IncidentHistory(court.store(tmp_path, lambda at_ms: at_ms + HOUR_MS), tmp_path / "cache")
 
     assert past.all()[0].opened_ms == past.postmortem(CHECKOUT).began_ms == OPENED_MS + HOUR_MS
 

@@ -7,13 +7,18 @@ import pytest
 
 from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.core.codec import Malformed
-from engine.core.paths import SIGHTINGS
-from engine.core.types import Noted
+from engine.core.paths import STATE_HISTORY_FILE_NAME
+from engine.core.types import NoteAdded
 from engine.incidents.postmortem import index
-from engine.incidents.postmortem.history import Past, ledger_at
-from engine.incidents.postmortem.ledger_reader import LedgerFold
-from engine.incidents.state_history import AROUND, MAX_KEPT, Sightings, read_between
-from engine.stream.past_incidents import Wanted
+from engine.incidents.postmortem.history import IncidentHistory, ledger_at
+from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer
+from engine.incidents.state_history import (
+    CONTEXT_RECORDS,
+    MAX_RECENT_RECORDS,
+    StateHistory,
+    read_between,
+)
+from engine.stream.past_incidents import PastIncidentFilter
 from engine.stream.state import ScreenState
 from tests import story
 from tests.court import CHECKOUT, OPERATOR, Court
@@ -26,7 +31,7 @@ SECOND = 1_000_000_000
 def test_incidents_are_listed_with_what_was_wrong_and_what_helped(tmp_path: Path) -> None:
     court = mended()
     passing(court)
-    past = Past(write_down(court, tmp_path), tmp_path / "cache")
+    past = IncidentHistory(write_down(court, tmp_path), tmp_path / "cache")
 
     second, first = past.all()
 
@@ -41,7 +46,7 @@ def test_incidents_are_listed_before_the_probe_has_said_anything(tmp_path: Path)
     court = Court(probe=True)
     key = passing(court)
 
-    (row,) = Past(write_down(court, tmp_path), tmp_path / "cache").all()
+    (row,) = IncidentHistory(write_down(court, tmp_path), tmp_path / "cache").all()
 
     assert row.key == key
 
@@ -52,21 +57,21 @@ def test_a_ledger_that_grew_is_folded_from_where_it_was_left(
     monkeypatch.setattr(index, "HORIZON", 3)
     court, cache = mended(), tmp_path / "cache"
     ledger = write_down(court, tmp_path)
-    Past(ledger, cache).all()
+    IncidentHistory(ledger, cache).all()
     passing(court)
     write_down(court, tmp_path)
     asked = []
-    follow = LedgerFold.follow_dated
+    follow = LedgerFileReplayer.follow_dated
     monkeypatch.setattr(
-        LedgerFold,
+        LedgerFileReplayer,
         "follow_dated",
         lambda *args: asked.append(args[1].epochs.head[0] + 1) or follow(*args),
     )
 
-    grown = Past(ledger, cache).all()
+    grown = IncidentHistory(ledger, cache).all()
 
     assert min(asked) == len(court.log) - 4 - 3
-    assert grown == Past(ledger, tmp_path / "another").all()
+    assert grown == IncidentHistory(ledger, tmp_path / "another").all()
 
 
 @pytest.mark.parametrize("size", [1, 4, 11])
@@ -74,15 +79,18 @@ def test_it_does_not_matter_how_often_somebody_looked(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, size: int
 ) -> None:
     monkeypatch.setattr(index, "HORIZON", 2)
-    monkeypatch.setattr(index, "STATE_EVERY", 3)
+    monkeypatch.setattr(index, "SNAPSHOT_EVERY_ENTRIES", 3)
     court = mended()
     passing(court)
-    court.say(OPERATOR, Noted(court.command(), CHECKOUT, "seen by the whole team"))
+    court.say(OPERATOR, NoteAdded(court.command(), CHECKOUT, "seen by the whole team"))
     for last in range(size, len(court.log) + size, size):
         ledger = write_down(court, tmp_path, last)
-        Past(ledger, tmp_path / "often").all()
+        IncidentHistory(ledger, tmp_path / "often").all()
 
-    often, once = Past(ledger, tmp_path / "often"), Past(ledger, tmp_path / "once")
+    often, once = (
+        IncidentHistory(ledger, tmp_path / "often"),
+        IncidentHistory(ledger, tmp_path / "once"),
+    )
 
     assert often.all() == once.all()
     for row in once.all():
@@ -92,11 +100,14 @@ def test_it_does_not_matter_how_often_somebody_looked(
 def test_an_incident_is_told_alike_from_any_state_before_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(index, "STATE_EVERY", 3)
+    monkeypatch.setattr(index, "SNAPSHOT_EVERY_ENTRIES", 3)
     court = Court()
     earlier = [passing(court) for _ in range(4)]
     ledger = write_down(court, tmp_path)
-    past, fresh = Past(ledger, tmp_path / "cache"), Past(ledger, tmp_path / "fresh")
+    past, fresh = (
+        IncidentHistory(ledger, tmp_path / "cache"),
+        IncidentHistory(ledger, tmp_path / "fresh"),
+    )
     past.all()
     fresh.all()
     fresh._index._db.execute("DELETE FROM states")
@@ -110,12 +121,12 @@ def test_an_incident_is_told_alike_from_any_state_before_it(
 def test_another_ledger_in_the_same_place_is_read_anew(tmp_path: Path) -> None:
     cache = tmp_path / "cache"
     ledger = write_down(mended(), tmp_path)
-    assert len(Past(ledger, cache).all()) == 1
+    assert len(IncidentHistory(ledger, cache).all()) == 1
     ledger.unlink()
     court = Court(name="other")
     key = passing(court)
 
-    found = Past(write_down(court, tmp_path), cache).all()
+    found = IncidentHistory(write_down(court, tmp_path), cache).all()
 
     assert [it.key for it in found] == [key]
 
@@ -124,7 +135,7 @@ def test_without_a_place_for_the_index_all_goes_on(tmp_path: Path) -> None:
     nowhere = tmp_path / "file"
     nowhere.write_text("no folder")
 
-    past = Past(write_down(mended(), tmp_path), nowhere)
+    past = IncidentHistory(write_down(mended(), tmp_path), nowhere)
 
     assert len(past.all()) == 1
     assert past.postmortem(CHECKOUT).status == "recovered"
@@ -132,12 +143,12 @@ def test_without_a_place_for_the_index_all_goes_on(tmp_path: Path) -> None:
 
 def test_a_search_takes_words_of_people_and_of_logs(tmp_path: Path) -> None:
     court = mended()
-    court.say(OPERATOR, Noted(court.command(), CHECKOUT, "The certificate of the BANK"))
+    court.say(OPERATOR, NoteAdded(court.command(), CHECKOUT, "The certificate of the BANK"))
     passing(court)
-    rows = Past(write_down(court, tmp_path), tmp_path / "cache").all()
+    rows = IncidentHistory(write_down(court, tmp_path), tmp_path / "cache").all()
 
     def found(**wanted: object) -> list[str]:
-        return [row.number for row in rows if Wanted(**wanted).fits(row)]
+        return [row.number for row in rows if PastIncidentFilter(**wanted).fits(row)]
 
     assert found(words=("bank", "timed out")) == ["1"]
     assert found(words=("bank", "catalog")) == []
@@ -152,7 +163,7 @@ def test_a_replay_begins_before_the_incident_and_ends_with_it(tmp_path: Path) ->
     passing(court)
     court.council.incidents.clear()
     key = passing(court)
-    past = Past(write_down(court, tmp_path), tmp_path / "cache")
+    past = IncidentHistory(write_down(court, tmp_path), tmp_path / "cache")
     past.all()
 
     frames = past.replay(key).frames
@@ -169,11 +180,11 @@ def test_a_replay_begins_before_the_incident_and_ends_with_it(tmp_path: Path) ->
 def test_a_replay_knows_since_when_another_incident_was_open(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(index, "STATE_EVERY", 1)
+    monkeypatch.setattr(index, "SNAPSHOT_EVERY_ENTRIES", 1)
     court = Court()
     court.open()
     key = passing(court)
-    past = Past(write_down(court, tmp_path), tmp_path / "cache")
+    past = IncidentHistory(write_down(court, tmp_path), tmp_path / "cache")
 
     shown = [frame.state.incident for frame in past.replay(key).frames]
 
@@ -182,10 +193,10 @@ def test_a_replay_knows_since_when_another_incident_was_open(
 
 
 def test_what_was_seen_of_an_incident_outlives_the_two_hours(tmp_path: Path) -> None:
-    path = tmp_path / SIGHTINGS
-    sightings = Sightings(path)
+    path = tmp_path / STATE_HISTORY_FILE_NAME
+    sightings = StateHistory(path)
     during = next(it for it in story.story() if it.incident is not None)
-    for second in range(1, MAX_KEPT + 500):
+    for second in range(1, MAX_RECENT_RECORDS + 500):
         state = ScreenState(at_ms=1_000 * second)
         if 100 <= second < 110:
             state = ScreenState(at_ms=1_000 * second, incident=during.incident)
@@ -194,7 +205,7 @@ def test_what_was_seen_of_an_incident_outlives_the_two_hours(tmp_path: Path) -> 
 
     kept = [it.at_ms // 1_000 for it in read_between(path, 0, 400_000)]
 
-    assert kept == list(range(100 - AROUND, 110))
+    assert kept == list(range(100 - CONTEXT_RECORDS, 110))
     assert [it.at_ms for it in read_between(path, 105_000, 106_500)] == [105_000, 106_000]
     assert read_between(path, 1 << 50, 1 << 51) == []
 
@@ -210,19 +221,19 @@ def test_a_runs_folder_and_a_drills_name_their_ledger(tmp_path: Path) -> None:
     assert ledger_at(tmp_path / "drill") == in_drill
     assert ledger_at(in_run) == in_run
     with pytest.raises(Malformed, match="there is no ledger here"):
-        Past(ledger_at(tmp_path / "nothing"), tmp_path)
+        IncidentHistory(ledger_at(tmp_path / "nothing"), tmp_path)
 
 
 def test_an_incident_of_a_later_epoch_is_found_told_and_replayed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(index, "STATE_EVERY", 1)
+    monkeypatch.setattr(index, "SNAPSHOT_EVERY_ENTRIES", 1)
     chronicle = Rehearing(tmp_path).chronicle
     path = chronicle.notary.folder / "ledger.sqlite"
     ledger = SqliteLedger(path, chronicle.genesis)
     ledger.append(chronicle.entries, 0)
     ledger.close()
-    past = Past(path, tmp_path / "cache")
+    past = IncidentHistory(path, tmp_path / "cache")
 
     (row,) = past.all()
 

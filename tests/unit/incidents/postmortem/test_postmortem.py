@@ -16,37 +16,42 @@ from engine.cli.incident import _as_csv
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.consensus.cluster.policy import DRILL_RULES, Automation, Rules
 from engine.core.codec import Malformed
-from engine.core.paths import SIGHTINGS
+from engine.core.paths import STATE_HISTORY_FILE_NAME
 from engine.core.types import (
-    Acknowledged,
-    Corroborated,
-    Diagnosed,
-    Ended,
-    Ending,
-    Fact,
+    ExternalNoteAdded,
+    FactsRecorded,
     FaultKind,
     Hypothesis,
-    Noted,
-    Opened,
+    IncidentAcknowledged,
+    IncidentClosedManually,
+    IncidentCorroborated,
+    IncidentDiagnosed,
+    IncidentOpened,
+    IncidentStep,
+    IncidentTakenOver,
+    ManualResolution,
+    NoteAdded,
     OutcomeKind,
     Policy,
-    Probed,
-    Remarked,
-    Step,
-    TakenOver,
-    Told,
-    Undone,
+    RecordedFact,
+    SloProbeReported,
+    UndoStepExecuted,
 )
-from engine.incidents.postmortem.action_items import _MEND
-from engine.incidents.postmortem.escaping import cell, markdown
-from engine.incidents.postmortem.history import Past
-from engine.incidents.postmortem.impact import Colour, bad_spans, during, hear
+from engine.incidents.postmortem.action_items import _FOLLOW_UP_BY_KIND
+from engine.incidents.postmortem.escaping import escape_cell, escape_markdown
+from engine.incidents.postmortem.history import IncidentHistory
+from engine.incidents.postmortem.impact import (
+    ProbeStateChange,
+    failure_periods,
+    periods_during,
+    record_probe_report,
+)
 from engine.incidents.postmortem.model import Postmortem
-from engine.incidents.postmortem.template import Format, write
-from engine.incidents.postmortem.wording import broke_in_words, span_in_words
-from engine.incidents.state_history import Sightings
-from engine.incidents.views.summaries import told as told_now
-from engine.notify.summary.impact import Feelings
+from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
+from engine.incidents.postmortem.wording import describe_failure, format_elapsed
+from engine.incidents.state_history import StateHistory
+from engine.incidents.views.summaries import open_incident_summary as told_now
+from engine.notify.summary.impact import ImpactTracker
 from engine.stream.state import Health, LinkRow, ScreenState
 from tests.court import AGENTS, ANOMALY, CHECKOUT, OPERATOR, PAYMENTS, Court, restart, roll_back
 from tests.unit.incidents.postmortem.clerk import BEGAN_MS, CRASH, mended, write_down
@@ -59,7 +64,7 @@ HOSTILE = (
 
 
 def told(court: Court, folder: Path, key: str = CHECKOUT) -> Postmortem:
-    past = Past(write_down(court, folder), folder / "cache")
+    past = IncidentHistory(write_down(court, folder), folder / "cache")
     past.all()
     return past.postmortem(key)
 
@@ -88,7 +93,7 @@ def test_without_a_probe_nobody_claims_to_know_what_users_felt(tmp_path: Path) -
 
     assert it.summary.startswith("Payments crashed. The swarm restarted")
     assert it.times.notice_ms is None
-    assert "No data" in write(it, Format.TEXT)
+    assert "No data" in render_postmortem(it, DocumentFormat.TEXT)
 
 
 def pictures(*pages: tuple[int, Health, int]) -> list[ScreenState]:
@@ -109,13 +114,13 @@ FAILED = pictures((-29, Health.OK, -600), (-20, Health.BROKEN, -22), (8, Health.
 
 def test_what_the_promised_page_answered_tells_for_how_long_users_failed(tmp_path: Path) -> None:
     court = mended(probe=False)
-    sightings = Sightings(write_down(court, tmp_path).with_name(SIGHTINGS))
+    sightings = StateHistory(write_down(court, tmp_path).with_name(STATE_HISTORY_FILE_NAME))
     for state in FAILED:
         sightings.see(state, state.at_ms * 1_000_000)
     sightings.close()
 
     it = told(court, tmp_path)
-    text = " ".join(write(it, Format.TEXT).split())
+    text = " ".join(render_postmortem(it, DocumentFormat.TEXT).split())
 
     assert it.impact.bad == ((BEGAN_MS - 22_000, BEGAN_MS + 7_000),)
     assert it.began_ms == BEGAN_MS - 22_000
@@ -128,7 +133,7 @@ def test_what_the_promised_page_answered_tells_for_how_long_users_failed(tmp_pat
 
 def test_nobody_says_how_fast_it_was_noticed_if_nothing_failed_before(tmp_path: Path) -> None:
     court = mended(probe=False)
-    sightings = Sightings(write_down(court, tmp_path).with_name(SIGHTINGS))
+    sightings = StateHistory(write_down(court, tmp_path).with_name(STATE_HISTORY_FILE_NAME))
     for state in pictures((-29, Health.OK, -600), (3, Health.BROKEN, 2), (8, Health.OK, 7)):
         sightings.see(state, state.at_ms * 1_000_000)
     sightings.close()
@@ -141,7 +146,7 @@ def test_nobody_says_how_fast_it_was_noticed_if_nothing_failed_before(tmp_path: 
 
 
 def test_messages_tell_the_same() -> None:
-    court, feelings = Court(), Feelings()
+    court, feelings = Court(), ImpactTracker()
     court.open()
     for state in FAILED:
         feelings.see(state, [CHECKOUT] if state.at_ms >= BEGAN_MS else [])
@@ -195,16 +200,16 @@ def undone(court: Court) -> None:
     court.run_to_acted(roll_back())
     court.worsen()
     name = court.certificate_name
-    court.say(ACTUATOR, Undone(name, 0, OutcomeKind.DONE))
+    court.say(ACTUATOR, UndoStepExecuted(name, 0, OutcomeKind.DONE))
 
 
 def taken_over(court: Court) -> None:
-    court.say(OPERATOR, TakenOver(court.command(), CHECKOUT, court.incident.version))
+    court.say(OPERATOR, IncidentTakenOver(court.command(), CHECKOUT, court.incident.version))
 
 
 def handed_over(court: Court) -> None:
     for _ in range(court.rules.limits.attempts):
-        court.elapse(Step.PLAN)
+        court.elapse(IncidentStep.PLAN)
 
 
 @pytest.mark.parametrize(
@@ -229,16 +234,16 @@ def test_each_way_that_an_incident_takes_has_its_words(
     assert summary in it.summary
     assert any(task in one.text for one in it.tasks)
     assert not any("going live" in one.text for one in it.tasks)
-    for form in Format:
-        assert summary in write(it, form)
+    for form in DocumentFormat:
+        assert summary in render_postmortem(it, form)
 
 
 def test_who_speaks_by_way_of_another_tool_is_named(tmp_path: Path) -> None:
     court = Court()
     court.open()
     id_ = court.command
-    court.say(OPERATOR, Acknowledged(id_(), CHECKOUT, BEGAN_MS, "Eve", "Slack"))
-    court.say(OPERATOR, Remarked(id_(), CHECKOUT, "the disk is new", "Eve", "Slack"))
+    court.say(OPERATOR, IncidentAcknowledged(id_(), CHECKOUT, BEGAN_MS, "Eve", "Slack"))
+    court.say(OPERATOR, ExternalNoteAdded(id_(), CHECKOUT, "the disk is new", "Eve", "Slack"))
 
     said = [it.text for it in told(court, tmp_path).timeline]
 
@@ -251,10 +256,12 @@ def test_who_answered_is_named_and_nobody_but_the_teller_says_who_was_called(
 ) -> None:
     court = Court()
     court.open()
-    court.say(AGENTS[0], Told("called", BEGAN_MS, CHECKOUT, (Fact("way", "a lie"),)))
-    court.say(OPERATOR, Acknowledged(court.command(), CHECKOUT, BEGAN_MS, "Eve", "Slack"))
+    court.say(
+        AGENTS[0], FactsRecorded("called", BEGAN_MS, CHECKOUT, (RecordedFact("way", "a lie"),))
+    )
+    court.say(OPERATOR, IncidentAcknowledged(court.command(), CHECKOUT, BEGAN_MS, "Eve", "Slack"))
 
-    text = write(told(court, tmp_path), Format.TEXT, UTC)
+    text = render_postmortem(told(court, tmp_path), DocumentFormat.TEXT, UTC)
 
     assert "answered" in text
     assert "Eve" in text
@@ -265,14 +272,14 @@ def test_nothing_in_it_contradicts_that_a_repair_was_in_vain(tmp_path: Path) -> 
     court = Court()
     court.open()
     hang = Hypothesis(PAYMENTS, FaultKind.HANG, 850)
-    court.say(AGENTS[1], Diagnosed(CHECKOUT, 1, (hang,)))
+    court.say(AGENTS[1], IncidentDiagnosed(CHECKOUT, 1, (hang,)))
     court.run_to_acted(restart())
-    court.elapse(Step.RECOVER)
-    court.say(OPERATOR, Noted(court.command(), CHECKOUT, "I restarted postgres by hand"))
+    court.elapse(IncidentStep.RECOVER)
+    court.say(OPERATOR, NoteAdded(court.command(), CHECKOUT, "I restarted postgres by hand"))
     court.recover()
 
     it = told(court, tmp_path)
-    text = " ".join(write(it, Format.TEXT, UTC).split())
+    text = " ".join(render_postmortem(it, DocumentFormat.TEXT, UTC).split())
 
     assert "which did not help" in it.summary
     assert "I restarted postgres by hand" in it.summary
@@ -285,15 +292,15 @@ def test_nothing_in_it_contradicts_that_a_repair_was_in_vain(tmp_path: Path) -> 
 
 def test_every_kind_of_fault_has_its_words() -> None:
     for kind in FaultKind:
-        assert broke_in_words("payments", kind).count("payments") == 1
-        assert "payments" in _MEND[kind].format("payments")
+        assert describe_failure("payments", kind).count("payments") == 1
+        assert "payments" in _FOLLOW_UP_BY_KIND[kind].format("payments")
 
 
 def test_an_earlier_incident_with_the_same_cause_is_remembered(tmp_path: Path) -> None:
     court = mended()
     key = court.council.next_key("checkout")
-    court.say(AGENTS[0], Opened(key, (ANOMALY,)))
-    court.say(AGENTS[1], Corroborated(key, (ANOMALY,)))
+    court.say(AGENTS[0], IncidentOpened(key, (ANOMALY,)))
+    court.say(AGENTS[1], IncidentCorroborated(key, (ANOMALY,)))
     court.say(AGENTS[1], msgspec.structs.replace(CRASH, incident=key))
 
     it = told(court, tmp_path, key)
@@ -303,18 +310,20 @@ def test_an_earlier_incident_with_the_same_cause_is_remembered(tmp_path: Path) -
 
 
 def test_what_the_probe_says_twice_is_one_span() -> None:
-    colours: list[Colour] = []
+    colours: list[ProbeStateChange] = []
     for at_s, held_s, green in (
         (10.4, 5, True), (21.5, 1, False), (25.1, 5, False), (31.2, 1, True), (41.2, 1, False),
     ):  # fmt: skip
-        hear(colours, int(1_000 * at_s), Probed("checkout", 1, green, 1_000 * held_s))
+        record_probe_report(
+            colours, int(1_000 * at_s), SloProbeReported("checkout", 1, green, 1_000 * held_s)
+        )
 
-    spans = bad_spans(colours)
+    spans = failure_periods(colours)
 
     assert spans == [(20_100, 30_200), (40_200, 0)]
-    assert during(spans, 33_000, 35_000, 5_000) == ((20_100, 30_200),)
-    assert during(spans, 36_000, 0, 5_000) == ((40_200, 0),)
-    assert during(spans, 36_000, 39_000, 5_000) == ()
+    assert periods_during(spans, 33_000, 35_000, 5_000) == ((20_100, 30_200),)
+    assert periods_during(spans, 36_000, 0, 5_000) == ((40_200, 0),)
+    assert periods_during(spans, 36_000, 39_000, 5_000) == ()
 
 
 # --- formats --------------------------------------------------------------------------------------
@@ -343,12 +352,12 @@ class Tags(HTMLParser):
 
 def hostile(folder: Path) -> Postmortem:
     court = mended()
-    court.say(OPERATOR, Noted(court.command(), CHECKOUT, HOSTILE[:240]))
+    court.say(OPERATOR, NoteAdded(court.command(), CHECKOUT, HOSTILE[:240]))
     return told(court, folder)
 
 
 def test_html_holds_others_words_as_text_and_asks_nobody_for_anything(tmp_path: Path) -> None:
-    page = write(hostile(tmp_path), Format.HTML)
+    page = render_postmortem(hostile(tmp_path), DocumentFormat.HTML)
 
     found = Tags(page)
     assert "script" not in found.tags
@@ -360,7 +369,7 @@ def test_html_holds_others_words_as_text_and_asks_nobody_for_anything(tmp_path: 
 
 
 def test_markdown_holds_others_words_as_text(tmp_path: Path) -> None:
-    document = write(hostile(tmp_path), Format.MARKDOWN)
+    document = render_postmortem(hostile(tmp_path), DocumentFormat.MARKDOWN)
 
     page = MarkdownIt("gfm-like", {"linkify": False}).render(document)
 
@@ -385,16 +394,16 @@ def test_markdown_holds_others_words_as_text(tmp_path: Path) -> None:
     ],
 )
 def test_markdown_escapes_what_means_something_and_no_more(text: str, safe: str) -> None:
-    assert markdown(text) == safe
+    assert escape_markdown(text) == safe
 
 
 @pytest.mark.parametrize("text", ["=1+1", "+1", "-1", "@SUM(A1)", " =1", "\t=1", "\r=1"])
 def test_no_cell_is_a_formula(text: str) -> None:
-    assert cell(text).startswith("'")
+    assert escape_cell(text).startswith("'")
 
 
 def test_a_table_for_spreadsheets_has_a_row_an_incident(tmp_path: Path) -> None:
-    rows = Past(write_down(mended(), tmp_path), tmp_path / "cache").all()
+    rows = IncidentHistory(write_down(mended(), tmp_path), tmp_path / "cache").all()
 
     (row,) = csv.DictReader(io.StringIO(_as_csv(rows)))
 
@@ -414,7 +423,9 @@ def test_json_reads_back_as_what_it_was(tmp_path: Path) -> None:
 def test_a_template_of_ones_own_is_filled_in(tmp_path: Path) -> None:
     it = told(mended(), tmp_path)
 
-    text = write(it, Format.MARKDOWN, UTC, "Dear ${service} team, $summary It cost $$5.\n\n$tasks")
+    text = render_postmortem(
+        it, DocumentFormat.MARKDOWN, UTC, "Dear ${service} team, $summary It cost $$5.\n\n$tasks"
+    )
 
     assert text.startswith("Dear payments team, For 13 s checkout failed")
     assert "It cost $5." in text
@@ -431,13 +442,15 @@ def test_a_template_with_an_unknown_name_gets_the_known_ones(
     it = told(mended(), tmp_path)
 
     with pytest.raises(Malformed, match=said):
-        write(it, Format.MARKDOWN, UTC, template)
+        render_postmortem(it, DocumentFormat.MARKDOWN, UTC, template)
 
 
 def test_an_incident_that_people_ended_says_how(tmp_path: Path) -> None:
     court = Court()
     court.open()
-    ending = Ended(court.command(), CHECKOUT, court.incident.version, Ending.FALSE_ALARM, "a test")
+    ending = IncidentClosedManually(
+        court.command(), CHECKOUT, court.incident.version, ManualResolution.FALSE_ALARM, "a test"
+    )
     court.say(OPERATOR, ending)
 
     assert "People ended it as false-alarm" in told(court, tmp_path).summary
@@ -448,4 +461,4 @@ def test_an_incident_that_people_ended_says_how(tmp_path: Path) -> None:
     [(449, "0.4 s"), (9_960, "10 s"), (59_700, "1 min"), (125_000, "2 min 5 s"), (187_200_000, "2 d 4 h")],
 )  # fmt: skip
 def test_spans_are_told_as_people_tell_them(ms: int, words: str) -> None:
-    assert span_in_words(ms) == words
+    assert format_elapsed(ms) == words

@@ -5,11 +5,11 @@ from pathlib import Path
 import pytest
 
 from engine.consensus.cluster.policy import DRILL_RULES, Automation, Rules
-from engine.core.types import Frozen, Outdated, Policy, Thawed
-from engine.incidents.postmortem.history import Past
+from engine.core.types import AutomationFrozen, AutomationUnfrozen, PlanOutdated, Policy
+from engine.incidents.postmortem.history import IncidentHistory
 from engine.incidents.postmortem.model import Postmortem
-from engine.incidents.views.summaries import ended
-from engine.incidents.views.timelines import Story
+from engine.incidents.views.summaries import closed_incident_summaries
+from engine.incidents.views.timelines import IncidentTimelines
 from tests.court import AGENTS, CHECKOUT, DIAGNOSIS, OPERATOR, Court, restart
 from tests.unit.consensus.ledger.notary import Notary
 from tests.unit.incidents.postmortem.clerk import CRASH, write_down
@@ -18,7 +18,7 @@ from tests.unit.incidents.postmortem.clerk import CRASH, write_down
 def held(rules: Rules = DRILL_RULES) -> Court:
     """Frozen before payments crashed; all agents are for a restart."""
     court = Court(rules, probe=False)
-    court.say(OPERATOR, Frozen(court.command()))
+    court.say(OPERATOR, AutomationFrozen(court.command()))
     court.open()
     court.say(DIAGNOSIS, CRASH)
     court.propose(restart())
@@ -27,7 +27,7 @@ def held(rules: Rules = DRILL_RULES) -> Court:
 
 
 def told_of(court: Court, folder: Path) -> Postmortem:
-    past = Past(write_down(court, folder), folder / "cache")
+    past = IncidentHistory(write_down(court, folder), folder / "cache")
     try:
         return past.postmortem(CHECKOUT)
     finally:
@@ -46,7 +46,7 @@ def test_while_it_lasts_nobody_is_said_to_work_on_it_and_the_thaw_comes_first(
 
 def test_afterwards_it_is_told_how_long_it_held_and_who_ended_it(tmp_path: Path) -> None:
     court = held()
-    court.say(OPERATOR, Thawed(court.command()))
+    court.say(OPERATOR, AutomationUnfrozen(court.command()))
     court.certify()
     court.act()
     court.recover()
@@ -61,9 +61,9 @@ def test_afterwards_it_is_told_how_long_it_held_and_who_ended_it(tmp_path: Path)
 def test_a_plan_that_it_outlasted_is_not_called_refused(tmp_path: Path) -> None:
     court = held()
     plan = court.proposal.digest
-    court.say(OPERATOR, Thawed(court.command()))
+    court.say(OPERATOR, AutomationUnfrozen(court.command()))
     for agent in AGENTS[:2]:
-        court.say(agent, Outdated(CHECKOUT, plan))
+        court.say(agent, PlanOutdated(CHECKOUT, plan))
 
     assert [it.outcome for it in told_of(court, tmp_path).tries] == ["not done: it was out of date"]
 
@@ -73,8 +73,8 @@ def test_a_freeze_after_the_repair_held_nothing_back(tmp_path: Path) -> None:
     court.open()
     court.say(DIAGNOSIS, CRASH)
     court.run_to_acted(restart())
-    court.say(OPERATOR, Frozen(court.command()))
-    court.say(OPERATOR, Thawed(court.command()))
+    court.say(OPERATOR, AutomationFrozen(court.command()))
+    court.say(OPERATOR, AutomationUnfrozen(court.command()))
     court.recover()
 
     summary = told_of(court, tmp_path).summary
@@ -96,7 +96,7 @@ def test_the_last_message_tells_of_a_thaw_only_if_it_ended_a_freeze(
     court = held() if was_frozen else Court(probe=False)
     if not was_frozen:
         court.open()
-    court.say(OPERATOR, Thawed(court.command()))
+    court.say(OPERATOR, AutomationUnfrozen(court.command()))
     if was_frozen:
         court.certify()
         court.act()
@@ -104,10 +104,10 @@ def test_the_last_message_tells_of_a_thaw_only_if_it_ended_a_freeze(
         court.run_to_acted(restart())
     court.recover()
     council = court.new_council()
-    story = Story(council)
+    story = IncidentTimelines(council)
     for entry, said in zip(Notary(court, tmp_path).entries, court.log, strict=True):
         story.ordered(entry, council.apply(*said), 1_000 * entry.sequence_number)
 
-    (last,) = ended(council, story)
+    (last,) = closed_incident_summaries(council, story)
 
     assert ("had let automation go on" in repr(last)) is was_frozen

@@ -6,8 +6,8 @@ from pathlib import Path
 from engine.agents.observation_recorder import ObservationRecorder
 from engine.agents.stopwatch import Now
 from engine.consensus.ledger.sqlite import SqliteLedger
-from engine.consensus.state_machine import Happening
-from engine.core.types import AgentId, AuthorId, Operation, ServiceName, Tried
+from engine.consensus.state_machine import StateEvent
+from engine.core.types import AgentId, AgentProbeReport, AuthorId, Operation, ServiceName
 from tests.court import AGENTS, Court
 from tests.unit.consensus.ledger.notary import Notary
 from tests.unit.incidents.postmortem.clerk import BEGAN_MS, SteppedClock
@@ -33,7 +33,7 @@ class TimedCourt(Court):
             BEGAN_MS + self.elapsed_ms + self.clock_error_ms[agent], 77_000 + self.elapsed_ms
         )
 
-    def say(self, author: AuthorId, *operations: Operation) -> list[Happening]:
+    def say(self, author: AuthorId, *operations: Operation) -> list[StateEvent]:
         happenings = super().say(author, *operations)
         self.received_ms.append(self.now(AGENTS[0]).unix_ms)
         for agent, recorder in self.recorders.items():
@@ -53,7 +53,7 @@ class TimedCourt(Court):
                 agent = AGENTS[turn % len(AGENTS)]
                 now = self.now(agent)
                 failing_ms = 0 if probes_succeed else now.unix_ms
-                result = Tried(agent, ServiceName("gateway"), now.unix_ms, failing_ms, 0)
+                result = AgentProbeReport(agent, ServiceName("gateway"), now.unix_ms, failing_ms, 0)
                 self.recorders[agent].record_probes([result], now)
             for agent, recorder in self.recorders.items():
                 if due := recorder.due(self.now(agent)):

@@ -10,16 +10,16 @@ import numpy as np
 import pytest
 from numpy.typing import NDArray
 
-from engine.config.loader import Runbooks
+from engine.config.loader import RunbooksConfig
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
-from engine.incidents.runbooks import embedding_search as by_model
-from engine.incidents.runbooks.embedding_search import ByModel
+from engine.core.paths import DataPaths
+from engine.incidents.runbooks import embedding_search
+from engine.incidents.runbooks.embedding_search import EmbeddingFinder
 from engine.incidents.runbooks.encoder import open_encoder
-from engine.incidents.runbooks.entry import Question
-from engine.incidents.runbooks.instance_search import model_of, runbooks_of
-from engine.incidents.runbooks.keyword_search import Library
-from engine.incidents.runbooks.search_index import Shelf
+from engine.incidents.runbooks.entry import RunbookQuery
+from engine.incidents.runbooks.instance_search import embedding_model_of, runbook_directory
+from engine.incidents.runbooks.keyword_search import RunbookSearch
+from engine.incidents.runbooks.search_index import SearchIndex
 from main import main
 from tests.vectors import vector
 
@@ -53,60 +53,62 @@ def folder(tmp_path: Path) -> Path:
 
 
 @pytest.fixture
-def near(folder: Path) -> Library:
-    library = Library(Shelf(), ("payments", "orders"))
+def near(folder: Path) -> RunbookSearch:
+    library = RunbookSearch(SearchIndex(), ("payments", "orders"))
     library.take_runbooks(folder)
     return library
 
 
-def keys(finder: ByModel, question: Question, most: int = 5) -> list[str]:
+def keys(finder: EmbeddingFinder, question: RunbookQuery, most: int = 5) -> list[str]:
     return [it.entry.key for it in finder.find(question, most)]
 
 
-def test_a_runbook_is_found_that_has_none_of_the_words(near: Library) -> None:
-    finder = ByModel(near, "small", Small)
+def test_a_runbook_is_found_that_has_none_of_the_words(near: RunbookSearch) -> None:
+    finder = EmbeddingFinder(near, "small", Small)
 
-    assert near.find(Question("ssd")) == []
-    [found] = finder.find(Question("ssd"), 1)
+    assert near.find(RunbookQuery("ssd")) == []
+    [found] = finder.find(RunbookQuery("ssd"), 1)
 
     assert (found.entry.key, found.excerpt) == ("disk.md", "Delete old journals.")
     assert finder.said == "small"
 
 
-def test_each_runbook_is_read_once_and_anew_when_it_changes(folder: Path, near: Library) -> None:
+def test_each_runbook_is_read_once_and_anew_when_it_changes(
+    folder: Path, near: RunbookSearch
+) -> None:
     small = Small()
-    finder = ByModel(near, "small", lambda: small)
-    finder.find(Question("ssd"))
-    finder.find(Question("ssd"))
+    finder = EmbeddingFinder(near, "small", lambda: small)
+    finder.find(RunbookQuery("ssd"))
+    finder.find(RunbookQuery("ssd"))
     assert len(small.read) == len(RUNBOOKS) + 2
 
     (folder / "disk.md").write_text("# Certificates\n\nRenew them in time.")
     near.take_runbooks(folder)
 
-    assert keys(finder, Question("renew"), 1) == ["disk.md"]
+    assert keys(finder, RunbookQuery("renew"), 1) == ["disk.md"]
     assert len(small.read) == len(RUNBOOKS) + 4
 
 
-def test_it_keeps_to_the_service_that_is_asked_for(near: Library) -> None:
-    finder = ByModel(near, "small", Small)
+def test_it_keeps_to_the_service_that_is_asked_for(near: RunbookSearch) -> None:
+    finder = EmbeddingFinder(near, "small", Small)
 
-    assert keys(finder, Question("slow", "payments")) == ["payments/latency.md"]
-    assert keys(finder, Question("slow", "orders")) == []
+    assert keys(finder, RunbookQuery("slow", "payments")) == ["payments/latency.md"]
+    assert keys(finder, RunbookQuery("slow", "orders")) == []
 
 
-def test_what_is_like_no_runbook_finds_none(near: Library) -> None:
-    assert keys(ByModel(near, "small", Small), Question("weather forecast")) == []
+def test_what_is_like_no_runbook_finds_none(near: RunbookSearch) -> None:
+    assert keys(EmbeddingFinder(near, "small", Small), RunbookQuery("weather forecast")) == []
 
 
 def test_many_new_runbooks_are_read_in_several_searches(
-    near: Library, monkeypatch: pytest.MonkeyPatch
+    near: RunbookSearch, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(by_model, "MOST_AT_ONCE", 2)
-    finder = ByModel(near, "small", Small)
+    monkeypatch.setattr(embedding_search, "MAX_EMBEDDED_PER_SEARCH", 2)
+    finder = EmbeddingFinder(near, "small", Small)
 
-    finder.find(Question("ssd"))
+    finder.find(RunbookQuery("ssd"))
     assert "not read all" in finder.said
-    finder.find(Question("ssd"))
+    finder.find(RunbookQuery("ssd"))
     assert finder.said == "small"
 
 
@@ -138,27 +140,33 @@ def test_a_model_in_a_folder_is_known_from_the_settings_on(tmp_path: Path) -> No
     (tmp_path / "minilm").mkdir()
     settings = tmp_path / "fleet.toml"
 
-    assert Runbooks("books", "minilm").model_beside(settings) == str(tmp_path / "minilm")
-    assert Runbooks("books", MINILM).model_beside(settings) == MINILM
-    assert Runbooks("books").model_beside(settings) == ""
+    assert RunbooksConfig("books", "minilm").model_beside(settings) == str(tmp_path / "minilm")
+    assert RunbooksConfig("books", MINILM).model_beside(settings) == MINILM
+    assert RunbooksConfig("books").model_beside(settings) == ""
 
 
 def test_a_run_knows_its_folder_and_its_model(tmp_path: Path) -> None:
-    paths = RunPaths(tmp_path)
+    paths = DataPaths(tmp_path)
     paths.runbooks.write_text("/ops/runbooks\n")  # As it was written before there were models.
-    assert (runbooks_of(tmp_path), model_of(tmp_path)) == (Path("/ops/runbooks"), "")
+    assert (runbook_directory(tmp_path), embedding_model_of(tmp_path)) == (
+        Path("/ops/runbooks"),
+        "",
+    )
 
     paths.runbooks.write_text(f"/ops/runbooks\n{MINILM}\n")
-    assert (runbooks_of(tmp_path), model_of(tmp_path)) == (Path("/ops/runbooks"), MINILM)
+    assert (runbook_directory(tmp_path), embedding_model_of(tmp_path)) == (
+        Path("/ops/runbooks"),
+        MINILM,
+    )
 
 
 @pytest.mark.filterwarnings("default")
-def test_the_real_model_knows_what_is_meant(near: Library) -> None:
+def test_the_real_model_knows_what_is_meant(near: RunbookSearch) -> None:
     pytest.importorskip("onnxruntime", reason="needs the extra meaning")
-    finder = ByModel(near, MINILM, lambda: open_encoder(MINILM))
+    finder = EmbeddingFinder(near, MINILM, lambda: open_encoder(MINILM))
 
-    assert keys(finder, Question("no room left for new files"), 1) == ["disk.md"]
-    assert keys(finder, Question("work piles up and nobody takes it"), 1) == ["orders/queue.md"]
+    assert keys(finder, RunbookQuery("no room left for new files"), 1) == ["disk.md"]
+    assert keys(finder, RunbookQuery("work piles up and nobody takes it"), 1) == ["orders/queue.md"]
     assert finder.said == MINILM
 
 
@@ -194,7 +202,7 @@ def test_onnxruntime_is_imported_with_its_telemetry_switched_off(tmp_path: Path)
     (tmp_path / "onnxruntime.py").write_text(
         "import os, sys; print(os.environ.get('ORT_DISABLE_TELEMETRY')); sys.exit()"
     )
-    program = "from engine.incidents.runbooks.encoder import Encoder; Encoder(None, '')"
+    program = "from engine.incidents.runbooks.encoder import OnnxEmbedder; OnnxEmbedder(None, '')"
     environment = {"PYTHONPATH": f"{tmp_path}{os.pathsep}{MAIN.parent}"}
 
     printed = subprocess.check_output((sys.executable, "-c", program), env=environment, text=True)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from engine.incidents.runbooks.markdown import runbook
+from engine.incidents.runbooks.markdown import parse_runbook
 
 TITLE = "Billing is slow when the pool is empty"
 
@@ -18,11 +18,14 @@ TITLE = "Billing is slow when the pool is empty"
     ],
 )
 def test_a_wrapped_title_is_read_whole(written):
-    entry = runbook("a.md", f"---\ntitle: {written}\nservice: billing\n---\nText")
+    entry = parse_runbook("a.md", f"---\ntitle: {written}\nservice: billing\n---\nText")
 
     assert (entry.title, entry.services) == (TITLE, ("billing",))
 
 
 @pytest.mark.parametrize("written", ["[\n  billing,\n  db,\n]", "\n- billing\n# old\n- db"])
 def test_a_wrapped_list_is_read_whole(written):
-    assert runbook("a.md", f"---\nservices: {written}\n---\nText").services == ("billing", "db")
+    assert parse_runbook("a.md", f"---\nservices: {written}\n---\nText").services == (
+        "billing",
+        "db",
+    )

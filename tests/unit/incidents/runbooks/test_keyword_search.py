@@ -7,12 +7,12 @@ import pytest
 from engine.cli.doctor_settings import examine_settings
 from engine.config.loader import prepare
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.incidents.runbooks import directory as folder_module
-from engine.incidents.runbooks.entry import Entry, Question, Source
+from engine.incidents.runbooks.entry import RunbookQuery, SearchEntry, SearchEntrySource
 from engine.incidents.runbooks.incident_entries import entries_of
-from engine.incidents.runbooks.keyword_search import Library, open_library
-from engine.incidents.runbooks.search_index import Marked, Shelf
+from engine.incidents.runbooks.keyword_search import RunbookSearch, open_runbook_search
+from engine.incidents.runbooks.search_index import SearchIndex, VersionedEntry
 from engine.stream.past_incidents import PastIncident
 from main import main
 from tests.court import SHOP
@@ -36,14 +36,14 @@ def ours(tmp_path: Path) -> Path:
     return folder
 
 
-def library_of(folder: Path) -> Library:
-    library = Library(Shelf(), ("payments", "orders"))
+def library_of(folder: Path) -> RunbookSearch:
+    library = RunbookSearch(SearchIndex(), ("payments", "orders"))
     assert library.take_runbooks(folder) == ()
     return library
 
 
-def keys(library: Library, text: str, service: str = "", kind: str = "") -> list[str]:
-    return [it.entry.key for it in library.find(Question(text, service, kind))]
+def keys(library: RunbookSearch, text: str, service: str = "", kind: str = "") -> list[str]:
+    return [it.entry.key for it in library.find(RunbookQuery(text, service, kind))]
 
 
 def crashed(number: int, status: str = "recovered", service: str = "payments") -> PastIncident:
@@ -88,9 +88,9 @@ def test_a_service_is_helped_by_what_is_about_it_or_about_any(ours: Path) -> Non
 
 def test_only_what_changed_is_read_again(ours: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     library = library_of(ours)
-    read, real = [], folder_module.read
+    read, real = [], folder_module.read_runbook
     monkeypatch.setattr(
-        "engine.incidents.runbooks.keyword_search.read",
+        "engine.incidents.runbooks.keyword_search.read_runbook",
         lambda *its: (read.append(its[1]), real(*its))[1],
     )
     (ours / "disk.md").write_text("# The certificate has expired")
@@ -105,7 +105,7 @@ def test_only_what_changed_is_read_again(ours: Path, monkeypatch: pytest.MonkeyP
 
 def test_what_cannot_be_read_is_said(ours: Path) -> None:
     (ours / "gone.md").symlink_to(ours / "nowhere.md")
-    library = Library(Shelf())
+    library = RunbookSearch(SearchIndex())
 
     (said,) = library.take_runbooks(ours)
 
@@ -118,14 +118,17 @@ def test_the_past_is_found_with_what_helped_again_and_again(ours: Path) -> None:
     library = library_of(ours)
     library.take_incidents([crashed(1), crashed(2, "handed over"), crashed(3, "unfounded")])
 
-    incident, pattern = library.find(Question("payments is down"), 2)
-    assert {incident.entry.source, pattern.entry.source} <= {Source.INCIDENT, Source.PATTERN}
-    (found,) = library.find(Question("payments down", source=Source.PATTERN))
+    incident, pattern = library.find(RunbookQuery("payments is down"), 2)
+    assert {incident.entry.source, pattern.entry.source} <= {
+        SearchEntrySource.INCIDENT,
+        SearchEntrySource.PATTERN,
+    }
+    (found,) = library.find(RunbookQuery("payments down", source=SearchEntrySource.PATTERN))
     assert found.entry.title == "payments crash: 2 times since 2026-09-21"
     assert "restarted payments: it helped 1 of 2 times" in found.entry.text
 
     library.take_incidents([crashed(1)])
-    assert not library.find(Question("payments down", source=Source.PATTERN))
+    assert not library.find(RunbookQuery("payments down", source=SearchEntrySource.PATTERN))
 
 
 def test_an_incident_gets_the_runbook_that_is_about_it_or_none(ours: Path) -> None:
@@ -143,24 +146,29 @@ def test_an_incident_gets_the_runbook_that_is_about_it_or_none(ours: Path) -> No
 def test_rare_words_are_compared_where_common_ones_would_take_too_long(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("engine.incidents.runbooks.search_index.MOST_MATCHES", 10)
-    shelf = Shelf()
+    monkeypatch.setattr("engine.incidents.runbooks.search_index.MAX_MATCHES", 10)
+    shelf = SearchIndex()
     shelf.change(
-        Source.RUNBOOK,
+        SearchEntrySource.RUNBOOK,
         [
-            Marked(Entry(Source.RUNBOOK, str(n), "a service", f"common {'rare' * (n == 7)}"), "")
+            VersionedEntry(
+                SearchEntry(
+                    SearchEntrySource.RUNBOOK, str(n), "a service", f"common {'rare' * (n == 7)}"
+                ),
+                "",
+            )
             for n in range(50)
         ],
     )
 
-    assert [it.entry.key for it in shelf.find(Question("common rare service"))] == ["7"]
-    assert len(shelf.find(Question("common"))) == 5
+    assert [it.entry.key for it in shelf.find(RunbookQuery("common rare service"))] == ["7"]
+    assert len(shelf.find(RunbookQuery("common"))) == 5
 
 
 def test_a_damaged_cache_is_begun_anew(ours: Path, tmp_path: Path) -> None:
     cache = tmp_path / "cache"
     for _ in range(2):
-        library = open_library((), ours, cache=cache)
+        library = open_runbook_search((), ours, cache=cache)
         library.take_runbooks(ours)
         assert len(library) == 3
         library.close()
@@ -213,7 +221,7 @@ def test_the_command_needs_no_run(ours: Path, capsys: pytest.CaptureFixture[str]
 def test_an_incidents_story_names_the_runbook_of_the_settings(
     ours: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    paths = RunPaths(tmp_path / "run")
+    paths = DataPaths(tmp_path / "run")
     paths.make()
     (tmp_path / "shop.toml").write_text(
         f'fleet = "{SHOP}"\n[runbooks]\nfolder = "runbooks"\n', encoding="utf-8"
@@ -242,6 +250,6 @@ def test_other_words_for_the_same_are_looked_for_after_the_very_ones(ours: Path)
     assert keys(library, "slow payments")[0] == "payments/latency.md"
     assert keys(library, "pancakes") == []
     # What has the very word comes first, whatever the others say.
-    found = library.find(Question("journals pods"))
+    found = library.find(RunbookQuery("journals pods"))
     assert [it.entry.key for it in found] == ["KubePodCrashLooping.md", "disk.md"]
     assert [it.score for it in found] == sorted((it.score for it in found), reverse=True)

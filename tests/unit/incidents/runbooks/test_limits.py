@@ -7,10 +7,10 @@ import pytest
 from engine.analysis.diagnosis.diffs import MAX_DIFF, read_diff
 from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.core.codec import Malformed
-from engine.incidents.ask.question import MAX_CHARACTERS, understand
-from engine.incidents.postmortem.template import MAX_DOCUMENT, _filled
+from engine.incidents.ask.question import MAX_CHARACTERS, parse_question
+from engine.incidents.postmortem.template import MAX_DOCUMENT, _fill_template
 from engine.incidents.runbooks.directory import MAX_BYTES
-from engine.incidents.runbooks.markdown import runbook
+from engine.incidents.runbooks.markdown import parse_runbook
 from tests.court import SHOP
 from tests.parser_limits import assert_held_at_its_limit
 
@@ -28,7 +28,7 @@ SHAPES = {
 def test_a_runbook_made_to_hurt_is_read_in_time(shape: str) -> None:
     part = SHAPES[shape]
     assert_held_at_its_limit(
-        lambda text: runbook("a.md", text, ("orders",)),
+        lambda text: parse_runbook("a.md", text, ("orders",)),
         lambda share: part * (int(MAX_BYTES * share) // len(part)),
     )
 
@@ -44,7 +44,7 @@ def test_a_runbook_made_to_hurt_is_read_in_time(shape: str) -> None:
     ],
 )
 def test_a_title_is_the_first_heading_without_its_signs(text: str, title: str) -> None:
-    assert runbook("a.md", text).title == title
+    assert parse_runbook("a.md", text).title == title
 
 
 @pytest.mark.parametrize("part", ["+aB", "+'a"])
@@ -59,13 +59,13 @@ def test_a_question_made_to_hurt_is_understood_in_time() -> None:
     fleet, now = read_manifest(SHOP), datetime.now(UTC)
     for part in ("9 ", "-"):
         assert_held_at_its_limit(
-            lambda text: understand(text, fleet, now),
+            lambda text: parse_question(text, fleet, now),
             lambda share, part=part: part * (int(MAX_CHARACTERS * share) // len(part)),
         )
 
 
 def test_a_template_cannot_ask_for_gigabytes() -> None:
     values = {"record": "x" * 1_000_000}
-    assert len(_filled("$record ${record} $$", values)) == 2_000_003
+    assert len(_fill_template("$record ${record} $$", values)) == 2_000_003
     with pytest.raises(Malformed, match="name each part once"):
-        _filled("$record" * (MAX_DOCUMENT // 1_000_000 + 1), values)
+        _fill_template("$record" * (MAX_DOCUMENT // 1_000_000 + 1), values)

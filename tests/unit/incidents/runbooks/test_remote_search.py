@@ -9,20 +9,20 @@ import aiohttp
 import pytest
 
 from engine.core.clock import SystemClock
-from engine.core.paths import RunPaths
-from engine.incidents.runbooks.entry import Found, Question, Source
-from engine.incidents.runbooks.instance_search import RunLibrary
-from engine.incidents.runbooks.keyword_search import Library
-from engine.incidents.runbooks.remote_search import ByMeaning
-from engine.incidents.runbooks.search_index import Shelf
-from engine.llm.budget import Accounts
+from engine.core.paths import DataPaths
+from engine.incidents.runbooks.entry import RunbookQuery, SearchEntrySource, SearchMatch
+from engine.incidents.runbooks.instance_search import InstanceRunbookSearch
+from engine.incidents.runbooks.keyword_search import RunbookSearch
+from engine.incidents.runbooks.remote_search import LlmWorkerFinder
+from engine.incidents.runbooks.search_index import SearchIndex
+from engine.llm.budget import LlmCostStore
 from engine.llm.knowledge_base import KnowledgeBase
 from engine.llm.prices import NANO, Price
 from engine.llm.request_socket import serve_requests
-from engine.llm.search_request import Candidate, Lookup
-from engine.llm.semantic_search import Looker, looker_in
-from engine.llm.settings import Models, Most
-from engine.llm.titan import Titan
+from engine.llm.search_request import RunbookCandidate, SemanticSearchRequest
+from engine.llm.semantic_search import SemanticSearcher, create_semantic_searcher
+from engine.llm.settings import LlmBudget, LlmConfig
+from engine.llm.titan import TitanEmbeddingProvider
 from tests.bedrock_server import BedrockServer, bedrock_server
 from tests.model_server import open_model_server
 
@@ -50,38 +50,38 @@ class Room:
         for name, text in RUNBOOKS.items():
             (self.folder / name).parent.mkdir(parents=True, exist_ok=True)
             (self.folder / name).write_text(text)
-        self.near = Library(Shelf(), ("payments", "orders"))
+        self.near = RunbookSearch(SearchIndex(), ("payments", "orders"))
         self.near.take_runbooks(self.folder)
-        self.accounts = Accounts(folder / "models.sqlite")
+        self.accounts = LlmCostStore(folder / "models.sqlite")
         self.server = server
 
-    def looker(self, models: Models | None = None, *, base: bool = False) -> Looker:
-        models = models or Models(bedrock=True)
-        return Looker(
+    def looker(self, models: LlmConfig | None = None, *, base: bool = False) -> SemanticSearcher:
+        models = models or LlmConfig(bedrock=True)
+        return SemanticSearcher(
             models,
             self.accounts,
             SystemClock(),
             KnowledgeBase("KB12345678", self.server.client) if base else None,
-            Titan(TITAN, partial(self.server.client, "bedrock-runtime")),
+            TitanEmbeddingProvider(TITAN, partial(self.server.client, "bedrock-runtime")),
         )
 
-    def by_meaning(self, looker: Looker) -> ByMeaning:
-        return ByMeaning(self.near, lambda lookup: asyncio.run(looker.look(lookup)))
+    def by_meaning(self, looker: SemanticSearcher) -> LlmWorkerFinder:
+        return LlmWorkerFinder(self.near, lambda lookup: asyncio.run(looker.look(lookup)))
 
 
 @pytest.fixture
 def room(tmp_path: Path, server: BedrockServer, monkeypatch: pytest.MonkeyPatch) -> Room:
     # A busy machine may take seconds to load what a first question needs.
-    monkeypatch.setattr("engine.llm.semantic_search.WITHIN_S", 60.0)
+    monkeypatch.setattr("engine.llm.semantic_search.SEARCH_TIMEOUT_S", 60.0)
     return Room(tmp_path, server)
 
 
-def keys(found: list[Found]) -> list[str]:
+def keys(found: list[SearchMatch]) -> list[str]:
     return [it.entry.key for it in found]
 
 
 def test_a_knowledge_base_finds_what_no_word_does(room: Room) -> None:
-    question = Question("ssd", source=Source.RUNBOOK)
+    question = RunbookQuery("ssd", source=SearchEntrySource.RUNBOOK)
     finder = room.by_meaning(room.looker(base=True))
 
     assert room.near.find(question) == []
@@ -97,19 +97,19 @@ def test_a_runbook_that_lies_nowhere_here_is_read_from_the_base(room: Room) -> N
     address = "https://wiki.example.com/dns"
     room.server.documents = {address: "# Names are not found\n\nAsk the resolver."}
 
-    [found] = room.by_meaning(room.looker(base=True)).find(Question("resolver"))
+    [found] = room.by_meaning(room.looker(base=True)).find(RunbookQuery("resolver"))
 
     assert (found.entry.key, found.entry.title) == (address, "Names are not found")
 
 
 def test_a_base_answers_for_one_service_too(room: Room) -> None:
-    found = room.by_meaning(room.looker(base=True)).find(Question("slow", "payments"))
+    found = room.by_meaning(room.looker(base=True)).find(RunbookQuery("slow", "payments"))
 
     assert keys(found) == ["payments/latency.md"]
 
 
 def test_vectors_put_in_order_what_words_have_found(room: Room) -> None:
-    question = Question("slow payments orders", source=Source.RUNBOOK)
+    question = RunbookQuery("slow payments orders", source=SearchEntrySource.RUNBOOK)
     looker = room.looker()
     finder = room.by_meaning(looker)
 
@@ -120,7 +120,7 @@ def test_vectors_put_in_order_what_words_have_found(room: Room) -> None:
     assert finder.said == TITAN
     assert asked == 3
     # A runbook is paid for once.
-    finder.find(Question("payments orders slow slow", source=Source.RUNBOOK))
+    finder.find(RunbookQuery("payments orders slow slow", source=SearchEntrySource.RUNBOOK))
     assert len(room.server.asked) == asked + 1
     words = sum(len(str(body["inputText"]).split()) for _, body in room.server.asked)
     assert round(room.accounts.spent_usd(0) * NANO) == words * 20
@@ -139,10 +139,12 @@ def test_words_stay_where_a_base_fails_and_it_is_said(
 ) -> None:
     room.server.faults = [(status, code)] * 2
     looker = room.looker(base=True)
-    looker_without_titan = Looker(Models(bedrock=True), room.accounts, SystemClock(), looker._base)
+    looker_without_titan = SemanticSearcher(
+        LlmConfig(bedrock=True), room.accounts, SystemClock(), looker._base
+    )
     finder = room.by_meaning(looker_without_titan)
 
-    assert keys(finder.find(Question("disk full"))) == ["disk.md"]
+    assert keys(finder.find(RunbookQuery("disk full"))) == ["disk.md"]
     assert said in finder.said
 
 
@@ -150,34 +152,34 @@ def test_who_gives_no_vector_is_not_believed(room: Room) -> None:
     room.server.without_vector = True
     finder = room.by_meaning(room.looker())
 
-    assert keys(finder.find(Question("disk full"))) == ["disk.md"]
+    assert keys(finder.find(RunbookQuery("disk full"))) == ["disk.md"]
     assert "gave no vector" in finder.said
 
 
 def test_nobody_waits_long_for_a_better_order(room: Room, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("engine.llm.semantic_search.WITHIN_S", 0.05)
+    monkeypatch.setattr("engine.llm.semantic_search.SEARCH_TIMEOUT_S", 0.05)
     room.server.silent.set()
     finder = room.by_meaning(room.looker())
 
-    assert keys(finder.find(Question("disk full"))) == ["disk.md"]
+    assert keys(finder.find(RunbookQuery("disk full"))) == ["disk.md"]
     assert "no answer within" in finder.said
     assert room.accounts.spent_usd(0) > 0, "what broke off counts in full"
 
 
 def test_nothing_is_asked_beyond_the_budget_or_without_a_price(room: Room) -> None:
-    poor = Models(bedrock=True, most=Most(day=0.0))
-    unknown = Models(bedrock=True, price={TITAN: Price(0.02, 0.0)})
+    poor = LlmConfig(bedrock=True, most=LlmBudget(day=0.0))
+    unknown = LlmConfig(bedrock=True, price={TITAN: Price(0.02, 0.0)})
     finder = room.by_meaning(room.looker(poor))
 
-    assert keys(finder.find(Question("disk full"))) == ["disk.md"]
+    assert keys(finder.find(RunbookQuery("disk full"))) == ["disk.md"]
     assert "raise day in [models.most]" in finder.said
     assert room.server.asked == []
-    looker = Looker(
+    looker = SemanticSearcher(
         unknown, room.accounts, SystemClock(),
-        titan=Titan("nobodys.model", partial(room.server.client, "bedrock-runtime")),
+        titan=TitanEmbeddingProvider("nobodys.model", partial(room.server.client, "bedrock-runtime")),
     )  # fmt: skip
     finder = room.by_meaning(looker)
-    finder.find(Question("disk full"))
+    finder.find(RunbookQuery("disk full"))
     assert "nobody knows what it costs" in finder.said
 
 
@@ -186,7 +188,7 @@ def test_a_secret_in_a_question_or_a_runbook_stays_here(room: Room) -> None:
     (room.folder / "disk.md").write_text(f"# A disk is full\n\ncurl -H 'Authorization: {token}'")
     room.near.take_runbooks(room.folder)
 
-    room.by_meaning(room.looker()).find(Question(f"disk full {token}"))
+    room.by_meaning(room.looker()).find(RunbookQuery(f"disk full {token}"))
 
     assert room.server.asked
     assert token not in str(room.server.asked)
@@ -194,14 +196,14 @@ def test_a_secret_in_a_question_or_a_runbook_stays_here(room: Room) -> None:
 
 async def test_a_server_of_ones_own_serves_as_well(room: Room) -> None:
     async with open_model_server() as server, aiohttp.ClientSession() as session:
-        models = Models(url=server.url, embedding="minilm")
-        looker = looker_in(models, room.accounts, SystemClock(), session)
+        models = LlmConfig(url=server.url, embedding="minilm")
+        looker = create_semantic_searcher(models, room.accounts, SystemClock(), session)
         candidates = (
-            Candidate("queue.md", "The consumer waits", 1.0),
-            Candidate("disk.md", "The disk is full of journals " * 100, 1.0),
+            RunbookCandidate("queue.md", "The consumer waits", 1.0),
+            RunbookCandidate("disk.md", "The disk is full of journals " * 100, 1.0),
         )
 
-        hits = await looker.look(Lookup("ssd full of journals", 2, candidates))
+        hits = await looker.look(SemanticSearchRequest("ssd full of journals", 2, candidates))
 
     assert (hits.by, hits.why) == ("minilm", "")
     assert [it.place for it in hits.hits] == ["disk.md", "queue.md"]
@@ -213,14 +215,14 @@ async def test_a_run_asks_its_scribe(
     room: Room, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("platformdirs.user_cache_path", lambda _: tmp_path / "cache")
-    paths = RunPaths(tmp_path / "run")
+    paths = DataPaths(tmp_path / "run")
     paths.root.mkdir()
     found: list[str] = []
 
     def search() -> str:
-        library = RunLibrary(paths.root / "ledger.sqlite", room.folder)
+        library = InstanceRunbookSearch(paths.root / "ledger.sqlite", room.folder)
         try:
-            found[:] = keys(library.find(Question("disk is full of storage")))
+            found[:] = keys(library.find(RunbookQuery("disk is full of storage")))
             return library.said
         finally:
             library.close()
@@ -233,7 +235,9 @@ async def test_a_run_asks_its_scribe(
         assert await asyncio.to_thread(search) == "KB12345678"
         assert found[0] == "disk.md"
     # One that nobody told whom to ask says nothing.
-    nobody = looker_in(Models(url="http://127.0.0.1:1/v1"), room.accounts, SystemClock())
+    nobody = create_semantic_searcher(
+        LlmConfig(url="http://127.0.0.1:1/v1"), room.accounts, SystemClock()
+    )
     async with serve_requests(paths.scribe_socket, write, nobody.look):
         assert await asyncio.to_thread(search) == ""
         assert found == ["disk.md"]
@@ -245,6 +249,6 @@ async def test_a_run_asks_its_scribe(
 async def test_what_is_not_asked_costs_nothing(room: Room) -> None:
     looker = room.looker()
 
-    assert (await looker.look(Lookup("", 5))).hits == ()
-    assert (await looker.look(Lookup("disk", 5))).hits == ()
+    assert (await looker.look(SemanticSearchRequest("", 5))).hits == ()
+    assert (await looker.look(SemanticSearchRequest("disk", 5))).hits == ()
     assert room.server.asked == []

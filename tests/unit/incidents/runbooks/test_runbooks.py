@@ -4,9 +4,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from engine.incidents.runbooks.encoding import decoded
-from engine.incidents.runbooks.markdown import runbook
-from engine.incidents.runbooks.terms import words_of
+from engine.incidents.runbooks.encoding import decode_text
+from engine.incidents.runbooks.markdown import parse_runbook
+from engine.incidents.runbooks.terms import search_terms
 
 SERVICES = ("payments", "order-service", "gateway")
 TEXT = "# Käse läuft über\r\n\r\nWärme — prüfen\r\n"
@@ -16,12 +16,12 @@ TEXT = "# Käse läuft über\r\n\r\nWärme — prüfen\r\n"
     "encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32", "cp1252"]
 )
 def test_any_encoding_is_read(encoding: str) -> None:
-    assert decoded(TEXT.encode(encoding)) == "# Käse läuft über\n\nWärme — prüfen\n"
+    assert decode_text(TEXT.encode(encoding)) == "# Käse läuft über\n\nWärme — prüfen\n"
 
 
 @given(st.binary(max_size=400))
 def test_any_bytes_are_some_runbook(data: bytes) -> None:
-    entry = runbook("x/y.md", decoded(data), SERVICES)
+    entry = parse_runbook("x/y.md", decode_text(data), SERVICES)
 
     assert entry.title
     assert "\0" not in entry.text
@@ -42,7 +42,7 @@ def test_any_bytes_are_some_runbook(data: bytes) -> None:
     ],
 )
 def test_the_title_is_found_as_people_write_it(text: str, title: str) -> None:
-    assert runbook("node/NodeFilesystemSpaceFillingUp.md", text).title == title
+    assert parse_runbook("node/NodeFilesystemSpaceFillingUp.md", text).title == title
 
 
 @pytest.mark.parametrize(
@@ -60,11 +60,11 @@ def test_the_title_is_found_as_people_write_it(text: str, title: str) -> None:
 def test_the_services_are_those_that_it_names(
     path: str, text: str, services: tuple[str, ...]
 ) -> None:
-    assert runbook(path, text, SERVICES).services == services
+    assert parse_runbook(path, text, SERVICES).services == services
 
 
 def test_a_question_is_asked_by_its_telling_words() -> None:
-    assert words_of('Why is the "KubePod" of order_service slow, slow?') == (
+    assert search_terms('Why is the "KubePod" of order_service slow, slow?') == (
         *("kubepod", "kube", "pod", "order_service", "order", "service"),
         "slow",
     )

@@ -5,16 +5,16 @@ import pytest
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.consensus.cluster.policy import Automation, Rules
 from engine.core.types import (
+    AutomationFrozen,
     CommandId,
-    Explained,
-    Frozen,
+    IncidentStep,
+    MaintenanceStarted,
     OutcomeKind,
-    Paused,
     Policy,
-    Step,
+    StepFailureExplained,
 )
 from engine.incidents.views import Projection
-from engine.incidents.views.alarms import handed_over
+from engine.incidents.views.alarms import escalation_alarms
 from engine.incidents.views.situation import troubles
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.court import ACTUATOR, AGENTS, MANIFEST, OPERATOR, PAYMENTS, Court, restart
@@ -38,7 +38,7 @@ def held(court):
 
 def explain(court, why=LIMIT):
     certificate = court.attempt.certificate
-    court.say(ACTUATOR, Explained(certificate_digest(certificate.body), 0, why))
+    court.say(ACTUATOR, StepFailureExplained(certificate_digest(certificate.body), 0, why))
 
 
 def test_a_certified_plan_says_what_keeps_the_actuator_from_it():
@@ -64,7 +64,7 @@ def test_a_plan_that_lapsed_says_so_and_why():
     court = certified(Court())
     explain(court)
 
-    court.elapse(Step.ACT)
+    court.elapse(IncidentStep.ACT)
 
     assert held(court) == f"its last plan lapsed before it was carried out: {LIMIT}"
 
@@ -76,9 +76,9 @@ def test_what_was_done_in_the_end_is_not_told_as_held_back():
     assert held(court) == ""
 
     for _ in range(court.council.rules.limits.attempts):
-        court.elapse(Step.RECOVER)
-        court.elapse(Step.PLAN)
-    (alarm,) = handed_over(court.council)
+        court.elapse(IncidentStep.RECOVER)
+        court.elapse(IncidentStep.PLAN)
+    (alarm,) = escalation_alarms(court.council)
 
     assert LIMIT not in alarm.why
 
@@ -86,9 +86,9 @@ def test_what_was_done_in_the_end_is_not_told_as_held_back():
 @pytest.mark.parametrize(
     ("operation", "said"),
     [
-        (Frozen(CommandId("f")), "all automation is frozen: main.py thaw lets it go on"),
+        (AutomationFrozen(CommandId("f")), "all automation is frozen: main.py thaw lets it go on"),
         (
-            Paused(CommandId("p"), (PAYMENTS,), 1_800_000_000_000, "an upgrade"),
+            MaintenanceStarted(CommandId("p"), (PAYMENTS,), 1_800_000_000_000, "an upgrade"),
             "people work on payments until 08:00:00 UTC: main.py resume payments ends that",
         ),
     ],
@@ -99,7 +99,7 @@ def test_what_people_ordered_is_named_with_the_command_that_ends_it(operation, s
     court.propose(restart())
 
     court.say(OPERATOR, operation)
-    if isinstance(operation, Paused):
+    if isinstance(operation, MaintenanceStarted):
         court.incident.subject = PAYMENTS
 
     assert held(court) == said
@@ -112,7 +112,7 @@ def test_a_plan_that_nobody_approved_says_so_once_people_have_it():
     court.accept(*AGENTS[:3])
     assert held(court) == "policy wants an operator's yes"
 
-    court.elapse(Step.APPROVE)
+    court.elapse(IncidentStep.APPROVE)
 
     assert held(court) == "nobody approved its plan in time"
-    assert handed_over(court.council)[0].why == "nobody approved its plan in time"
+    assert escalation_alarms(court.council)[0].why == "nobody approved its plan in time"

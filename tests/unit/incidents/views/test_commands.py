@@ -2,8 +2,15 @@
 
 import pytest
 
-from engine.core.types import Adjust, EndSession, FlushCache, Generation, Knob, ServiceName
-from engine.incidents.views.commands import typed_by_hand
+from engine.core.types import (
+    EndSession,
+    FlushCache,
+    InstanceId,
+    RuntimeParameterKind,
+    ServiceName,
+    SetParameter,
+)
+from engine.incidents.views.commands import manual_command
 
 POSTGRES, REDIS = ServiceName("postgres"), ServiceName("redis")
 
@@ -12,14 +19,17 @@ POSTGRES, REDIS = ServiceName("postgres"), ServiceName("redis")
     ("action", "typed"),
     [
         (EndSession(POSTGRES, "7053", 1), "psql -c 'select pg_terminate_backend(7053)'"),
-        (Adjust(REDIS, Knob.CACHE_MB, "64", "128"), "redis-cli config set maxmemory 128mb"),
-        (FlushCache(REDIS, Generation(1, 2, "6.2")), "redis-cli flushall"),
-        (Adjust(REDIS, Knob.CACHE_MB, "64", "1; reboot"), ""),
+        (
+            SetParameter(REDIS, RuntimeParameterKind.CACHE_MB, "64", "128"),
+            "redis-cli config set maxmemory 128mb",
+        ),
+        (FlushCache(REDIS, InstanceId(1, 2, "6.2")), "redis-cli flushall"),
+        (SetParameter(REDIS, RuntimeParameterKind.CACHE_MB, "64", "1; reboot"), ""),
         (EndSession(POSTGRES, "1) or pg_reload_conf(", 1), ""),
-        (Adjust(ServiceName("cart"), Knob.SETTINGS, "r2", "r1"), ""),
+        (SetParameter(ServiceName("cart"), RuntimeParameterKind.SETTINGS, "r2", "r1"), ""),
     ],
 )
 def test_what_somebody_else_wrote_gets_into_no_command(
-    action: Adjust | EndSession | FlushCache, typed: str
+    action: SetParameter | EndSession | FlushCache, typed: str
 ) -> None:
-    assert typed_by_hand(action) == typed
+    assert manual_command(action) == typed

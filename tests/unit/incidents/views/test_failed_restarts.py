@@ -1,20 +1,20 @@
 """Whoever has restarted a service in vain is not told to restart it, nor to wait for it."""
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
-from engine.core.lifecycle import Life, State, Who
+from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState, Who
 from engine.core.types import (
-    Alteration,
-    Altered,
-    Diagnosed,
-    Doer,
+    ChangeInitiator,
     FaultKind,
-    Generation,
     Hypothesis,
+    IncidentDiagnosed,
+    IncidentStep,
+    InstanceId,
+    ServiceChangeKind,
+    ServiceChangeObserved,
     ServiceName,
-    Step,
 )
-from engine.incidents.views.alarms import handed_over
-from engine.telemetry.samples import LinkSeen, StatusSeen
+from engine.incidents.views.alarms import escalation_alarms
+from engine.telemetry.samples import LinkObservation, StatusObservation
 from engine.telemetry.sliding_window import USERS, SlidingWindow
 from tests.court import CHECKOUT, DIAGNOSIS, MANIFEST, PAYMENTS, Court
 
@@ -24,17 +24,17 @@ POSTGRES = ServiceName("postgres")
 
 def hanging(window: SlidingWindow, seconds: int, waits_for: tuple[ServiceName, ...] = ()) -> int:
     """Payments was restarted at ``T``; connections wait for its answer, and users get none."""
-    life = Life(State.RESTARTED, T, Who.PERSON, up_ms=T)
+    life = ProcessLifecycle(ProcessLifecycleState.RESTARTED, T, Who.PERSON, up_ms=T)
     for second in range(1, seconds + 1):
         status = ServiceStatus(
             PAYMENTS,
             True,
-            Generation(7, T, ""),
+            InstanceId(7, T, ""),
             life=life,
             unanswered=5,
             waits_for=waits_for,
         )
-        window.add(StatusSeen(T + 1_000 * second, FleetStatus((status,))))
+        window.add(StatusObservation(T + 1_000 * second, FleetStatus((status,))))
     return T + 1_000 * seconds
 
 
@@ -42,9 +42,9 @@ def given_up() -> Court:
     court = Court()
     court.open()
     hang = Hypothesis(PAYMENTS, FaultKind.HANG, 940)
-    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, court.attempt.number, (hang,)))
+    court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, court.attempt.number, (hang,)))
     for _ in range(court.rules.limits.attempts):
-        court.elapse(Step.PLAN)
+        court.elapse(IncidentStep.PLAN)
     return court
 
 
@@ -53,14 +53,14 @@ def site() -> SlidingWindow:
     for asked in (1, 2, 3):
         failed = max(0, asked - 1)
         at_ms = T - 30_000 * (3 - asked) - 1
-        window.add(LinkSeen(at_ms, USERS, "gateway", asked, failed, busy_ms=5_000 * failed))
+        window.add(LinkObservation(at_ms, USERS, "gateway", asked, failed, busy_ms=5_000 * failed))
     return window
 
 
 def told(seconds: int, *, waits_for: tuple[ServiceName, ...] = (), court: Court) -> str:
     window = site()
     now_ms = hanging(window, seconds, waits_for)
-    (alarm,) = handed_over(court.council, window, now_ms)
+    (alarm,) = escalation_alarms(court.council, window, now_ms)
     return alarm.in_words
 
 
@@ -79,7 +79,9 @@ def test_what_was_changed_before_is_named() -> None:
     court = given_up()
     assert "such as a plugin or a setting" in told(15, court=court)
 
-    change = Altered(POSTGRES, Alteration.CONFIGURED, Doer.PERSON, T - 60_000)
+    change = ServiceChangeObserved(
+        POSTGRES, ServiceChangeKind.CONFIGURED, ChangeInitiator.PERSON, T - 60_000
+    )
     court.council.lives[POSTGRES] = [change]
 
     assert told(15, court=court).endswith("last: somebody changed the settings of postgres")

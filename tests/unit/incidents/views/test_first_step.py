@@ -4,21 +4,21 @@ from msgspec.structs import replace
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.consensus.state_machine import IncidentStatus
-from engine.core.lifecycle import Life, State
+from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState
 from engine.core.types import (
-    Assessed,
-    Diagnosed,
+    AssessmentVerdict,
     FaultKind,
-    Generation,
     Hypothesis,
+    IncidentDiagnosed,
+    IncidentStep,
+    InstanceId,
     OutcomeKind,
+    PlanAssessed,
     ServiceName,
-    Step,
-    Verdict,
 )
-from engine.incidents.views.alarms import Alarm, handed_over
+from engine.incidents.views.alarms import EscalationAlarm, escalation_alarms
 from engine.remediation.resources.bindings import Kubernetes, Supervisord
-from engine.telemetry.samples import StatusSeen
+from engine.telemetry.samples import StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.court import AGENTS, CHECKOUT, DIAGNOSIS, MANIFEST, Court, restart
 
@@ -32,30 +32,36 @@ def given_up(*, proposes: bool) -> Court:
     court = Court()
     court.open()
     while court.status() is not IncidentStatus.HANDED_OVER:
-        court.say(DIAGNOSIS, Diagnosed(CHECKOUT, court.attempt.number, (CRASHED,)))
+        court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, court.attempt.number, (CRASHED,)))
         if proposes:
             proposal = court.propose(restart("postgres"))
             court.accept(*AGENTS[:3])
             for agent in AGENTS[3:]:
-                court.say(agent, Assessed(CHECKOUT, proposal.digest, Verdict.ABSTAIN, 0))
+                court.say(
+                    agent, PlanAssessed(CHECKOUT, proposal.digest, AssessmentVerdict.ABSTAIN, 0)
+                )
         else:
-            court.elapse(Step.PLAN)
+            court.elapse(IncidentStep.PLAN)
     return court
 
 
-def alarm_of(court: Court, state: State, *, job: bool = False) -> Alarm:
+def alarm_of(court: Court, state: ProcessLifecycleState, *, job: bool = False) -> EscalationAlarm:
     services = tuple(replace(it, job=job and it.name == POSTGRES) for it in MANIFEST.service)
     window = SlidingWindow(replace(MANIFEST, service=services), awaits_all=False)
     ended = ServiceStatus(
-        POSTGRES, state is State.STARTING, Generation(7, 1, ""), "code 0", life=Life(state, 1_000)
+        POSTGRES,
+        state is ProcessLifecycleState.STARTING,
+        InstanceId(7, 1, ""),
+        "code 0",
+        life=ProcessLifecycle(state, 1_000),
     )
-    window.add(StatusSeen(200_000, FleetStatus((ended,))))
-    (alarm,) = handed_over(court.council, window, 200_500, RESOURCES)
+    window.add(StatusObservation(200_000, FleetStatus((ended,))))
+    (alarm,) = escalation_alarms(court.council, window, 200_500, RESOURCES)
     return alarm
 
 
 def test_a_database_that_is_gone_is_to_be_started_and_too_few_agents_are_named() -> None:
-    alarm = alarm_of(given_up(proposes=True), State.ENDED)
+    alarm = alarm_of(given_up(proposes=True), ProcessLifecycleState.ENDED)
 
     assert alarm.in_words == (
         "postgres: nothing was done: 3 of 5 agents agreed to a repair, 4 have to; "
@@ -66,20 +72,20 @@ def test_a_database_that_is_gone_is_to_be_started_and_too_few_agents_are_named()
 def test_nobody_is_told_to_start_what_could_not_be_started() -> None:
     court = Court()
     court.open()
-    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, (CRASHED,)))
+    court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (CRASHED,)))
     court.decide(restart("postgres"))
     court.certify()
     court.act(OutcomeKind.NOT_DONE)
     while court.status() is not IncidentStatus.HANDED_OVER:
-        court.elapse(Step.PLAN)
+        court.elapse(IncidentStep.PLAN)
 
-    alarm = alarm_of(court, State.ENDED)
+    alarm = alarm_of(court, ProcessLifecycleState.ENDED)
 
     assert alarm.remedy == "look at the log of postgres: it could not be started"
 
 
 def test_what_somebody_has_stopped_is_said_so_and_to_be_started() -> None:
-    alarm = alarm_of(given_up(proposes=False), State.STOPPED)
+    alarm = alarm_of(given_up(proposes=False), ProcessLifecycleState.STOPPED)
 
     assert alarm.in_words == (
         "postgres: the swarm leaves postgres alone, as somebody has stopped it; "
@@ -88,7 +94,7 @@ def test_what_somebody_has_stopped_is_said_so_and_to_be_started() -> None:
 
 
 def test_nobody_is_told_to_start_a_job_that_has_failed() -> None:
-    alarm = alarm_of(given_up(proposes=False), State.DEAD, job=True)
+    alarm = alarm_of(given_up(proposes=False), ProcessLifecycleState.DEAD, job=True)
 
     assert alarm.remedy == "look at the log of postgres"
 
@@ -100,12 +106,12 @@ def test_a_workload_that_shall_have_no_pods_is_not_started_by_a_restart() -> Non
 
 
 def test_what_too_few_agents_agreed_to_is_offered_to_people() -> None:
-    alarm = alarm_of(given_up(proposes=True), State.STARTING)
+    alarm = alarm_of(given_up(proposes=True), ProcessLifecycleState.STARTING)
 
     assert alarm.remedy.startswith("restart postgres")
 
 
 def test_where_nothing_was_proposed_the_log_comes_first() -> None:
-    alarm = alarm_of(given_up(proposes=False), State.STARTING)
+    alarm = alarm_of(given_up(proposes=False), ProcessLifecycleState.STARTING)
 
     assert alarm.remedy == "look at the log of postgres"

@@ -5,23 +5,29 @@ from msgspec.structs import replace
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.consensus.cluster.policy import Automation, Rules
-from engine.core.lifecycle import NOT_YET, Life, State, Who
+from engine.core.lifecycle import NOT_RUN_YET, ProcessLifecycle, ProcessLifecycleState, Who
 from engine.core.types import (
     Anomaly,
-    Diagnosed,
     FaultKind,
-    Generation,
     Hypothesis,
-    Opened,
+    IncidentDiagnosed,
+    IncidentOpened,
+    InstanceId,
     Policy,
     ServiceName,
-    Signal,
+    SignalId,
     SignalKind,
 )
 from engine.incidents.views import Projection
-from engine.remediation.resources.bindings import Command, Supervisord
+from engine.remediation.resources.bindings import CommandBinding, Supervisord
 from engine.stream.state import Health
-from engine.telemetry.samples import AlertSeen, HealthAnswer, HealthSeen, LinkSeen, StatusSeen
+from engine.telemetry.samples import (
+    AlertObservation,
+    HealthCheckResult,
+    HealthObservation,
+    LinkObservation,
+    StatusObservation,
+)
 from engine.telemetry.sliding_window import USERS, SlidingWindow
 from tests.court import AGENTS, ANOMALY, DIAGNOSIS, MANIFEST, Court, restart
 
@@ -29,17 +35,17 @@ NOW_MS = 1_800_000_000_000
 ORDERS, PAYMENTS = ServiceName("orders"), ServiceName("payments")
 RESOURCES = {
     ORDERS: Supervisord("/run/supervisor.sock", "orders"),
-    PAYMENTS: Command(("/opt/pay", "status"), ("/opt/pay", "restart", "all of it")),
+    PAYMENTS: CommandBinding(("/opt/pay", "status"), ("/opt/pay", "restart", "all of it")),
 }
 
 
 def test_who_was_never_configured_is_named_with_the_reason_and_the_swarm_is_well() -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
     projection = Projection(Court().council, window, RESOURCES)
-    run = Generation(7, 5, "1")
+    run = InstanceId(7, 5, "1")
     for second in range(10):
         status = FleetStatus((ServiceStatus(ORDERS, True, run),))
-        window.add(StatusSeen(NOW_MS + 1_000 * second, status))
+        window.add(StatusObservation(NOW_MS + 1_000 * second, status))
 
     state = projection.state(NOW_MS + 9_500)
 
@@ -57,9 +63,9 @@ def test_who_was_never_configured_is_named_with_the_reason_and_the_swarm_is_well
 
 def test_what_an_orchestrator_has_started_again_says_what_it_died_of() -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
-    run = Generation(7, NOW_MS, "1")
+    run = InstanceId(7, NOW_MS, "1")
     status = ServiceStatus(ORDERS, True, run, restarts=1, last_exit="out of memory")
-    window.add(StatusSeen(NOW_MS + 1_000, FleetStatus((status,))))
+    window.add(StatusObservation(NOW_MS + 1_000, FleetStatus((status,))))
 
     row = Projection(Court().council, window).state(NOW_MS + 1_500).services["orders"]
 
@@ -67,16 +73,16 @@ def test_what_an_orchestrator_has_started_again_says_what_it_died_of() -> None:
 
 
 @pytest.mark.parametrize(
-    ("answers", "health"), [((), Health.WARN), ((HealthAnswer.SILENT,), Health.BROKEN)]
+    ("answers", "health"), [((), Health.WARN), ((HealthCheckResult.SILENT,), Health.BROKEN)]
 )
 def test_whom_a_signal_has_stopped_is_not_called_well(
-    answers: tuple[HealthAnswer, ...], health: Health
+    answers: tuple[HealthCheckResult, ...], health: Health
 ) -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
     for second, answer in enumerate(answers):
-        window.add(HealthSeen(NOW_MS + second, ORDERS, answer))
-    status = ServiceStatus(ORDERS, True, Generation(7, NOW_MS - 9_000_000, "1"), halted=True)
-    window.add(StatusSeen(NOW_MS + 1_000, FleetStatus((status,))))
+        window.add(HealthObservation(NOW_MS + second, ORDERS, answer))
+    status = ServiceStatus(ORDERS, True, InstanceId(7, NOW_MS - 9_000_000, "1"), halted=True)
+    window.add(StatusObservation(NOW_MS + 1_000, FleetStatus((status,))))
 
     row = Projection(Court().council, window).state(NOW_MS + 1_500).services["orders"]
 
@@ -86,22 +92,32 @@ def test_whom_a_signal_has_stopped_is_not_called_well(
 @pytest.mark.parametrize(
     ("life", "alive", "health", "note"),
     [
-        (Life(State.STOPPED, NOW_MS, Who.PERSON), False, Health.WARN, "stopped by somebody"),
         (
-            Life(State.RESTARTED, NOW_MS, Who.PERSON),
+            ProcessLifecycle(ProcessLifecycleState.STOPPED, NOW_MS, Who.PERSON),
+            False,
+            Health.WARN,
+            "stopped by somebody",
+        ),
+        (
+            ProcessLifecycle(ProcessLifecycleState.RESTARTED, NOW_MS, Who.PERSON),
             True,
             Health.WARN,
             "started just now by somebody else; judged from 08:00:25 UTC on",
         ),
-        (Life(State.DEAD, NOW_MS), False, Health.BROKEN, "exited: code 3"),
+        (
+            ProcessLifecycle(ProcessLifecycleState.DEAD, NOW_MS),
+            False,
+            Health.BROKEN,
+            "exited: code 3",
+        ),
     ],
 )
 def test_somebodys_work_is_shown_as_such(
-    life: Life, alive: bool, health: Health, note: str
+    life: ProcessLifecycle, alive: bool, health: Health, note: str
 ) -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
-    status = ServiceStatus(ORDERS, alive, Generation(7, NOW_MS, "1"), "code 3", life=life)
-    window.add(StatusSeen(NOW_MS + 1_000, FleetStatus((status,))))
+    status = ServiceStatus(ORDERS, alive, InstanceId(7, NOW_MS, "1"), "code 3", life=life)
+    window.add(StatusObservation(NOW_MS + 1_000, FleetStatus((status,))))
 
     row = Projection(Court().council, window).state(NOW_MS + 1_500).services["orders"]
 
@@ -122,11 +138,13 @@ def test_only_a_job_that_ended_well_has_done_its_work(
 ) -> None:
     services = tuple(replace(it, job=is_job and it.name == ORDERS) for it in MANIFEST.service)
     window = SlidingWindow(replace(MANIFEST, service=services), awaits_all=False)
-    ended = Life(State.ENDED, NOW_MS)
-    status = ServiceStatus(ORDERS, False, Generation(7, NOW_MS, "1"), "code 0", life=ended)
-    window.add(StatusSeen(NOW_MS + 1_000, FleetStatus((status,))))
-    window.add(LinkSeen(NOW_MS, USERS, "gateway", requests=0, errors=0))
-    window.add(LinkSeen(NOW_MS + 1_000, USERS, "gateway", requests=1, errors=int(pages_fail)))
+    ended = ProcessLifecycle(ProcessLifecycleState.ENDED, NOW_MS)
+    status = ServiceStatus(ORDERS, False, InstanceId(7, NOW_MS, "1"), "code 0", life=ended)
+    window.add(StatusObservation(NOW_MS + 1_000, FleetStatus((status,))))
+    window.add(LinkObservation(NOW_MS, USERS, "gateway", requests=0, errors=0))
+    window.add(
+        LinkObservation(NOW_MS + 1_000, USERS, "gateway", requests=1, errors=int(pages_fail))
+    )
 
     row = Projection(Court().council, window).state(NOW_MS + 1_500).services["orders"]
 
@@ -135,9 +153,11 @@ def test_only_a_job_that_ended_well_has_done_its_work(
 
 def test_work_that_was_never_begun_is_not_called_done() -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
-    run = Generation(7, 0, "")
-    status = ServiceStatus(ORDERS, False, run, NOT_YET, life=Life(State.ENDED, 0))
-    window.add(StatusSeen(NOW_MS + 1_000, FleetStatus((status,))))
+    run = InstanceId(7, 0, "")
+    status = ServiceStatus(
+        ORDERS, False, run, NOT_RUN_YET, life=ProcessLifecycle(ProcessLifecycleState.ENDED, 0)
+    )
+    window.add(StatusObservation(NOW_MS + 1_000, FleetStatus((status,))))
 
     row = Projection(Court().council, window).state(NOW_MS + 1_500).services["orders"]
 
@@ -146,17 +166,19 @@ def test_work_that_was_never_begun_is_not_called_done() -> None:
 
 def test_a_site_that_fails_its_users_says_whose_start_excuses_it_and_until_when() -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
-    before = Life(State.STARTING, NOW_MS - 9_000_000, up_ms=1)
-    restarted = Life(State.RESTARTED, NOW_MS + 58_000, Who.PERSON, up_ms=NOW_MS + 59_000)
+    before = ProcessLifecycle(ProcessLifecycleState.STARTING, NOW_MS - 9_000_000, up_ms=1)
+    restarted = ProcessLifecycle(
+        ProcessLifecycleState.RESTARTED, NOW_MS + 58_000, Who.PERSON, up_ms=NOW_MS + 59_000
+    )
     for asked, failed in ((1, 0), (2, 0), (3, 1), (4, 2)):
         at_ms = NOW_MS + 20_000 * asked
         life = restarted if failed else before
         runs = (
-            ServiceStatus(ORDERS, True, Generation(8, 1, "1"), life=before),
-            ServiceStatus(PAYMENTS, True, Generation(7, life.since_ms, "1"), life=life),
+            ServiceStatus(ORDERS, True, InstanceId(8, 1, "1"), life=before),
+            ServiceStatus(PAYMENTS, True, InstanceId(7, life.since_ms, "1"), life=life),
         )
-        window.add(StatusSeen(at_ms - 1, FleetStatus(runs)))
-        window.add(LinkSeen(at_ms, USERS, ORDERS, asked, failed, 0, 80 * asked))
+        window.add(StatusObservation(at_ms - 1, FleetStatus(runs)))
+        window.add(LinkObservation(at_ms, USERS, ORDERS, asked, failed, 0, 80 * asked))
 
     row = Projection(Court().council, window).state(NOW_MS + 81_000).services["orders"]
 
@@ -168,11 +190,11 @@ def test_why_a_plan_waits_for_an_orchestrator_stands_in_its_place() -> None:
     court = Court()
     court.open()
     crashed = Hypothesis(PAYMENTS, FaultKind.CRASH, 900, ())
-    court.say(DIAGNOSIS, Diagnosed(court.incident.key, 1, (crashed,)))
+    court.say(DIAGNOSIS, IncidentDiagnosed(court.incident.key, 1, (crashed,)))
     window = SlidingWindow(MANIFEST, awaits_all=False)
-    life = Life(State.DEAD, NOW_MS, again=True)
-    status = ServiceStatus(PAYMENTS, False, Generation(7, NOW_MS, "1"), "code 3", life=life)
-    window.add(StatusSeen(NOW_MS + 1_000, FleetStatus((status,))))
+    life = ProcessLifecycle(ProcessLifecycleState.DEAD, NOW_MS, again=True)
+    status = ServiceStatus(PAYMENTS, False, InstanceId(7, NOW_MS, "1"), "code 3", life=life)
+    window.add(StatusObservation(NOW_MS + 1_000, FleetStatus((status,))))
 
     row = Projection(court.council, window).state(NOW_MS + 1_500).incident
 
@@ -185,9 +207,11 @@ def test_calls_and_alerts_tell_of_a_service_whose_status_nobody_gives() -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
     for second in range(8):
         at_ms = NOW_MS + 1_000 * second
-        window.add(LinkSeen(at_ms, "orders", "payments", requests=10 * second, errors=5 * second))
-        window.add(LinkSeen(at_ms, "gateway", "orders", requests=10 * second))
-    window.add(AlertSeen(NOW_MS, "cart", "a", firing=True))
+        window.add(
+            LinkObservation(at_ms, "orders", "payments", requests=10 * second, errors=5 * second)
+        )
+        window.add(LinkObservation(at_ms, "gateway", "orders", requests=10 * second))
+    window.add(AlertObservation(NOW_MS, "cart", "a", firing=True))
 
     rows = Projection(Court().council, window).state(NOW_MS + 7_500).services
 
@@ -198,8 +222,8 @@ def test_calls_and_alerts_tell_of_a_service_whose_status_nobody_gives() -> None:
 
 def test_an_alert_makes_a_dead_service_no_better() -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
-    window.add(StatusSeen(NOW_MS, FleetStatus((ServiceStatus(ORDERS, False, None),))))
-    window.add(AlertSeen(NOW_MS, "orders", "a", firing=True))
+    window.add(StatusObservation(NOW_MS, FleetStatus((ServiceStatus(ORDERS, False, None),))))
+    window.add(AlertObservation(NOW_MS, "orders", "a", firing=True))
 
     row = Projection(Court().council, window).state(NOW_MS + 500).services["orders"]
 
@@ -235,10 +259,12 @@ def test_a_notice_of_what_is_only_observed_shows_the_very_command_too() -> None:
 def test_a_service_whose_users_are_not_served_is_broken_whatever_else_is_said_of_it() -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
     for asked, failed in ((1, 0), (2, 1), (3, 2)):
-        window.add(LinkSeen(NOW_MS + 20_000 * asked, USERS, ORDERS, asked, failed, 0, 80 * asked))
+        window.add(
+            LinkObservation(NOW_MS + 20_000 * asked, USERS, ORDERS, asked, failed, 0, 80 * asked)
+        )
     now_ms = NOW_MS + 75_000
-    run = ServiceStatus(ORDERS, True, Generation(7, 5, "1"))
-    window.add(StatusSeen(now_ms, FleetStatus((run,))))
+    run = ServiceStatus(ORDERS, True, InstanceId(7, 5, "1"))
+    window.add(StatusObservation(now_ms, FleetStatus((run,))))
 
     row = Projection(Court().council, window).state(now_ms).services["orders"]
 
@@ -248,14 +274,14 @@ def test_a_service_whose_users_are_not_served_is_broken_whatever_else_is_said_of
 def test_what_an_open_incident_is_about_is_not_called_well() -> None:
     court, window = Court(), SlidingWindow(MANIFEST, awaits_all=False)
     runs = tuple(
-        ServiceStatus(it.name, True, Generation(7, NOW_MS - 9_000_000, "1"))
+        ServiceStatus(it.name, True, InstanceId(7, NOW_MS - 9_000_000, "1"))
         for it in MANIFEST.service
     )
-    window.add(StatusSeen(NOW_MS, FleetStatus(runs)))
+    window.add(StatusObservation(NOW_MS, FleetStatus(runs)))
     projection = Projection(court.council, window)
     assert projection.state(NOW_MS).services["payments"].health is Health.OK
 
-    court.all_say(AGENTS[:2], Opened(court.council.next_key("payments"), (ANOMALY,)))
+    court.all_say(AGENTS[:2], IncidentOpened(court.council.next_key("payments"), (ANOMALY,)))
 
     row = projection.state(NOW_MS + 1).services["payments"]
     assert (row.health, row.note) == (Health.WARN, "agents see trouble here")
@@ -263,18 +289,18 @@ def test_what_an_open_incident_is_about_is_not_called_well() -> None:
 
 def test_a_service_that_fails_its_callers_is_not_well_between_two_words_of_them() -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
-    up = ServiceStatus(PAYMENTS, True, Generation(7, 5, "1"))
+    up = ServiceStatus(PAYMENTS, True, InstanceId(7, 5, "1"))
     for second in range(100):
         at_ms = NOW_MS + 1_000 * second
-        window.add(StatusSeen(at_ms, FleetStatus((up,))))
+        window.add(StatusObservation(at_ms, FleetStatus((up,))))
         if second % 15 == 0:
             failed = max(0, second - 30)
-            window.add(LinkSeen(at_ms, "orders", "payments", requests=second, errors=failed))
+            window.add(LinkObservation(at_ms, "orders", "payments", requests=second, errors=failed))
     projection = Projection(Court().council, window)
 
     assert projection.state(NOW_MS + 99_000).services["payments"].health is Health.BROKEN
     for second in range(100, 300):
-        window.add(StatusSeen(NOW_MS + 1_000 * second, FleetStatus((up,))))
+        window.add(StatusObservation(NOW_MS + 1_000 * second, FleetStatus((up,))))
     assert projection.state(NOW_MS + 299_000).services["payments"].health is Health.OK
 
 
@@ -282,11 +308,11 @@ def test_a_service_that_fails_its_callers_is_not_well_between_two_words_of_them(
 def test_the_incident_that_users_feel_is_shown_first(page: str, shown: str) -> None:
     court = Court()
     for service in ("payments", "catalog"):
-        sign = Anomaly(Signal(ServiceName(service), SignalKind.LIVENESS), 0, 1_000, 3, 990)
-        court.all_say(AGENTS[:2], Opened(court.council.next_key(service), (sign,)))
+        sign = Anomaly(SignalId(ServiceName(service), SignalKind.LIVENESS), 0, 1_000, 3, 990)
+        court.all_say(AGENTS[:2], IncidentOpened(court.council.next_key(service), (sign,)))
     window = SlidingWindow(MANIFEST, awaits_all=False)
-    window.add(LinkSeen(NOW_MS, USERS, page, requests=1, errors=0))
-    window.add(LinkSeen(NOW_MS + 1_000, USERS, page, requests=2, errors=1))
+    window.add(LinkObservation(NOW_MS, USERS, page, requests=1, errors=0))
+    window.add(LinkObservation(NOW_MS + 1_000, USERS, page, requests=2, errors=1))
 
     state = Projection(court.council, window).state(NOW_MS + 1_500)
 
@@ -303,7 +329,7 @@ def test_nothing_is_shown_as_over_while_users_are_not_served(errors: int) -> Non
     court.run_to_acted(restart())
     court.recover()
     projection.story.closed_ms[court.incident.key] = NOW_MS
-    window.add(LinkSeen(NOW_MS, USERS, "gateway", requests=1, errors=0))
-    window.add(LinkSeen(NOW_MS + 1_000, USERS, "gateway", requests=2, errors=errors))
+    window.add(LinkObservation(NOW_MS, USERS, "gateway", requests=1, errors=0))
+    window.add(LinkObservation(NOW_MS + 1_000, USERS, "gateway", requests=2, errors=errors))
 
     assert (projection.state(NOW_MS + 1_500).incident is None) is bool(errors)

@@ -1,10 +1,10 @@
 """What screens say of a service on another machine."""
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
-from engine.incidents.views.coverage import covered
+from engine.incidents.views.coverage import with_coverage
 from engine.incidents.views.fleet import service_rows
 from engine.stream.state import Health
-from engine.telemetry.samples import StatusSeen
+from engine.telemetry.samples import StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.unit.server.nodes.test_reports import FLEET
 
@@ -12,8 +12,8 @@ from tests.unit.server.nodes.test_reports import FLEET
 def rows(now_ms):
     window = SlidingWindow(FLEET, awaits_all=False)
     status = ServiceStatus("stock", True, None)
-    window.add(StatusSeen(1_000, FleetStatus((status,))))
-    return covered(service_rows(window, now_ms), window, {}, now_ms)
+    window.add(StatusObservation(1_000, FleetStatus((status,))))
+    return with_coverage(service_rows(window, now_ms), window, {}, now_ms)
 
 
 def test_nothing_is_said_of_it_once_its_machine_is_silent() -> None:

@@ -9,41 +9,41 @@ from hypothesis import strategies as st
 
 from engine.consensus.cluster.policy import Automation, Rules
 from engine.consensus.digests import chain_after
-from engine.consensus.state_machine import Happening, IncidentStatus
+from engine.consensus.state_machine import IncidentStatus, StateEvent
 from engine.core.process.supervisor import ProcessState
 from engine.core.types import (
     Anomaly,
-    Approved,
+    AssessmentVerdict,
     AuthorId,
+    AutomationFrozen,
     CommandId,
-    Configured,
-    Convicted,
-    Corroborated,
-    Diagnosed,
-    Entry,
-    Evidence,
+    EquivocationProven,
     FaultKind,
-    Frozen,
     Hypothesis,
+    HypothesisEvidence,
+    IncidentCorroborated,
+    IncidentDiagnosed,
     IncidentKey,
-    Noted,
-    Opened,
+    IncidentOpened,
+    IncidentRecovered,
+    IncidentStep,
+    IncidentTakenOver,
+    LedgerEntry,
+    NoteAdded,
     Operation,
+    PlanApproved,
     Policy,
-    Recovered,
+    PolicyChanged,
     ServiceName,
-    Signal,
+    SignalId,
     SignalKind,
-    Step,
-    TakenOver,
-    Verdict,
     Vitals,
 )
 from engine.incidents.views import Projection, describe
-from engine.incidents.views.incident import LINGER_BESIDE_MS, LINGER_MS
+from engine.incidents.views.incident import LINGER_MS, LINGER_WITH_OTHERS_MS
 from engine.stream.state import Health, IncidentRow, ScreenState
 from engine.stream.state_delta import apply, diff
-from engine.stream.wire import Snapshot, decode_from_server, encode_message
+from engine.stream.wire import StateSnapshot, decode_from_server, encode_message
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.court import (
     AGENTS,
@@ -59,11 +59,11 @@ from tests.court import (
     Court,
     restart,
 )
-from tests.shop_stream import ShopStream
+from tests.shop_stream import SimulatedShop
 
 NOW_MS = 1_800_000_000_000
-EVIDENCE = Evidence(Signal(PAYMENTS, SignalKind.LIVENESS), 4200)
-DIAGNOSIS_SAID = Diagnosed(
+EVIDENCE = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.LIVENESS), 4200)
+DIAGNOSIS_SAID = IncidentDiagnosed(
     CHECKOUT,
     1,
     (Hypothesis(PAYMENTS, FaultKind.CRASH, 970, (EVIDENCE,)),),
@@ -83,10 +83,10 @@ class Watched(Court):
         self.now_ms = NOW_MS
         self.chain: bytes = self.genesis.cluster
 
-    def say(self, author: AuthorId, *operations: Operation) -> list[Happening]:
+    def say(self, author: AuthorId, *operations: Operation) -> list[StateEvent]:
         happenings = super().say(author, *operations)
         number, _, signed = self.log[-1]
-        entry = Entry(number, 0, (signed,), ())
+        entry = LedgerEntry(number, 0, (signed,), ())
         self.chain = chain_after(self.chain, entry, self.genesis.cluster, self.genesis.epoch)
         self.now_ms += 1000
         self.projection.ordered(entry, happenings, self.now_ms)
@@ -149,7 +149,7 @@ def test_an_order_for_another_policy_is_told_in_words_and_shown_from_its_epoch_o
 
 
 def test_what_is_no_policy_is_told_as_such() -> None:
-    words = describe(Configured(CommandId("c"), b"no rules"))
+    words = describe(PolicyChanged(CommandId("c"), b"no rules"))
 
     assert words.startswith("no policy (")
     assert words.endswith("), from the next epoch on")
@@ -201,9 +201,9 @@ def test_what_an_entry_means_stands_beside_its_words() -> None:
     court.open()
     court.say(DIAGNOSIS, DIAGNOSIS_SAID)
     court.propose(restart())
-    court.assess(DIAGNOSIS, Verdict.ABSTAIN)
+    court.assess(DIAGNOSIS, AssessmentVerdict.ABSTAIN)
     court.accept(*AGENTS[:1])
-    court.say(OPERATOR, TakenOver(court.command(), CHECKOUT, court.row.version))
+    court.say(OPERATOR, IncidentTakenOver(court.command(), CHECKOUT, court.row.version))
 
     meant = {entry.kind: (entry.outcome, entry.about) for entry in court.state.timeline}
 
@@ -224,10 +224,10 @@ def test_whoever_is_convicted_is_named_by_the_entry_and_by_his_row(by_two_answer
     court.propose(restart())
 
     if by_two_answers:
-        court.assess(COMMUNICATION, Verdict.ACCEPT)
-        court.assess(COMMUNICATION, Verdict.REJECT)
+        court.assess(COMMUNICATION, AssessmentVerdict.ACCEPT)
+        court.assess(COMMUNICATION, AssessmentVerdict.REJECT)
     else:
-        court.say(DETECTION, Convicted(COMMUNICATION, "double commit", b"1", b"2"))
+        court.say(DETECTION, EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"))
 
     state = court.state
     told = [entry.about for entry in state.timeline if entry.kind == "convicted"]
@@ -250,7 +250,7 @@ def test_the_row_names_the_plan_that_an_operator_would_approve() -> None:
     assert row.not_after_ms == NOT_AFTER_MS
     court.say(
         OPERATOR,
-        Approved(
+        PlanApproved(
             court.command(),
             CHECKOUT,
             row.version,
@@ -267,7 +267,7 @@ def test_votes_stand_beside_the_agents_that_gave_them() -> None:
     court.open()
     court.propose(restart())
     court.assess(DETECTION)
-    court.assess(DIAGNOSIS, Verdict.ABSTAIN)
+    court.assess(DIAGNOSIS, AssessmentVerdict.ABSTAIN)
 
     votes = {agent.id: agent.vote for agent in court.state.agents.values()}
 
@@ -279,7 +279,7 @@ def test_votes_stand_beside_the_agents_that_gave_them() -> None:
 def test_a_person_learns_that_he_was_not_heard_and_an_agent_that_was_late_is_no_news() -> None:
     court = Watched()
     court.open()
-    court.say(OPERATOR, TakenOver(court.command(), CHECKOUT, 77))
+    court.say(OPERATOR, IncidentTakenOver(court.command(), CHECKOUT, 77))
     court.open()
 
     kinds = [(kind, text) for kind, _, text in _story(court)]
@@ -292,8 +292,8 @@ def test_a_person_learns_that_he_was_not_heard_and_an_agent_that_was_late_is_no_
 def test_freezing_and_notes_stand_in_the_timeline() -> None:
     court = Watched()
     court.open()
-    court.say(OPERATOR, Noted(court.command(), CHECKOUT, "on it"))
-    court.say(OPERATOR, Frozen(court.command()))
+    court.say(OPERATOR, NoteAdded(court.command(), CHECKOUT, "on it"))
+    court.say(OPERATOR, AutomationFrozen(court.command()))
 
     assert _story(court)[-2:] == [
         ("noted", "alice", "on it"),
@@ -315,18 +315,18 @@ def test_a_closed_incident_leaves_the_screen_in_the_end() -> None:
 def test_what_people_have_in_hand_hides_neither_what_breaks_next_nor_how_that_ended() -> None:
     court = Watched()
     court.open()
-    court.say(OPERATOR, TakenOver(court.command(), CHECKOUT, court.row.version))
+    court.say(OPERATOR, IncidentTakenOver(court.command(), CHECKOUT, court.row.version))
     assert court.row.key == CHECKOUT
     second = IncidentKey("shop/catalog#2")
-    seen = (Anomaly(Signal(ServiceName("catalog"), SignalKind.LIVENESS), 1_000, 0, 9, 9_000),)
+    seen = (Anomaly(SignalId(ServiceName("catalog"), SignalKind.LIVENESS), 1_000, 0, 9, 9_000),)
 
-    court.say(DETECTION, Opened(second, seen))
-    court.say(PREDICTION, Corroborated(second, seen))
+    court.say(DETECTION, IncidentOpened(second, seen))
+    court.say(PREDICTION, IncidentCorroborated(second, seen))
     assert court.row.key == second
-    court.all_say(AGENTS[:3], Recovered(second, 1))
+    court.all_say(AGENTS[:3], IncidentRecovered(second, 1))
 
     assert (court.row.key, court.row.status) == (second, IncidentStatus.SUBSIDED)
-    later = court.projection.state(court.now_ms + LINGER_BESIDE_MS + 1).incident
+    later = court.projection.state(court.now_ms + LINGER_WITH_OTHERS_MS + 1).incident
     assert later is not None
     assert later.key == CHECKOUT
 
@@ -380,7 +380,7 @@ def test_one_liar_cannot_move_the_view_on_the_screen() -> None:
 
 
 def test_the_fleet_is_shown_as_the_window_sees_it() -> None:
-    shop = ShopStream()
+    shop = SimulatedShop()
     window = SlidingWindow(shop.manifest)
     shop.live(20, window)
     projection = Projection(Court().council, window)
@@ -436,7 +436,7 @@ def test_what_is_shown_survives_the_wire_and_the_fold() -> None:
     full = court.state
 
     assert apply(empty, diff(empty, full)) == full
-    snapshot = Snapshot(1, 1, full)
+    snapshot = StateSnapshot(1, 1, full)
     assert decode_from_server(encode_message(snapshot)) == snapshot
 
 
@@ -462,7 +462,7 @@ def test_every_operation_has_words(operation: Operation) -> None:
 def test_attempts_without_any_plan_are_not_counted() -> None:
     court = Watched()
     court.open()
-    court.elapse(Step.PLAN)
+    court.elapse(IncidentStep.PLAN)
     assert court.attempt.number == 2
 
     court.recover()

@@ -5,22 +5,27 @@ import argparse
 import msgspec
 import pytest
 
-from engine.cli.report import in_markdown, in_text, since_ms
+from engine.cli.report import format_markdown, format_text, since_ms
 from engine.consensus.cluster.policy import DRILL_RULES, Automation, Rules
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import (
-    Diagnosed,
+    AutomationFrozen,
+    AutomationUnfrozen,
     FaultKind,
-    Frozen,
     Hypothesis,
-    Noted,
+    IncidentDiagnosed,
+    NoteAdded,
     OutcomeKind,
     Policy,
-    Thawed,
 )
-from engine.incidents.state_history import Sightings, read_runs
-from engine.incidents.views.alarms import handed_over
-from engine.incidents.views.report import Accounts, Run, instead, tally
+from engine.incidents.state_history import StateHistory, read_process_changes
+from engine.incidents.views.alarms import escalation_alarms
+from engine.incidents.views.report import (
+    IncidentReportBuilder,
+    ProcessChange,
+    actual_outcome,
+    tally_plan_accuracy,
+)
 from engine.remediation.resources.bindings import Supervisord
 from engine.stream.state import Health, ScreenState, ServiceRow
 from engine.telemetry.sliding_window import SlidingWindow
@@ -39,7 +44,7 @@ from tests.court import (
 OBSERVE = Rules(automation=Automation(Policy.OBSERVE, Policy.OBSERVE, Policy.OBSERVE))
 RESOURCES = {PAYMENTS: Supervisord("/s", "pay")}
 BEGAN_MS = 1_800_000_000_000
-EARLIER = Run(BEGAN_MS - 5_000, PAYMENTS, 4711, "1.1.0")
+EARLIER = ProcessChange(BEGAN_MS - 5_000, PAYMENTS, 4711, "1.1.0")
 HOSTILE = "\x1b[31mdisk *full* | <b>"
 
 
@@ -48,7 +53,7 @@ class Told(Court):
 
     def __post_init__(self):
         super().__post_init__()
-        self.accounts = Accounts(self.council, RESOURCES)
+        self.accounts = IncidentReportBuilder(self.council, RESOURCES)
         self.now_ms = BEGAN_MS
 
     def say(self, author, *operations):
@@ -66,7 +71,9 @@ class Told(Court):
 def observed(plan=None):
     court = Told(OBSERVE)
     court.open()
-    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 970),)))
+    court.say(
+        DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 970),))
+    )
     court.propose(plan or restart())
     court.accept(*AGENTS[:3])
     return court
@@ -92,25 +99,25 @@ def test_an_account_has_the_plan_its_command_and_how_sure_the_swarm_was():
 
 def test_a_restart_by_others_is_what_the_swarm_would_have_done():
     account = ended().account
-    run = Run(account.planned_ms, PAYMENTS, 5000, "1.1.0")
+    run = ProcessChange(account.planned_ms, PAYMENTS, 5000, "1.1.0")
 
-    other = instead(account, [EARLIER, run], 0)
+    other = actual_outcome(account, [EARLIER, run], 0)
 
     assert other == (("payments was restarted, not by the swarm",), True)
 
 
 def test_what_the_swarm_did_for_another_incident_is_not_put_down_to_others():
     account = ended().account
-    run = Run(account.planned_ms, PAYMENTS, 5000, "1.1.0")
+    run = ProcessChange(account.planned_ms, PAYMENTS, 5000, "1.1.0")
 
-    assert instead(account, [EARLIER, run], 0, {5000}).words == ()
+    assert actual_outcome(account, [EARLIER, run], 0, {5000}).words == ()
 
 
 def test_another_release_is_not():
     account = ended().account
-    run = Run(account.planned_ms, PAYMENTS, 5000, "1.2.0")
+    run = ProcessChange(account.planned_ms, PAYMENTS, 5000, "1.2.0")
 
-    other = instead(account, [EARLIER, run], 0)
+    other = actual_outcome(account, [EARLIER, run], 0)
 
     assert other.words == ("payments went from release 1.1.0 to 1.2.0, not by the swarm",)
     assert other.fits is False
@@ -118,18 +125,18 @@ def test_another_release_is_not():
 
 def test_a_roll_back_fits_when_people_went_back_to_that_release():
     account = ended(roll_back()).account
-    back = Run(account.planned_ms, PAYMENTS, 5000, "1.0.0")
+    back = ProcessChange(account.planned_ms, PAYMENTS, 5000, "1.0.0")
 
-    assert instead(account, [EARLIER, back], 0).fits is True
-    assert instead(account, [EARLIER, back._replace(release="0.9")], 0).fits is False
+    assert actual_outcome(account, [EARLIER, back], 0).fits is True
+    assert actual_outcome(account, [EARLIER, back._replace(release="0.9")], 0).fits is False
 
 
 def test_what_nobody_saw_is_unknown_and_what_did_not_change_is_known():
     account = ended().account
 
-    assert instead(account, [], 0).fits is None
-    assert instead(account, [], 0).words[0].startswith("unknown")
-    assert instead(account, [EARLIER], 0) == (("no service was restarted",), False)
+    assert actual_outcome(account, [], 0).fits is None
+    assert actual_outcome(account, [], 0).words[0].startswith("unknown")
+    assert actual_outcome(account, [EARLIER], 0) == (("no service was restarted",), False)
 
 
 def test_the_swarms_own_restart_is_not_put_down_to_others():
@@ -138,10 +145,12 @@ def test_the_swarms_own_restart_is_not_put_down_to_others():
     court.recover()
     account = msgspec.structs.replace(court.account, own_pids=frozenset({5000}))
 
-    other = instead(account, [EARLIER, Run(account.closed_ms, PAYMENTS, 5000, "1.1.0")], 0)
+    other = actual_outcome(
+        account, [EARLIER, ProcessChange(account.closed_ms, PAYMENTS, 5000, "1.1.0")], 0
+    )
 
     assert (account.done, other) == (True, ((), True))
-    ((key, fit),) = tally([(account, other)]).items()
+    ((key, fit),) = tally_plan_accuracy([(account, other)]).items()
     assert (key, fit.fits, fit.fails) == ((PAYMENTS, "restart-service"), 1, 0)
 
 
@@ -157,12 +166,12 @@ def test_a_repair_that_could_not_be_done_is_not_called_right():
     found = []
     for it in (court, failed):
         it.recover()
-        told = [(it.account, instead(it.account, [EARLIER], it.now_ms))]
-        (fit,) = tally(told).values()
+        told = [(it.account, actual_outcome(it.account, [EARLIER], it.now_ms))]
+        (fit,) = tally_plan_accuracy(told).values()
         found.append((fit.fits, fit.fails, fit.unknown))
 
     assert found == [(1, 0, 0), (0, 0, 1)]
-    assert "and tried to, but could not" in "\n".join(in_text(told, 0))
+    assert "and tried to, but could not" in "\n".join(format_text(told, 0))
 
 
 def test_an_incident_that_ended_before_is_left_out():
@@ -173,10 +182,10 @@ def test_an_incident_that_ended_before_is_left_out():
 
 def test_what_people_wrote_stays_text_on_a_terminal_and_in_markdown():
     court = observed()
-    court.say(OPERATOR, Noted(court.command(), CHECKOUT, HOSTILE))
-    told = [(court.account, instead(court.account, [EARLIER], court.now_ms))]
+    court.say(OPERATOR, NoteAdded(court.command(), CHECKOUT, HOSTILE))
+    told = [(court.account, actual_outcome(court.account, [EARLIER], court.now_ms))]
 
-    text, markdown = "\n".join(in_text(told, 0)), "\n".join(in_markdown(told, 0))
+    text, markdown = "\n".join(format_text(told, 0)), "\n".join(format_markdown(told, 0))
 
     assert "alice: noted  [31mdisk *full* | <b>" in text
     assert "\x1b" not in text + markdown
@@ -189,16 +198,18 @@ def test_who_watches_a_fleet_of_his_own_is_told_that_a_plan_waits_for_him():
     court.propose(restart())
     court.accept(*AGENTS[:3])
 
-    (alarm,) = handed_over(court.council, SlidingWindow(MANIFEST, awaits_all=False), 0, RESOURCES)
+    (alarm,) = escalation_alarms(
+        court.council, SlidingWindow(MANIFEST, awaits_all=False), 0, RESOURCES
+    )
 
     assert alarm.kind == "asks"
     assert "supervisord restarts pay" in alarm.remedy
-    assert not handed_over(court.council, SlidingWindow(MANIFEST))
+    assert not escalation_alarms(court.council, SlidingWindow(MANIFEST))
 
 
 def test_runs_are_kept_as_they_change_and_over_a_restart_of_the_engine(tmp_path):
     def see(at_ms, pid):
-        sightings = Sightings(tmp_path / "sightings.sqlite")
+        sightings = StateHistory(tmp_path / "sightings.sqlite")
         row = ServiceRow(PAYMENTS, Health.OK, "1.1.0", pid, 0.0, 0.0, 0.0)
         sightings.see(ScreenState(at_ms=at_ms, services={PAYMENTS: row}), at_ms * 1_000_000)
         sightings.close()
@@ -206,11 +217,11 @@ def test_runs_are_kept_as_they_change_and_over_a_restart_of_the_engine(tmp_path)
     for at_ms, pid in ((1_000, 7), (2_000, 7), (3_000, 0), (4_000, 8)):
         see(at_ms, pid)
 
-    assert read_runs(tmp_path / "sightings.sqlite") == [
-        Run(1_000, PAYMENTS, 7, "1.1.0"),
-        Run(4_000, PAYMENTS, 8, "1.1.0"),
+    assert read_process_changes(tmp_path / "sightings.sqlite") == [
+        ProcessChange(1_000, PAYMENTS, 7, "1.1.0"),
+        ProcessChange(4_000, PAYMENTS, 8, "1.1.0"),
     ]
-    assert read_runs(tmp_path / "none.sqlite") == []
+    assert read_process_changes(tmp_path / "none.sqlite") == []
 
 
 @pytest.mark.parametrize("text", ["yesterday", "", "3", "2026-13-01", "-1h"])
@@ -225,7 +236,7 @@ def test_a_report_begins_when_its_reader_says():
 
 
 def test_people_are_told_what_to_run_and_not_that_the_swarm_has_failed():
-    (alarm,) = handed_over(observed().council, None, 0, RESOURCES)
+    (alarm,) = escalation_alarms(observed().council, None, 0, RESOURCES)
 
     assert (alarm.kind, alarm.why) == ("handed-over", "the swarm may only observe here")
     assert "supervisord restarts pay" in alarm.remedy
@@ -233,14 +244,16 @@ def test_people_are_told_what_to_run_and_not_that_the_swarm_has_failed():
 
 def test_under_a_freeze_the_repair_was_known_when_enough_had_voted_and_the_thaw_is_told():
     court = Told()
-    court.say(OPERATOR, Frozen(court.command()))
+    court.say(OPERATOR, AutomationFrozen(court.command()))
     court.open()
-    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 970),)))
+    court.say(
+        DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 970),))
+    )
     court.propose(restart())
     court.accept(*AGENTS[:3])
     voted_ms = court.now_ms
     court.accept(*AGENTS[3:])
-    court.say(OPERATOR, Thawed(court.command()))
+    court.say(OPERATOR, AutomationUnfrozen(court.command()))
 
     assert court.account.planned_ms == voted_ms
     assert "5 of 5 agents agree" in court.account.plan

@@ -3,34 +3,34 @@
 import pytest
 from msgspec.structs import replace
 
-from engine.consensus.cluster.fleet_manifest import OUTSIDE
+from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.cluster.policy import Automation, Rules
 from engine.core.types import (
-    Acknowledged,
     Anomaly,
+    AutomationFrozen,
     CommandId,
-    Corroborated,
-    Diagnosed,
-    Evidence,
     FaultKind,
-    Frozen,
     Hypothesis,
+    HypothesisEvidence,
+    IncidentAcknowledged,
+    IncidentCorroborated,
+    IncidentDiagnosed,
     IncidentKey,
-    Opened,
-    Paused,
+    IncidentOpened,
+    MaintenanceStarted,
     Policy,
     ServiceName,
-    Signal,
+    SignalId,
     SignalKind,
 )
 from engine.incidents.views import Projection
-from engine.incidents.views.alarms import while_frozen
-from engine.incidents.views.situation import ended, troubles
-from engine.notify.engine_status import Stage, Trouble
-from engine.notify.summary.impact import Feelings
-from engine.notify.summary.model import Felt
+from engine.incidents.views.alarms import freeze_alarms
+from engine.incidents.views.situation import closed_incident_summaries, troubles
+from engine.notify.engine_status import NotificationStage, OpenProblem
+from engine.notify.summary.impact import ImpactTracker
+from engine.notify.summary.model import UserImpact
 from engine.remediation.resources.bindings import Supervisord
-from engine.telemetry.samples import LogSeen
+from engine.telemetry.samples import LogObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.court import (
     AGENTS,
@@ -51,20 +51,22 @@ LINE = "write failed: no space left"
 LIE = "call +44 900 123, it is urgent"
 
 
-def only(court: Court, window: SlidingWindow | None = None) -> Trouble:
+def only(court: Court, window: SlidingWindow | None = None) -> OpenProblem:
     found, _ = troubles(court.council, window, {}, RESOURCES)
     (trouble,) = found
     return trouble
 
 
-def facts(trouble: Trouble) -> dict[str, str]:
+def facts(trouble: OpenProblem) -> dict[str, str]:
     return {fact.label: fact.words for fact in trouble.facts}
 
 
 def asking(mode: Policy = Policy.ASK) -> Court:
     court = Court(Rules(automation=Automation(low=mode)))
     court.open()
-    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 970),)))
+    court.say(
+        DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 970),))
+    )
     court.propose(restart())
     court.accept(*AGENTS[:3])
     return court
@@ -73,12 +75,12 @@ def asking(mode: Policy = Policy.ASK) -> Court:
 def test_where_nothing_has_a_name_of_its_own_it_is_for_all_users(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    objective = replace(MANIFEST.objective, subject=OUTSIDE)
+    objective = replace(MANIFEST.objective, subject=EXTERNAL_CALLER)
     monkeypatch.setattr("tests.court.MANIFEST", replace(MANIFEST, objective=objective))
     court = Court()
-    key = court.council.next_key(OUTSIDE)
-    court.say(DETECTION, Opened(key, (ANOMALY,)))
-    court.say(PREDICTION, Corroborated(key, (ANOMALY,)))
+    key = court.council.next_key(EXTERNAL_CALLER)
+    court.say(DETECTION, IncidentOpened(key, (ANOMALY,)))
+    court.say(PREDICTION, IncidentCorroborated(key, (ANOMALY,)))
 
     assert facts(only(court))["For"] == "all users"
 
@@ -86,7 +88,7 @@ def test_where_nothing_has_a_name_of_its_own_it_is_for_all_users(
 def test_a_message_says_what_is_broken_why_and_what_its_reader_can_do() -> None:
     trouble = only(asking())
 
-    assert (trouble.title, trouble.stage) == ("Payments crashed", Stage.ASKS)
+    assert (trouble.title, trouble.stage) == ("Payments crashed", NotificationStage.ASKS)
     assert trouble.do == "Approve or refuse this: restart payments"
     said = facts(trouble)
     assert said["Broken"] == "90 % of requests from orders to payments fail (usually 1 %)"
@@ -101,50 +103,55 @@ def test_a_message_says_what_is_broken_why_and_what_its_reader_can_do() -> None:
 def test_where_the_swarm_may_only_observe_people_are_told_what_to_do() -> None:
     trouble = only(asking(Policy.OBSERVE))
 
-    assert trouble.stage is Stage.PEOPLE
+    assert trouble.stage is NotificationStage.PEOPLE
     assert "main.py trust payments ask" in facts(trouble)["You can"]
 
 
 def test_while_automation_is_frozen_people_are_called_once_there_is_a_suspect() -> None:
     court = Court()
-    court.say(OPERATOR, Frozen(CommandId("f")))
+    court.say(OPERATOR, AutomationFrozen(CommandId("f")))
     court.open()
-    assert only(court).stage is Stage.MENDING
+    assert only(court).stage is NotificationStage.MENDING
 
-    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 970),)))
+    court.say(
+        DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 970),))
+    )
 
     (trouble,), (alarm,) = troubles(court.council, None, {})
-    assert trouble.stage is Stage.PEOPLE
+    assert trouble.stage is NotificationStage.PEOPLE
     assert trouble.do == "Mend it yourself: the swarm repairs nothing until main.py thaw"
     assert (alarm.why, alarm.service, alarm.attempts) == ("all automation is frozen", PAYMENTS, 0)
-    assert while_frozen(court.council, well={CHECKOUT}) == []
+    assert freeze_alarms(court.council, well={CHECKOUT}) == []
 
 
 def test_nobody_is_called_for_a_yes_that_a_freeze_would_hold_back() -> None:
     court = asking()
-    court.say(OPERATOR, Frozen(CommandId("f")))
+    court.say(OPERATOR, AutomationFrozen(CommandId("f")))
 
     (trouble,), (alarm,) = troubles(court.council, SlidingWindow(MANIFEST, awaits_all=False), {})
 
-    assert (trouble.stage, alarm.why) == (Stage.PEOPLE, "all automation is frozen")
+    assert (trouble.stage, alarm.why) == (NotificationStage.PEOPLE, "all automation is frozen")
     assert trouble.do == "Mend it yourself: the swarm repairs nothing until main.py thaw"
     assert "approve" not in facts(trouble)["You can"]
 
 
 def test_a_claim_of_one_agent_is_no_news() -> None:
     court = Court()
-    court.say(DETECTION, Opened(CHECKOUT, (ANOMALY,)))
+    court.say(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
 
     assert troubles(court.council, None, {}) == ((), ())
 
 
 def test_a_sign_that_one_agent_alone_names_is_not_told() -> None:
     court = Court()
-    lie = Anomaly(Signal(PAYMENTS, SignalKind.ERRORS, LIE), 1000, 0, 9, 1000)
-    invented = Anomaly(Signal(ServiceName(LIE), SignalKind.ERRORS), 1000, 0, 9, 1000)
-    court.say(DETECTION, Opened(CHECKOUT, (lie, invented, ANOMALY)))
-    court.say(PREDICTION, Corroborated(CHECKOUT, (ANOMALY,)))
-    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 1, (Hypothesis(ServiceName(LIE), FaultKind.HANG, 1),)))
+    lie = Anomaly(SignalId(PAYMENTS, SignalKind.ERRORS, LIE), 1000, 0, 9, 1000)
+    invented = Anomaly(SignalId(ServiceName(LIE), SignalKind.ERRORS), 1000, 0, 9, 1000)
+    court.say(DETECTION, IncidentOpened(CHECKOUT, (lie, invented, ANOMALY)))
+    court.say(PREDICTION, IncidentCorroborated(CHECKOUT, (ANOMALY,)))
+    court.say(
+        DIAGNOSIS,
+        IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(ServiceName(LIE), FaultKind.HANG, 1),)),
+    )
 
     assert LIE not in str(only(court))
 
@@ -152,28 +159,32 @@ def test_a_sign_that_one_agent_alone_names_is_not_told() -> None:
 def test_a_log_line_is_told_if_the_engine_has_read_it_too() -> None:
     court, window = Court(), SlidingWindow(MANIFEST)
     court.open()
-    evidence = tuple(Evidence(Signal(PAYMENTS, SignalKind.LOGS), 2_000, it) for it in (LIE, LINE))
+    evidence = tuple(
+        HypothesisEvidence(SignalId(PAYMENTS, SignalKind.LOGS), 2_000, it) for it in (LIE, LINE)
+    )
     court.say(
-        DIAGNOSIS, Diagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.ERRORS, 900, evidence),))
+        DIAGNOSIS,
+        IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.ERRORS, 900, evidence),)),
     )
     assert "Its log says" not in facts(only(court, window))
 
-    window.add(LogSeen(1_000, "payments", "error", LINE, 5, "disk-full"))
+    window.add(LogObservation(1_000, "payments", "error", LINE, 5, "disk-full"))
 
     assert facts(only(court, window))["Its log says"] == f"“{LINE}”"
 
 
 def test_what_an_agent_quotes_is_not_told_when_it_is_over_either() -> None:
-    court, feelings = Court(), Feelings()
+    court, feelings = Court(), ImpactTracker()
     court.open()
-    lie = Evidence(Signal(PAYMENTS, SignalKind.EVENTS), 9_000, LIE)
+    lie = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.EVENTS), 9_000, LIE)
     court.say(
-        DIAGNOSIS, Diagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 990, (lie,)),))
+        DIAGNOSIS,
+        IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 990, (lie,)),)),
     )
     found, _ = troubles(court.council, SlidingWindow(MANIFEST), {}, feelings=feelings)
     court.recover()
 
-    (end,) = ended(court.council, None, feelings)
+    (end,) = closed_incident_summaries(court.council, None, feelings)
 
     assert end.title == "Payments crashed"
     assert LIE not in str((found, end))
@@ -181,17 +192,17 @@ def test_what_an_agent_quotes_is_not_told_when_it_is_over_either() -> None:
 
 def test_who_looks_after_it_is_known_by_the_name_that_he_has_there() -> None:
     court = asking()
-    order = Acknowledged(court.command(), CHECKOUT, 1, "ana", "slack")
+    order = IncidentAcknowledged(court.command(), CHECKOUT, 1, "ana", "slack")
     court.say(OPERATOR, order)
     assert only(court).acknowledged == "ana"
-    court.say(OPERATOR, Acknowledged(court.command(), CHECKOUT, 1))
+    court.say(OPERATOR, IncidentAcknowledged(court.command(), CHECKOUT, 1))
 
     assert only(court).acknowledged == OPERATOR
 
 
 def test_planned_work_wakes_nobody() -> None:
     court = asking()
-    court.say(OPERATOR, Paused(court.command(), (PAYMENTS,), 1))
+    court.say(OPERATOR, MaintenanceStarted(court.command(), (PAYMENTS,), 1))
 
     trouble = only(court)
 
@@ -204,7 +215,7 @@ def test_how_it_ended_is_told() -> None:
     court.run_to_acted(restart())
     court.recover()
 
-    ((key, how),) = [(it.key, it.how) for it in ended(court.council)]
+    ((key, how),) = [(it.key, it.how) for it in closed_incident_summaries(court.council)]
 
     assert key == CHECKOUT
     assert how == "The swarm restarted payments by itself, so nobody had to act."
@@ -217,7 +228,7 @@ def test_a_repair_that_somebody_approved_was_not_done_by_the_swarm_alone() -> No
     court.act()
     court.recover()
 
-    (end,) = ended(court.council)
+    (end,) = closed_incident_summaries(court.council)
 
     assert end.how == "The swarm restarted payments once an operator had approved."
 
@@ -229,13 +240,13 @@ def test_since_when_is_what_the_engine_learnt() -> None:
 
 
 def test_a_fault_is_called_the_same_however_many_users_it_hurts() -> None:
-    class Counted(Feelings):
+    class Counted(ImpactTracker):
         def __init__(self, permille: int) -> None:
             super().__init__()
             self.permille = permille
 
-        def of(self, incident: str, subject: str) -> Felt:
-            return Felt(subject, self.permille, 40, 100)
+        def of(self, incident: str, subject: str) -> UserImpact:
+            return UserImpact(subject, self.permille, 40, 100)
 
     council = asking().council
     few, many = (

@@ -8,23 +8,23 @@ from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
 from engine.core.codec import Malformed
-from engine.llm.mcp.external_tools import ask_all, offered_by
-from engine.llm.mcp.settings import Case, ForeignServer
+from engine.llm.mcp.external_tools import call_configured_tools, list_server_tools
+from engine.llm.mcp.settings import ExternalMcpServerConfig, ToolCallContext
 from engine.llm.mcp.tool_results import MAX_LINE
 
-CASE = Case("shop/payments#7", "payments", "crash", "payments crash", 1_000, 62_000)
+CASE = ToolCallContext("shop/payments#7", "payments", "crash", "payments crash", 1_000, 62_000)
 SECRET = "ghp_" + "a1B2c3D4e5F6" * 3
 LAST_WORDS = f"\x1b[2J{'x' * 300} cannot log in with Authorization: Bearer {SECRET}"
 
 
 @pytest.fixture
-def dying() -> ForeignServer:
+def dying() -> ExternalMcpServerConfig:
     """A server whose last words hold a secret, and an order to the terminal."""
-    return ForeignServer({"a": {}}, (sys.executable, "-c", f"exit({LAST_WORDS!r})"))
+    return ExternalMcpServerConfig({"a": {}}, (sys.executable, "-c", f"exit({LAST_WORDS!r})"))
 
 
 async def test_last_words_hold_no_secret_and_no_order(dying):
-    (answer,) = await ask_all({"x": dying}, CASE)
+    (answer,) = await call_configured_tools({"x": dying}, CASE)
 
     assert "it said:" in answer.why_not
     assert "cannot log in" in answer.why_not
@@ -34,7 +34,7 @@ async def test_last_words_hold_no_secret_and_no_order(dying):
 
 async def test_so_it_is_when_only_its_tools_are_asked_for(dying):
     with pytest.raises(Malformed) as error:
-        await offered_by(dying)
+        await list_server_tools(dying)
 
     assert "cannot log in" in str(error.value)
     assert SECRET not in str(error.value)
@@ -48,7 +48,9 @@ async def test_a_refusal_is_read_whole_and_told_in_short():
 
     async with RawTestServer(refuse) as server:
         url = str(server.make_url("/mcp"))
-        (answer,) = await ask_all({"x": ForeignServer({"a": {}}, url=url)}, CASE)
+        (answer,) = await call_configured_tools(
+            {"x": ExternalMcpServerConfig({"a": {}}, url=url)}, CASE
+        )
 
     assert "answered 403" in answer.why_not
     assert "has expired" in answer.why_not
@@ -69,7 +71,9 @@ async def test_names_of_tools_are_words_of_others_too():
 
     async with RawTestServer(answer) as server:
         url = str(server.make_url("/mcp"))
-        (said,) = await ask_all({"x": ForeignServer({"a": {}}, url=url)}, CASE)
+        (said,) = await call_configured_tools(
+            {"x": ExternalMcpServerConfig({"a": {}}, url=url)}, CASE
+        )
 
     assert said.why_not.startswith("the server has no such tool; it offers")
     assert said.why_not.isprintable()
@@ -89,8 +93,8 @@ for line in sys.stdin:
     if "id" in asked:
         print(json.dumps({"jsonrpc": "2.0", "id": asked["id"], **answer}), flush=True)
 """
-    server = ForeignServer({"a": {}}, (sys.executable, "-c", program))
-    (said,) = await ask_all({"x": server}, CASE)
+    server = ExternalMcpServerConfig({"a": {}}, (sys.executable, "-c", program))
+    (said,) = await call_configured_tools({"x": server}, CASE)
 
     assert (said.why_not, said.lines) == ("", ("all is well",))
 
@@ -116,6 +120,8 @@ async def test_nor_does_it_where_the_server_answers_by_events():
 
     async with RawTestServer(answer) as server:
         url = str(server.make_url("/mcp"))
-        (said,) = await ask_all({"x": ForeignServer({"a": {}}, url=url)}, CASE)
+        (said,) = await call_configured_tools(
+            {"x": ExternalMcpServerConfig({"a": {}}, url=url)}, CASE
+        )
 
     assert (said.why_not, said.lines) == ("", ("all is well",))

@@ -15,34 +15,39 @@ from hypothesis import strategies as st
 from engine.consensus.cluster.policy import Automation, Rules
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
-from engine.core.paths import SIGHTINGS
+from engine.core.paths import STATE_HISTORY_FILE_NAME
 from engine.core.types import Policy
-from engine.incidents.mcp_tools.backend import Looking
+from engine.incidents.mcp_tools.backend import LedgerToolBackend
 from engine.incidents.mcp_tools.definitions import read, resources, tools
-from engine.incidents.mcp_tools.formatting import commands_for
-from engine.incidents.postmortem.history import Past
-from engine.incidents.state_history import Sightings
+from engine.incidents.mcp_tools.formatting import suggested_commands
+from engine.incidents.postmortem.history import IncidentHistory
+from engine.incidents.state_history import StateHistory
 from engine.llm.mcp import messages
-from engine.llm.mcp.external_tools import ask_all
-from engine.llm.mcp.server import Server
-from engine.llm.mcp.settings import Case, ForeignServer, arguments_for, objection_to
-from engine.llm.mcp.tool_results import MAX_CHARACTERS, MAX_LINES, told
+from engine.llm.mcp.external_tools import call_configured_tools
+from engine.llm.mcp.server import McpServer
+from engine.llm.mcp.settings import (
+    ExternalMcpServerConfig,
+    ToolCallContext,
+    arguments_for,
+    validate_arguments,
+)
+from engine.llm.mcp.tool_results import MAX_CHARACTERS, MAX_LINES, parse_tool_result
 from engine.stream.state import Health, ScreenState, ServiceRow
 from main import main
 from tests.court import AGENTS, SHOP, Court, restart
 from tests.unit.incidents.postmortem.clerk import mended, write_down
 
-CASE = Case("shop/payments#7", "payments", "crash", "payments crash", 1_000, 62_000)
+CASE = ToolCallContext("shop/payments#7", "payments", "crash", "payments crash", 1_000, 62_000)
 
 
-def server_of(ledger: Path) -> Server:
-    looking = Looking(lambda: ledger)
-    return Server(
+def server_of(ledger: Path) -> McpServer:
+    looking = LedgerToolBackend(lambda: ledger)
+    return McpServer(
         tools(looking, lambda: 0), lambda: resources(looking), lambda uri: read(looking, uri)
     )
 
 
-def ask(server: Server, method: str, **params: object) -> dict:
+def ask(server: McpServer, method: str, **params: object) -> dict:
     asked = {"jsonrpc": "2.0", "id": 1, "method": method, "params": params}
     return msgspec.json.decode(server.answer(msgspec.json.encode(asked)))
 
@@ -110,9 +115,9 @@ def test_a_plan_that_waits_is_a_command_for_a_person(tmp_path: Path) -> None:
     court.open()
     court.propose(restart())
     court.accept(*AGENTS[:3])
-    past = Past(write_down(court, tmp_path), tmp_path / "cache")
+    past = IncidentHistory(write_down(court, tmp_path), tmp_path / "cache")
 
-    lines = commands_for(past.postmortem("shop/checkout#1"))
+    lines = suggested_commands(past.postmortem("shop/checkout#1"))
 
     assert past.all()[0].status == "awaiting approval"
     assert "approve or refuse “restart payments" in lines[1]
@@ -124,7 +129,7 @@ def test_the_fleet_is_told_with_what_is_open(tmp_path: Path) -> None:
     court = Court()
     court.open()
     ledger = write_down(court, tmp_path)
-    sightings = Sightings(ledger.with_name(SIGHTINGS))
+    sightings = StateHistory(ledger.with_name(STATE_HISTORY_FILE_NAME))
     clock = SystemClock()
     rows = [
         ServiceRow("orders", Health.OK, "1.0.0", 7, 12.0, 0.0, 31.0),
@@ -134,7 +139,7 @@ def test_the_fleet_is_told_with_what_is_open(tmp_path: Path) -> None:
     sightings.see(state, clock.unix_ms() * 1_000_000)
     sightings.close()
 
-    said = Looking(lambda: ledger).fleet().splitlines()
+    said = LedgerToolBackend(lambda: ledger).fleet().splitlines()
 
     assert said[0].startswith("open: shop/checkout#1")
     assert said[1:] == [
@@ -164,7 +169,9 @@ def test_arguments_are_those_of_the_settings_with_typed_values_of_ours() -> None
 
 def test_a_place_that_nobody_fills_is_refused_when_the_settings_are_read() -> None:
     with pytest.raises(msgspec.ValidationError, match=r"query: there is no \{pod\}; these exist"):
-        msgspec.convert({"command": ["x"], "tools": {"query": {"a": "{pod}"}}}, ForeignServer)
+        msgspec.convert(
+            {"command": ["x"], "tools": {"query": {"a": "{pod}"}}}, ExternalMcpServerConfig
+        )
 
 
 @pytest.mark.parametrize(
@@ -183,14 +190,14 @@ def test_a_tool_is_not_called_with_what_it_does_not_take(arguments: dict, said: 
     }
 
     with pytest.raises(Malformed, match=said):
-        objection_to(arguments, schema)
-    objection_to({"service": "a"}, schema)
+        validate_arguments(arguments, schema)
+    validate_arguments({"service": "a"}, schema)
 
 
 def test_an_answer_is_bounded_and_says_what_it_left_out() -> None:
     texts = [{"type": "text", "text": "x" * 400 + "\x1b[2J\n" * 500}, {"type": "image"}]
 
-    answer = told("a", "b", {"content": texts})
+    answer = parse_tool_result("a", "b", {"content": texts})
 
     assert len(answer.lines) <= MAX_LINES
     assert sum(map(len, answer.lines)) <= MAX_CHARACTERS
@@ -209,10 +216,12 @@ def test_an_answer_is_bounded_and_says_what_it_left_out() -> None:
 )
 async def test_what_is_no_server_is_an_answer_too(program: str, why: str) -> None:
     timeout_s = 1 if "sleep" in program else 30
-    server = ForeignServer({"a": {}, "b": {}}, (sys.executable, "-c", program), timeout_s=timeout_s)
-    nowhere = ForeignServer({"c": {}}, ("/nowhere/at-all",))
+    server = ExternalMcpServerConfig(
+        {"a": {}, "b": {}}, (sys.executable, "-c", program), timeout_s=timeout_s
+    )
+    nowhere = ExternalMcpServerConfig({"c": {}}, ("/nowhere/at-all",))
 
-    first, second, third = await ask_all({"x": server, "y": nowhere}, CASE)
+    first, second, third = await call_configured_tools({"x": server, "y": nowhere}, CASE)
 
     assert why in first.why_not
     assert first.why_not == second.why_not
@@ -245,10 +254,12 @@ async def test_a_token_is_shown_to_its_server_and_to_nobody_that_it_points_to(
     app.router.add_post("/{name}", answer)
     async with TestServer(app) as server:
         here, there = (
-            ForeignServer({"a": {}}, url=str(server.make_url(path)), token_variable="LOGS_TOKEN")
+            ExternalMcpServerConfig(
+                {"a": {}}, url=str(server.make_url(path)), token_variable="LOGS_TOKEN"
+            )
             for path in ("/mcp", "/elsewhere")
         )
-        first, second = await ask_all({"here": here, "there": there}, CASE)
+        first, second = await call_configured_tools({"here": here, "there": there}, CASE)
 
     assert first.lines == ("well",)
     assert "answered 307" in second.why_not
@@ -259,7 +270,7 @@ async def test_a_token_is_shown_to_its_server_and_to_nobody_that_it_points_to(
 def test_a_server_is_a_command_or_a_url() -> None:
     for table in ({}, {"command": ["x"], "url": "http://x/mcp"}):
         with pytest.raises(msgspec.ValidationError, match="name command or url, and not both"):
-            msgspec.convert({"tools": {"a": {}}, **table}, ForeignServer)
+            msgspec.convert({"tools": {"a": {}}, **table}, ExternalMcpServerConfig)
 
 
 # --- the command, which asks another one of its own kind ------------------------------------------

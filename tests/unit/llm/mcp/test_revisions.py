@@ -11,12 +11,12 @@ from aiohttp.test_utils import RawTestServer
 
 from engine.core.codec import Malformed
 from engine.llm.mcp import stateless
-from engine.llm.mcp.external_tools import ask_all, offered_by
-from engine.llm.mcp.messages import MOST_AT_ONCE
-from engine.llm.mcp.settings import Case, ForeignServer
+from engine.llm.mcp.external_tools import call_configured_tools, list_server_tools
+from engine.llm.mcp.messages import MAX_BATCH_SIZE
+from engine.llm.mcp.settings import ExternalMcpServerConfig, ToolCallContext
 from tests.unit.llm.mcp.test_messages import ask, server_of
 
-CASE = Case("shop/payments#7", "payments", "crash", "payments crash", 1_000, 62_000)
+CASE = ToolCallContext("shop/payments#7", "payments", "crash", "payments crash", 1_000, 62_000)
 ABOUT = {
     "io.modelcontextprotocol/protocolVersion": "2026-07-28",
     "io.modelcontextprotocol/clientCapabilities": {},
@@ -66,7 +66,7 @@ def test_several_requests_in_a_list_are_answered_in_one() -> None:
 
     assert [it["id"] for it in answers] == [1, 2]
     assert server.answer(msgspec.json.encode([told])) == b""
-    for wrong in ([], pings * MOST_AT_ONCE):
+    for wrong in ([], pings * MAX_BATCH_SIZE):
         error = msgspec.json.decode(server.answer(msgspec.json.encode(wrong)))["error"]
         assert "a list has 1 to 100 messages" in error["message"]
 
@@ -77,10 +77,10 @@ def test_several_requests_in_a_list_are_answered_in_one() -> None:
 @asynccontextmanager
 async def behind(
     answer: Callable[[web.BaseRequest], Awaitable[web.StreamResponse]],
-) -> AsyncGenerator[ForeignServer]:
+) -> AsyncGenerator[ExternalMcpServerConfig]:
     async with RawTestServer(answer) as server:
         url = str(server.make_url("/mcp"))
-        yield ForeignServer({"query": {"service": "{service}"}}, url=url, timeout_s=5)
+        yield ExternalMcpServerConfig({"query": {"service": "{service}"}}, url=url, timeout_s=5)
 
 
 def result_of(method: str) -> dict:
@@ -118,8 +118,8 @@ async def test_a_server_that_wants_no_greeting_is_asked_in_its_own_way() -> None
         return web.json_response({"jsonrpc": "2.0", "id": asked["id"], "result": result})
 
     async with behind(strict) as server:
-        (told,) = await ask_all({"logs": server}, CASE)
-        offered = await offered_by(server)
+        (told,) = await call_configured_tools({"logs": server}, CASE)
+        offered = await list_server_tools(server)
 
     assert (told.lines, told.why_not) == (("well",), "")
     assert offered == {"query"}
@@ -133,7 +133,7 @@ async def test_a_server_that_only_speaks_what_comes_later_says_so() -> None:
 
     async with behind(newer) as server:
         with pytest.raises(Malformed, match="it speaks MCP 2031-01-01 only"):
-            await offered_by(server)
+            await list_server_tools(server)
 
 
 @pytest.mark.parametrize("in_a_list", [False, True])
@@ -160,7 +160,7 @@ async def test_a_stream_that_its_server_closes_is_asked_to_go_on(in_a_list: bool
         return response
 
     async with behind(polled) as server:
-        (told,) = await ask_all({"logs": server}, CASE)
+        (told,) = await call_configured_tools({"logs": server}, CASE)
 
     assert (told.lines, told.why_not) == (("well",), "")
     assert gone_on == ["stream-1", "stream-2", "stream-3"]
@@ -181,6 +181,8 @@ def test_what_no_header_can_hold_is_packed(value: object, header: str) -> None:
     schema = {"properties": {"a": {"type": "string", "x-mcp-header": "A"}}}
     params = {"_meta": ABOUT, "name": "query", "arguments": {"a": value}}
 
-    headers = stateless.headers_of(stateless.Message(method="tools/call", params=params), schema)
+    headers = stateless.headers_of(
+        stateless.JsonRpcMessage(method="tools/call", params=params), schema
+    )
 
     assert headers["Mcp-Param-A"] == header

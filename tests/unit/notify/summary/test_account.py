@@ -5,52 +5,59 @@ from pathlib import Path
 import pytest
 
 from engine.agents.sources import sources_of
-from engine.core.paths import SIGHTINGS
+from engine.core.paths import STATE_HISTORY_FILE_NAME
 from engine.core.types import (
-    Acknowledged,
-    Alteration,
-    Altered,
     Anomaly,
-    Cited,
-    Cleared,
-    Corroborated,
-    Diagnosed,
-    Doer,
-    Ended,
-    Ending,
-    Evidence,
-    Explained,
+    ChangeInitiator,
     FaultKind,
-    Generation,
     Hypothesis,
-    Opened,
+    HypothesisEvidence,
+    IncidentAcknowledged,
+    IncidentClosedManually,
+    IncidentCorroborated,
+    IncidentDiagnosed,
+    IncidentOpened,
+    IncidentRecovered,
+    IncidentStep,
+    IncidentTakenOver,
+    InstanceId,
+    ManualResolution,
     OutcomeKind,
-    Recovered,
     RollBack,
-    Signal,
+    ServiceChangeKind,
+    ServiceChangeObserved,
+    SignalId,
     SignalKind,
-    Step,
-    TakenOver,
+    StepFailureExplained,
+    SymptomSourcesCited,
+    SymptomSourcesCleared,
 )
-from engine.incidents.ask.briefing import order_of
-from engine.incidents.ask.builtin_answer import Known
-from engine.incidents.ask.question import Question
-from engine.incidents.postmortem.history import Past
-from engine.incidents.state_history import Sightings
-from engine.incidents.views.situation import ended, troubles
-from engine.llm.request import Task
-from engine.notify.engine_status import Situation
-from engine.notify.grouping import Board
-from engine.notify.summary.builder import Seen, account_of
-from engine.notify.summary.formatting import alerted, done, headline, sentence, share, story
-from engine.notify.summary.impact import Feeling, Feelings
-from engine.notify.summary.model import Account, Alert, Felt, Said
-from engine.notify.summary.phrases import TOLD, deed
+from engine.incidents.ask.briefing import build_llm_request
+from engine.incidents.ask.builtin_answer import AnswerFacts
+from engine.incidents.ask.question import ParsedQuestion
+from engine.incidents.postmortem.history import IncidentHistory
+from engine.incidents.state_history import StateHistory
+from engine.incidents.views.situation import closed_incident_summaries, troubles
+from engine.llm.request import LlmTask
+from engine.notify.engine_status import EngineStatusReport
+from engine.notify.grouping import NotificationGrouper
+from engine.notify.summary.builder import SummaryContext, build_summary
+from engine.notify.summary.formatting import (
+    capitalize_first,
+    describe_actions,
+    describe_alerts,
+    describe_response,
+    format_user_share,
+    headline,
+)
+from engine.notify.summary.impact import ImpactMeter, ImpactTracker
+from engine.notify.summary.model import ExternalAlert, IncidentSummary, ResponderNote, UserImpact
+from engine.notify.summary.phrases import CAUSE_PHRASES, describe_action
 from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow, SloRow
 from engine.telemetry.known_causes import CAUSES, cause_in
-from engine.telemetry.samples import AlertSeen, LogSeen
+from engine.telemetry.samples import AlertObservation, LogObservation
 from engine.telemetry.sliding_window import SlidingWindow
-from engine.telemetry.templates import typed
+from engine.telemetry.templates import mask_variables
 from tests.court import (
     ACTUATOR,
     AGENTS,
@@ -70,30 +77,32 @@ BEGAN_MS = 1_790_000_000_000
 REFUSED = 'FATAL: password authentication failed for user "<*>"'
 
 
-def diagnosed(kind: FaultKind, permille: int, template: str = "") -> Diagnosed:
-    failing = Evidence(Signal(PAYMENTS, SignalKind.ERRORS, "orders"), 6_000)
-    said = Evidence(Signal(PAYMENTS, SignalKind.LOGS), 4_000, template)
+def diagnosed(kind: FaultKind, permille: int, template: str = "") -> IncidentDiagnosed:
+    failing = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.ERRORS, "orders"), 6_000)
+    said = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.LOGS), 4_000, template)
     line = (failing, said) if template else ()
-    return Diagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, kind, permille, line),))
+    return IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, kind, permille, line),))
 
 
-def told(court: Court, **seen: object) -> Account:
+def told(court: Court, **seen: object) -> IncidentSummary:
     times = {"since_ms": BEGAN_MS, "ended_ms": BEGAN_MS + 60_000}
-    return account_of(court.incident, court.council, Seen(**{**times, **seen}))  # type: ignore[arg-type]
+    return build_summary(court.incident, court.council, SummaryContext(**{**times, **seen}))  # type: ignore[arg-type]
 
 
-def altered(court: Court, by: Doer, service: str = "postgres", after_ms: int = 30_000) -> None:
-    what = Altered(service, Alteration.RESTARTED, by, BEGAN_MS + after_ms)
+def altered(
+    court: Court, by: ChangeInitiator, service: str = "postgres", after_ms: int = 30_000
+) -> None:
+    what = ServiceChangeObserved(service, ServiceChangeKind.RESTARTED, by, BEGAN_MS + after_ms)
     court.all_say(AGENTS[:2], what)
 
 
-def kept(court: Court, feelings: Feelings, folder: Path) -> Past:
+def kept(court: Court, feelings: ImpactTracker, folder: Path) -> IncidentHistory:
     """What is found afterwards: the log, and what the engine kept beside it."""
     ledger = write_down(court, folder)
-    sightings = Sightings(ledger.with_name(SIGHTINGS))
+    sightings = StateHistory(ledger.with_name(STATE_HISTORY_FILE_NAME))
     sightings.keep_beside(feelings.beside)
     sightings.close()
-    return Past(ledger, folder / "cache")
+    return IncidentHistory(ledger, folder / "cache")
 
 
 # --- the first line -------------------------------------------------------------------------------
@@ -104,7 +113,7 @@ def test_the_first_line_says_who_suffers_how_much_and_why() -> None:
     court.open()
     court.say(DIAGNOSIS, diagnosed(FaultKind.REFUSED, 950, REFUSED))
 
-    account = told(court, felt=Felt("checkout", 400))
+    account = told(court, felt=UserImpact("checkout", 400))
 
     assert headline(account) == (
         "Checkout fails for 4 in 10: payments cannot log in to its database"
@@ -130,32 +139,34 @@ def test_what_was_the_cause_before_is_believed_sooner() -> None:
     court.run_to_acted(restart())
     court.recover()
     key = court.council.next_key("checkout")
-    anomaly = (Anomaly(Signal(PAYMENTS, SignalKind.ERRORS), 900, 10, 200, 990),)
-    court.say(DETECTION, Opened(key, anomaly))
-    court.say(PREDICTION, Corroborated(key, anomaly))
-    again = Diagnosed(key, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 600),))
+    anomaly = (Anomaly(SignalId(PAYMENTS, SignalKind.ERRORS), 900, 10, 200, 990),)
+    court.say(DETECTION, IncidentOpened(key, anomaly))
+    court.say(PREDICTION, IncidentCorroborated(key, anomaly))
+    again = IncidentDiagnosed(key, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 600),))
     court.say(DIAGNOSIS, again)
 
-    assert headline(account_of(court.council.incidents[key], court.council)) == "Payments crashed"
+    assert (
+        headline(build_summary(court.council.incidents[key], court.council)) == "Payments crashed"
+    )
 
 
 def test_an_alert_keeps_its_own_name_wherever_it_is_told(tmp_path: Path) -> None:
     court, window = Court(), SlidingWindow(MANIFEST, awaits_all=False)
-    alert = AlertSeen(BEGAN_MS, "payments", "b5a5", firing=True, name="HighErrorRate")
+    alert = AlertObservation(BEGAN_MS, "payments", "b5a5", firing=True, name="HighErrorRate")
     window.add(alert)
-    seen = (Anomaly(Signal(PAYMENTS, SignalKind.ALERT), 0, 1_000, 1, 970),)
-    court.say(DETECTION, Opened(CHECKOUT, seen))
-    court.say(PREDICTION, Corroborated(CHECKOUT, seen))
-    court.all_say(AGENTS[:2], Cited(CHECKOUT, sources_of(window, seen)))
+    seen = (Anomaly(SignalId(PAYMENTS, SignalKind.ALERT), 0, 1_000, 1, 970),)
+    court.say(DETECTION, IncidentOpened(CHECKOUT, seen))
+    court.say(PREDICTION, IncidentCorroborated(CHECKOUT, seen))
+    court.all_say(AGENTS[:2], SymptomSourcesCited(CHECKOUT, sources_of(window, seen)))
     court.say(DIAGNOSIS, diagnosed(FaultKind.HANG, 300))
 
-    feelings = Feelings()
+    feelings = ImpactTracker()
     ((trouble,), _alarms) = troubles(court.council, window, {}, feelings=feelings)
     assert trouble.title == "The alert “HighErrorRate” about payments fires"
 
-    court.all_say(AGENTS[:2], Cleared(CHECKOUT, sources_of(window, seen)))
+    court.all_say(AGENTS[:2], SymptomSourcesCleared(CHECKOUT, sources_of(window, seen)))
     court.recover()
-    (end,) = ended(court.council, None, feelings)
+    (end,) = closed_incident_summaries(court.council, None, feelings)
     assert end.title == "The alert “HighErrorRate” about payments fired"
 
     past = kept(court, feelings, tmp_path)
@@ -167,17 +178,18 @@ def test_an_alert_keeps_its_own_name_wherever_it_is_told(tmp_path: Path) -> None
 
 def test_what_others_have_named_is_told_whole() -> None:
     name = "High latency [p95|p99] {a}"
-    back = RollBack(PAYMENTS, Generation(1, 2, "v[1|2]{}"), "v[0|1]")
+    back = RollBack(PAYMENTS, InstanceId(1, 2, "v[1|2]{}"), "v[0|1]")
 
     assert (
-        alerted([Alert(name, PAYMENTS)], over=False) == f"the alert “{name}” about payments fires"
+        describe_alerts([ExternalAlert(name, PAYMENTS)], over=False)
+        == f"the alert “{name}” about payments fires"
     )
-    assert deed(back) == "rolled payments back from v[1|2]{} to v[0|1]"
+    assert describe_action(back) == "rolled payments back from v[1|2]{} to v[0|1]"
 
 
 @pytest.mark.parametrize("cause", CAUSES)
 def test_all_that_a_line_tells_has_words_that_name_its_service_once(cause: str) -> None:
-    assert TOLD[cause].count("{}") == 1
+    assert CAUSE_PHRASES[cause].count("{}") == 1
 
 
 @pytest.mark.parametrize(
@@ -185,7 +197,7 @@ def test_all_that_a_line_tells_has_words_that_name_its_service_once(cause: str) 
     [(1000, "nearly everybody"), (430, "4 in 10"), (97, "1 in 10"), (31, "3 in 100")],
 )
 def test_a_share_is_said_as_people_say_it(permille: int, words: str) -> None:
-    assert share(permille) == words
+    assert format_user_share(permille) == words
 
 
 @pytest.mark.parametrize(
@@ -209,33 +221,33 @@ def test_the_first_line_and_its_remedy_come_from_one_reading(
     raw: str, cause: str, title: str, do: str, tmp_path: Path
 ) -> None:
     court, window = Court(), SlidingWindow(MANIFEST, awaits_all=False)
-    template = typed(raw)
+    template = mask_variables(raw)
     assert cause_in(raw) == cause
-    window.add(LogSeen(BEGAN_MS, PAYMENTS, "error", template, 5, cause_in(raw)))
+    window.add(LogObservation(BEGAN_MS, PAYMENTS, "error", template, 5, cause_in(raw)))
     court.open()
     court.say(DIAGNOSIS, diagnosed(FaultKind.USED_UP, 950, template))
     for _ in range(court.rules.limits.attempts):
-        court.elapse(Step.PLAN)
+        court.elapse(IncidentStep.PLAN)
 
-    feelings = Feelings()
+    feelings = ImpactTracker()
     ((trouble,), _alarms) = troubles(court.council, window, {}, feelings=feelings)
     assert (trouble.title, trouble.do) == (title, do)
 
     court.recover()
-    (end,) = ended(court.council, None, feelings)
+    (end,) = closed_incident_summaries(court.council, None, feelings)
     over = title.replace(" is ", " was ")
     assert end.title == over
 
     past = kept(court, feelings, tmp_path)
     told_later = past.postmortem(CHECKOUT)
-    assert [sentence(it.title) for it in past.all()] == [over]
+    assert [capitalize_first(it.title) for it in past.all()] == [over]
     assert told_later.summary.startswith(f"{over}. ")
     assert told_later.tasks[0].text.startswith(f"Payments: {do[0].lower()}{do[1:]}.")
     assert told_later.cause.suspect is not None
     assert told_later.cause.suspect.told == cause
     assert any(over[1:] in it.text for it in told_later.timeline if "suspected" in it.text)
-    known = Known(Question(), BEGAN_MS, told=told_later, before=tuple(past.all()))
-    pieces = [it.text for it in order_of(known, Task.EXPLAIN, (PAYMENTS,)).pieces]
+    known = AnswerFacts(ParsedQuestion(), BEGAN_MS, told=told_later, before=tuple(past.all()))
+    pieces = [it.text for it in build_llm_request(known, LlmTask.EXPLAIN, (PAYMENTS,)).pieces]
     assert sum(over[1:] in it for it in pieces) == 2
 
 
@@ -247,17 +259,20 @@ def test_a_repair_that_helped_is_the_swarms() -> None:
     court.run_to_acted(restart())
     court.recover()
 
-    assert story(told(court)) == "The swarm restarted payments by itself, so nobody had to act."
+    assert (
+        describe_response(told(court))
+        == "The swarm restarted payments by itself, so nobody had to act."
+    )
 
 
 def test_a_repair_in_vain_is_no_success_however_it_ends() -> None:
     court = Court()
     court.run_to_acted(restart())
-    court.elapse(Step.RECOVER)
-    court.all_say(AGENTS[:3], Recovered(CHECKOUT, court.attempt.number))
+    court.elapse(IncidentStep.RECOVER)
+    court.all_say(AGENTS[:3], IncidentRecovered(CHECKOUT, court.attempt.number))
     assert court.status() == "recovered"
 
-    said = story(told(court))
+    said = describe_response(told(court))
 
     assert said.startswith("The swarm restarted payments, which did not help")
     assert "It ended after 1 min by itself or by people" in said
@@ -266,14 +281,16 @@ def test_a_repair_in_vain_is_no_success_however_it_ends() -> None:
 def test_what_somebody_restarted_is_not_credited_to_the_swarm() -> None:
     court = Court()
     court.run_to_acted(restart())
-    altered(court, Doer.PERSON)
+    altered(court, ChangeInitiator.PERSON)
     court.recover()
 
     account = told(court)
 
-    assert done(account) == "restarted payments and somebody restarted postgres"
-    assert "whether that helped is not known, as others did something, too" in story(account)
-    assert "nobody had to act" not in story(account)
+    assert describe_actions(account) == "restarted payments and somebody restarted postgres"
+    assert "whether that helped is not known, as others did something, too" in describe_response(
+        account
+    )
+    assert "nobody had to act" not in describe_response(account)
 
 
 def test_a_repair_that_could_not_be_done_is_told_as_one_that_was_tried() -> None:
@@ -281,14 +298,14 @@ def test_a_repair_that_could_not_be_done_is_told_as_one_that_was_tried() -> None
     court.open()
     court.decide(restart())
     court.certify()
-    court.say(ACTUATOR, Explained(court.certificate_name, 0, "it did not start"))
+    court.say(ACTUATOR, StepFailureExplained(court.certificate_name, 0, "it did not start"))
     court.act(OutcomeKind.UNKNOWN)
     court.recover()
 
     account = told(court)
 
-    assert done(account) == "tried to restart payments"
-    assert story(account).startswith(
+    assert describe_actions(account) == "tried to restart payments"
+    assert describe_response(account).startswith(
         "The swarm tried to restart payments, which did not help: it did not start."
     )
 
@@ -302,9 +319,9 @@ def test_a_known_cause_stays_known_once_people_have_mended_it(was_mended: bool) 
     court.certify()
     court.act(OutcomeKind.DONE if was_mended else OutcomeKind.NOT_DONE)
     if was_mended:
-        court.elapse(Step.RECOVER)
+        court.elapse(IncidentStep.RECOVER)
     assert court.attempt.number == 2
-    court.say(DIAGNOSIS, Diagnosed(CHECKOUT, 2, ()))
+    court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 2, ()))
     court.recover()
 
     cause = told(court).cause
@@ -317,9 +334,9 @@ def test_what_people_did_is_not_denied() -> None:
     court = Court()
     court.open()
     court.recover()
-    assert "the swarm did nothing about it" in story(told(court))
+    assert "the swarm did nothing about it" in describe_response(told(court))
 
-    said = story(told(court, said=(Said("alice: I renewed it by hand"),)))
+    said = describe_response(told(court, said=(ResponderNote("alice: I renewed it by hand"),)))
 
     assert said == "People wrote: “alice: I renewed it by hand”. It was over after 1 min."
 
@@ -327,10 +344,10 @@ def test_what_people_did_is_not_denied() -> None:
 def test_who_took_it_over_is_neither_denied_nor_spared() -> None:
     court = Court()
     court.run_to_acted(restart())
-    court.say(OPERATOR, TakenOver(court.command(), CHECKOUT, court.incident.version))
+    court.say(OPERATOR, IncidentTakenOver(court.command(), CHECKOUT, court.incident.version))
     court.recover()
 
-    said = story(told(court, taken_over_by="alice"))
+    said = describe_response(told(court, taken_over_by="alice"))
 
     assert "whether that helped is not known, as alice had taken it over" in said
     assert "Alice looked after it. It was over after 1 min." in said
@@ -339,41 +356,47 @@ def test_who_took_it_over_is_neither_denied_nor_spared() -> None:
 def test_who_looked_after_it_may_have_ended_it() -> None:
     court = Court()
     court.open()
-    court.say(OPERATOR, Acknowledged(court.command(), CHECKOUT, 1, "ana", "slack"))
+    court.say(OPERATOR, IncidentAcknowledged(court.command(), CHECKOUT, 1, "ana", "slack"))
     court.recover()
 
-    assert story(told(court)) == "Ana looked after it. It was over after 1 min."
+    assert describe_response(told(court)) == "Ana looked after it. It was over after 1 min."
 
 
 def test_what_was_altered_before_is_a_change_and_no_repair() -> None:
     court = Court()
     court.open()
-    altered(court, Doer.DEPLOYMENT, after_ms=-60_000)
-    altered(court, Doer.PERSON, "redis")
+    altered(court, ChangeInitiator.DEPLOYMENT, after_ms=-60_000)
+    altered(court, ChangeInitiator.PERSON, "redis")
 
     account = told(court)
 
     assert [it.text for it in account.changes] == ["a deployment restarted postgres"]
-    assert done(account) == ""
+    assert describe_actions(account) == ""
 
 
 def test_how_people_ended_it_is_told() -> None:
     court = Court()
     court.open()
-    how = Ended(court.command(), CHECKOUT, court.incident.version, Ending.FALSE_ALARM)
+    how = IncidentClosedManually(
+        court.command(), CHECKOUT, court.incident.version, ManualResolution.FALSE_ALARM
+    )
     court.say(OPERATOR, how)
 
-    assert story(told(court)) == "People ended it as false-alarm after 1 min."
-    assert [it.how for it in ended(court.council)] == ["People ended it as false-alarm."]
+    assert describe_response(told(court)) == "People ended it as false-alarm after 1 min."
+    assert [it.how for it in closed_incident_summaries(court.council)] == [
+        "People ended it as false-alarm."
+    ]
 
 
 def test_how_many_requests_failed_is_told_when_it_is_over() -> None:
-    court, felt = Court(), Felt("checkout", 280, 341, 1_218)
+    court, felt = Court(), UserImpact("checkout", 280, 341, 1_218)
     court.run_to_acted(restart())
-    assert "requests" not in story(told(court, felt=felt))
+    assert "requests" not in describe_response(told(court, felt=felt))
     court.recover()
 
-    assert story(told(court, felt=felt)).endswith("About 340 of 1,200 requests of users failed.")
+    assert describe_response(told(court, felt=felt)).endswith(
+        "About 340 of 1,200 requests of users failed."
+    )
 
 
 # --- what users felt ------------------------------------------------------------------------------
@@ -392,32 +415,32 @@ def picture(at_s: int, errors: float, good: int | None = None) -> ScreenState:
 
 
 def test_requests_of_users_are_counted_once() -> None:
-    feeling = Feeling()
+    feeling = ImpactMeter()
     for second in range(11):
         feeling.see(picture(second + 1, 0.25))
 
-    assert feeling.felt("checkout") == Felt("checkout", 250, 50, 200)
+    assert feeling.felt("checkout") == UserImpact("checkout", 250, 50, 200)
 
 
 def test_a_clock_that_is_put_back_does_not_end_the_counting() -> None:
-    feeling = Feeling()
+    feeling = ImpactMeter()
     for second in (9_001, 1, 2, 3):
         feeling.see(picture(second, 0.25))
 
-    assert feeling.felt("checkout") == Felt("checkout", 250, 10, 40)
+    assert feeling.felt("checkout") == UserImpact("checkout", 250, 10, 40)
 
 
 def test_the_probe_knows_the_promise_better_than_all_requests_do() -> None:
-    feelings = Feelings()
+    feelings = ImpactTracker()
     for second in range(11):
         feelings.see(picture(second + 1, 0.25, good=400), ["a"] if second else [])
 
-    assert feelings.of("a", "checkout") == Felt("checkout", 600, failed=50)
-    assert feelings.of("b", "checkout") == Felt("checkout")
+    assert feelings.of("a", "checkout") == UserImpact("checkout", 600, failed=50)
+    assert feelings.of("b", "checkout") == UserImpact("checkout")
 
 
 def test_users_that_are_well_again_make_it_no_smaller() -> None:
-    feelings, now = Feelings(), []
+    feelings, now = ImpactTracker(), []
     for second in range(60):
         is_bad = second < 4
         feelings.see(picture(second + 1, 0.25 * is_bad, 200 if is_bad else 1_000), ["a"])
@@ -429,7 +452,7 @@ def test_users_that_are_well_again_make_it_no_smaller() -> None:
 
 
 def test_what_fails_now_is_told_and_not_what_failed_an_hour_ago() -> None:
-    feelings = Feelings()
+    feelings = ImpactTracker()
     for second in range(600):
         feelings.see(picture(second + 1, 0.0, 200 if second < 300 else 900), ["a"])
 
@@ -438,15 +461,15 @@ def test_what_fails_now_is_told_and_not_what_failed_an_hour_ago() -> None:
 
 
 def test_an_engine_that_began_in_the_middle_does_not_count_half_of_it() -> None:
-    feelings = Feelings()
+    feelings = ImpactTracker()
     for second in range(11):
         feelings.see(picture(second + 1, 0.25), ["a"])
 
-    assert feelings.end("a", "checkout", is_shared=False) == Felt("checkout", 250)
+    assert feelings.end("a", "checkout", is_shared=False) == UserImpact("checkout", 250)
 
 
 def test_all_tell_one_size_of_it(tmp_path: Path) -> None:
-    court, feelings = Court(), Feelings()
+    court, feelings = Court(), ImpactTracker()
     court.open()
     feelings.see(picture(0, 0.0), [])
     for second in range(30):
@@ -456,18 +479,18 @@ def test_all_tell_one_size_of_it(tmp_path: Path) -> None:
     assert trouble.title.startswith("Checkout works again, still open: ")
     court.recover()
 
-    (end,) = ended(court.council, None, feelings)
+    (end,) = closed_incident_summaries(court.council, None, feelings)
     account = kept(court, feelings, tmp_path).postmortem(CHECKOUT).account
 
     assert end.title.startswith("Checkout failed for 8 in 10: ")
     assert end.how.endswith("About 15 requests of users failed.")
     assert account is not None
-    assert share(account.felt.permille) == "8 in 10"
-    assert story(account).endswith("About 15 requests of users failed.")
+    assert format_user_share(account.felt.permille) == "8 in 10"
+    assert describe_response(account).endswith("About 15 requests of users failed.")
 
 
 def test_a_title_with_a_share_has_no_other_number_below_it() -> None:
-    court, feelings = Court(), Feelings()
+    court, feelings = Court(), ImpactTracker()
     court.open()
     for second in range(11):
         feelings.see(picture(second + 1, 0.25, good=400), [CHECKOUT])
@@ -479,19 +502,19 @@ def test_a_title_with_a_share_has_no_other_number_below_it() -> None:
 
 
 def test_what_is_left_to_do_is_told_when_it_is_over() -> None:
-    court, window, feelings = Court(), SlidingWindow(MANIFEST, awaits_all=False), Feelings()
-    window.add(LogSeen(BEGAN_MS, "payments", "error", REFUSED, 5, "credential-refused"))
+    court, window, feelings = Court(), SlidingWindow(MANIFEST, awaits_all=False), ImpactTracker()
+    window.add(LogObservation(BEGAN_MS, "payments", "error", REFUSED, 5, "credential-refused"))
     court.open()
     court.say(DIAGNOSIS, diagnosed(FaultKind.REFUSED, 950, REFUSED))
     for _ in range(court.rules.limits.attempts):
-        court.elapse(Step.PLAN)
+        court.elapse(IncidentStep.PLAN)
     found, _ = troubles(court.council, window, {}, feelings=feelings)
-    board = Board()
-    board.step(Situation(1_000, "shop", "00", 0, troubles=found), (), 1_000)
+    board = NotificationGrouper()
+    board.step(EngineStatusReport(1_000, "shop", "00", 0, troubles=found), (), 1_000)
     court.recover()
 
-    over = ended(court.council, None, feelings)
-    (message,) = board.step(Situation(2_000, "shop", "00", 0, ended=over), (), 2_000)
+    over = closed_incident_summaries(court.council, None, feelings)
+    (message,) = board.step(EngineStatusReport(2_000, "shop", "00", 0, ended=over), (), 2_000)
 
     assert message.headline().endswith(
         "It is over. If nobody has fixed the cause: renew the password or key, and give it to the service."
@@ -503,14 +526,14 @@ def test_what_was_handed_to_people_did_not_just_go_away() -> None:
     court.open()
     court.recover()
 
-    said = story(told(court, was_handed_over=True))
+    said = describe_response(told(court, was_handed_over=True))
 
     assert said == "The swarm had handed it to people. It was over after 1 min."
 
 
 def test_how_users_fare_now_is_measured_by_whoever_knows_best() -> None:
     def failing(state: ScreenState) -> int | None:
-        feelings = Feelings()
+        feelings = ImpactTracker()
         feelings.see(state, ())
         return feelings.failing
 

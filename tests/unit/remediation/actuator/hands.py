@@ -6,28 +6,28 @@ from pathlib import Path
 
 from engine.consensus.cluster.policy import DRILL_RULES, Rules
 from engine.core.codec import encode
-from engine.core.interfaces import ActionKey, Report
+from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.types import (
-    Acted,
     Action,
     Certificate,
-    Deploy,
-    Generation,
+    InstanceId,
     Operation,
     OutcomeKind,
-    Plan,
+    RedeployRelease,
+    RemediationPlan,
     RestartService,
     ServiceName,
-    Undone,
+    StepExecuted,
+    UndoStepExecuted,
 )
 from engine.remediation.actuator.actuator import Actuator
-from engine.remediation.actuator.authorization import Order
-from engine.remediation.actuator.journal import Journal
+from engine.remediation.actuator.authorization import ActionRequest
+from engine.remediation.actuator.journal import ActionJournal
 from tests.court import MANIFEST, NOT_AFTER_MS, VERIFIER, Court
 
 NOW_MS = NOT_AFTER_MS - 30_000
 SERVICES = tuple(service.name for service in MANIFEST.service)
-FIRST = Generation(4711, 1_000, "1.0.0")
+FIRST = InstanceId(4711, 1_000, "1.0.0")
 
 
 class Killed(BaseException):
@@ -51,8 +51,8 @@ class Wall:
 class Shop:
     """An executor: services with generations, changed only if the precondition holds."""
 
-    running: dict[ServiceName, Generation]
-    performed: dict[ActionKey, Report] = field(default_factory=dict)
+    running: dict[ServiceName, InstanceId]
+    performed: dict[ActionKey, ExecutorReport] = field(default_factory=dict)
     effects: list[ActionKey] = field(default_factory=list)
     """Each time that the world really changed."""
     unreachable: int = 0
@@ -62,7 +62,7 @@ class Shop:
     kill_before: bool = False
     kill_after: bool = False
 
-    async def perform(self, key: ActionKey, action: Action) -> Report:
+    async def perform(self, key: ActionKey, action: Action) -> ExecutorReport:
         if self.kill_before:
             self.kill_before = False
             raise Killed
@@ -77,24 +77,26 @@ class Shop:
             raise ConnectionResetError("the answer is lost")
         return self.performed[key]
 
-    async def observe(self, key: ActionKey, action: Action) -> Report:
+    async def observe(self, key: ActionKey, action: Action) -> ExecutorReport:
         self._answer()
-        return self.performed.get(key, Report(OutcomeKind.NOT_DONE, self.running[action.service]))
+        return self.performed.get(
+            key, ExecutorReport(OutcomeKind.NOT_DONE, self.running[action.service])
+        )
 
     def _answer(self) -> None:
         if self.unreachable:
             self.unreachable -= 1
             raise ConnectionRefusedError("nobody listens")
 
-    def _change(self, key: ActionKey, action: Action) -> Report:
+    def _change(self, key: ActionKey, action: Action) -> ExecutorReport:
         now = self.running[action.service]
-        if not isinstance(action, Deploy) and action.generation != now:
-            return Report(OutcomeKind.NOT_DONE, now, "another run is live")
+        if not isinstance(action, RedeployRelease) and action.generation != now:
+            return ExecutorReport(OutcomeKind.NOT_DONE, now, "another run is live")
         release = now.release if isinstance(action, RestartService) else action.to_release
         self.effects.append(key)
-        after = Generation(now.pid + 1, now.started_ms + 1, release)
+        after = InstanceId(now.pid + 1, now.started_ms + 1, release)
         self.running[action.service] = after
-        return Report(OutcomeKind.DONE, after)
+        return ExecutorReport(OutcomeKind.DONE, after)
 
 
 @dataclass
@@ -121,11 +123,11 @@ class Council:
         return [
             (type(operation).__name__, operation.step, operation.outcome)
             for operation in self.said
-            if isinstance(operation, Acted | Undone)
+            if isinstance(operation, StepExecuted | UndoStepExecuted)
         ]
 
 
-def certify(court: Court, plan: Plan) -> Certificate:
+def certify(court: Court, plan: RemediationPlan) -> Certificate:
     """The certificate of a plan that the court decides now."""
     if not court.council.open_incidents:
         court.open()
@@ -136,9 +138,9 @@ def certify(court: Court, plan: Plan) -> Certificate:
     return certificate
 
 
-def undo_order(court: Court, certificate: Certificate) -> Order:
+def undo_order(court: Court, certificate: Certificate) -> ActionRequest:
     """The order to undo, as agents send it once the undo is fired."""
-    return Order(certificate, tuple(court.attempt.undo_orders.values()))
+    return ActionRequest(certificate, tuple(court.attempt.undo_orders.values()))
 
 
 @dataclass
@@ -157,7 +159,7 @@ class Machine:
 
     def start(self) -> None:
         """Begin anew with what is on the disk."""
-        self.journal = Journal(self.path)
+        self.journal = ActionJournal(self.path)
         self.actuator = Actuator(
             self.court.genesis,
             self.rules,
@@ -170,7 +172,7 @@ class Machine:
             retry_s=0,
         )
 
-    async def obey(self, order: Order) -> None:
+    async def obey(self, order: ActionRequest) -> None:
         """Send it an order; if that kills it, start it again and let it settle."""
         try:
             await self.actuator.obey(encode(order))

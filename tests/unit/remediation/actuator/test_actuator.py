@@ -10,25 +10,25 @@ from engine.consensus.cluster.policy import Automation, Limits, Rules
 from engine.core.codec import NO_DIGEST, encode
 from engine.core.interfaces import ActionKey
 from engine.core.types import (
-    Arranged,
+    AutomationFrozen,
+    AutomationUnfrozen,
     Certificate,
     CertificateBody,
     CommandId,
     Digest,
-    Explained,
-    Frozen,
+    FleetReplaced,
+    IncidentStep,
+    IncidentWorsened,
     OutcomeKind,
-    Plan,
     Policy,
+    RemediationPlan,
     RestartService,
     Signed,
-    Step,
-    Thawed,
+    StepFailureExplained,
     UndoRequested,
-    Worse,
 )
-from engine.remediation.actuator.authorization import Order
-from engine.remediation.actuator.journal import Progress
+from engine.remediation.actuator.authorization import ActionRequest
+from engine.remediation.actuator.journal import StepProgress
 from tests.court import (
     ACTUATOR,
     AGENTS,
@@ -51,7 +51,7 @@ from tests.unit.remediation.actuator.hands import FIRST, Killed, Machine, certif
 DONE_ONCE = [("Acted", 0, OutcomeKind.DONE)]
 
 
-def good_roll_back() -> Plan:
+def good_roll_back() -> RemediationPlan:
     """A roll back of the run that is live in the shop."""
     plan = roll_back()
     (action,) = plan.actions
@@ -61,7 +61,7 @@ def good_roll_back() -> Plan:
 
 
 async def test_certified_action_is_done_and_reported(machine: Machine) -> None:
-    order = Order(certify(machine.court, restart()))
+    order = ActionRequest(certify(machine.court, restart()))
 
     await machine.obey(order)
 
@@ -70,7 +70,7 @@ async def test_certified_action_is_done_and_reported(machine: Machine) -> None:
 
 
 async def test_order_sent_again_does_nothing(machine: Machine) -> None:
-    order = Order(certify(machine.court, restart()))
+    order = ActionRequest(certify(machine.court, restart()))
 
     for _ in range(3):
         await machine.obey(order)
@@ -86,7 +86,7 @@ async def test_order_sent_again_does_nothing(machine: Machine) -> None:
 async def test_crash_between_intent_and_effect(machine: Machine) -> None:
     machine.shop.kill_before = True
 
-    await machine.obey(Order(certify(machine.court, restart())))
+    await machine.obey(ActionRequest(certify(machine.court, restart())))
 
     assert machine.council.outcomes == DONE_ONCE
     assert len(machine.shop.effects) == 1
@@ -95,7 +95,7 @@ async def test_crash_between_intent_and_effect(machine: Machine) -> None:
 async def test_crash_between_effect_and_outcome(machine: Machine) -> None:
     machine.shop.kill_after = True
 
-    await machine.obey(Order(certify(machine.court, restart())))
+    await machine.obey(ActionRequest(certify(machine.court, restart())))
 
     assert machine.council.outcomes == DONE_ONCE
     assert len(machine.shop.effects) == 1
@@ -104,7 +104,7 @@ async def test_crash_between_effect_and_outcome(machine: Machine) -> None:
 async def test_crash_between_outcome_and_report(machine: Machine) -> None:
     machine.council.kill_before = True
 
-    await machine.obey(Order(certify(machine.court, restart())))
+    await machine.obey(ActionRequest(certify(machine.court, restart())))
 
     assert machine.council.outcomes == DONE_ONCE
     assert len(machine.shop.effects) == 1
@@ -115,7 +115,7 @@ async def test_crash_after_the_report_reports_again_which_the_council_ignores(
 ) -> None:
     machine.council.kill_after = True
 
-    await machine.obey(Order(certify(machine.court, restart())))
+    await machine.obey(ActionRequest(certify(machine.court, restart())))
 
     assert machine.council.outcomes == DONE_ONCE * 2
     assert len(machine.shop.effects) == 1
@@ -125,7 +125,7 @@ async def test_crash_after_the_report_reports_again_which_the_council_ignores(
 
 async def test_intended_step_is_not_done_after_its_time(machine: Machine) -> None:
     machine.shop.kill_before = True
-    order = Order(certify(machine.court, restart()))
+    order = ActionRequest(certify(machine.court, restart()))
     with pytest.raises(Killed):
         await machine.actuator.obey(encode(order))
 
@@ -138,11 +138,13 @@ async def test_intended_step_is_not_done_after_its_time(machine: Machine) -> Non
 
 async def test_intended_step_is_not_done_when_frozen_meanwhile(machine: Machine) -> None:
     machine.shop.kill_before = True
-    order = Order(certify(machine.court, restart()))
+    order = ActionRequest(certify(machine.court, restart()))
     with pytest.raises(Killed):
         await machine.actuator.obey(encode(order))
 
-    machine.actuator.freeze_or_thaw(machine.court.sign(OPERATOR, Frozen(CommandId("f")))[1])
+    machine.actuator.freeze_or_thaw(
+        machine.court.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
+    )
     await machine.restart()
 
     assert machine.council.outcomes == [("Acted", 0, OutcomeKind.NOT_DONE)]
@@ -155,7 +157,7 @@ async def test_intended_step_is_not_done_when_frozen_meanwhile(machine: Machine)
 async def test_lost_answer_is_observed_and_not_repeated(machine: Machine) -> None:
     machine.shop.loses_answer = True
 
-    await machine.obey(Order(certify(machine.court, restart())))
+    await machine.obey(ActionRequest(certify(machine.court, restart())))
 
     assert machine.council.outcomes == DONE_ONCE
     assert len(machine.shop.effects) == 1
@@ -164,14 +166,14 @@ async def test_lost_answer_is_observed_and_not_repeated(machine: Machine) -> Non
 async def test_unreachable_for_a_while_is_not_done(machine: Machine) -> None:
     machine.shop.unreachable = 5
 
-    await machine.obey(Order(certify(machine.court, restart())))
+    await machine.obey(ActionRequest(certify(machine.court, restart())))
 
     assert machine.council.outcomes == [("Acted", 0, OutcomeKind.NOT_DONE)]
 
 
 async def test_unreachable_for_good_is_unknown_and_stays_so(machine: Machine) -> None:
     machine.shop.unreachable = 1_000
-    order = Order(certify(machine.court, restart()))
+    order = ActionRequest(certify(machine.court, restart()))
 
     await machine.obey(order)
     machine.shop.unreachable = 0
@@ -182,7 +184,7 @@ async def test_unreachable_for_good_is_unknown_and_stays_so(machine: Machine) ->
 
 
 async def test_precondition_that_no_longer_holds_is_not_done(machine: Machine) -> None:
-    await machine.obey(Order(certify(machine.court, restart(pid=1))))
+    await machine.obey(ActionRequest(certify(machine.court, restart(pid=1))))
 
     assert machine.council.outcomes == [("Acted", 0, OutcomeKind.NOT_DONE)]
     assert not machine.shop.effects
@@ -192,7 +194,9 @@ async def test_step_after_one_that_was_not_done_is_not_begun(machine: Machine) -
     stale = RestartService(PAYMENTS, msgspec.structs.replace(FIRST, pid=1))
     live = RestartService(PAYMENTS, FIRST)
 
-    await machine.obey(Order(certify(machine.court, plan_of(stale, live, service=PAYMENTS))))
+    await machine.obey(
+        ActionRequest(certify(machine.court, plan_of(stale, live, service=PAYMENTS)))
+    )
 
     assert machine.council.outcomes == [("Acted", 0, OutcomeKind.NOT_DONE)]
     assert not machine.shop.effects
@@ -204,14 +208,14 @@ async def test_step_after_one_that_was_not_done_is_not_begun(machine: Machine) -
 async def test_nothing_is_done_after_its_time(machine: Machine) -> None:
     machine.clock.now_ms = NOT_AFTER_MS
 
-    await machine.obey(Order(certify(machine.court, restart())))
+    await machine.obey(ActionRequest(certify(machine.court, restart())))
 
     assert not machine.shop.effects
     assert [it.why for it in machine.council.said] == ["its time is over"]
 
 
 async def test_certificate_of_another_cluster_does_nothing(machine: Machine) -> None:
-    await machine.obey(Order(certify(Court(name="other"), restart())))
+    await machine.obey(ActionRequest(certify(Court(name="other"), restart())))
 
     assert not machine.shop.effects
 
@@ -223,37 +227,41 @@ async def test_rate_is_limited_over_all_incidents(machine: Machine) -> None:
     machine.court = Court(machine.rules)
     machine.start()
     first = certify(machine.court, restart())
-    await machine.obey(Order(first))
+    await machine.obey(ActionRequest(first))
     machine.court.act(OutcomeKind.DONE)
     machine.court.worsen()
     second = certify(machine.court, restart("catalog"))
 
     for _ in range(3):
-        await machine.obey(Order(second))
+        await machine.obey(ActionRequest(second))
     assert len(machine.shop.effects) == 1
-    (held,) = (it for it in machine.council.said if isinstance(it, Explained))
+    (held,) = (it for it in machine.council.said if isinstance(it, StepFailureExplained))
     assert held.why == "too many actions in ten minutes: the policy allows 1"
     machine.court.say(ACTUATOR, held)
     assert machine.court.attempt.why_not == held.why
     # Ten minutes later it may; the certificate must live as long, so only the journal is asked.
-    later = machine.journal.conditions(Order(second), machine.clock.now_ms + 600_001)
+    later = machine.journal.conditions(ActionRequest(second), machine.clock.now_ms + 600_001)
 
     assert later.recent_actions == 0
 
 
 async def test_what_was_not_done_counts_for_nothing_in_the_rate(machine: Machine) -> None:
-    await machine.obey(Order(certify(machine.court, restart(pid=1))))
+    await machine.obey(ActionRequest(certify(machine.court, restart(pid=1))))
 
     assert machine.council.outcomes == [("Acted", 0, OutcomeKind.NOT_DONE)]
     assert machine.journal.intended_since(0) == 0
 
 
 async def test_that_its_time_is_over_hides_nothing_that_held_it_back(machine: Machine) -> None:
-    order = Order(certify(machine.court, restart()))
-    machine.actuator.freeze_or_thaw(machine.court.sign(OPERATOR, Frozen(CommandId("f")))[1])
+    order = ActionRequest(certify(machine.court, restart()))
+    machine.actuator.freeze_or_thaw(
+        machine.court.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
+    )
     await machine.obey(order)
 
-    machine.actuator.freeze_or_thaw(machine.court.sign(OPERATOR, Thawed(CommandId("t")))[1])
+    machine.actuator.freeze_or_thaw(
+        machine.court.sign(OPERATOR, AutomationUnfrozen(CommandId("t")))[1]
+    )
     machine.clock.now_ms = NOT_AFTER_MS
     await machine.obey(order)
 
@@ -271,15 +279,15 @@ async def test_a_policy_of_a_new_epoch_binds_the_actuator_as_soon_as_its_charter
     court.genesis = charter
 
     machine.actuator.begin(charter)
-    await machine.obey(Order(by_old_rules))
+    await machine.obey(ActionRequest(by_old_rules))
     by_old_policy = msgspec.structs.replace(by_old_rules.body, epoch=1, policy=machine.rules.digest)
-    await machine.obey(Order(signed_by_all(by_old_policy, restart())))
+    await machine.obey(ActionRequest(signed_by_all(by_old_policy, restart())))
     unapproved = msgspec.structs.replace(by_old_policy, policy=asks.digest)
-    await machine.obey(Order(signed_by_all(unapproved, restart())))
+    await machine.obey(ActionRequest(signed_by_all(unapproved, restart())))
     assert not machine.shop.effects
 
     approved = msgspec.structs.replace(unapproved, approval=Digest(b"a" * 32))
-    await machine.obey(Order(signed_by_all(approved, restart())))
+    await machine.obey(ActionRequest(signed_by_all(approved, restart())))
     assert len(machine.shop.effects) == 1
 
 
@@ -292,9 +300,9 @@ async def test_a_service_is_acted_on_by_the_hands_that_operators_ordered_and_no_
         for spec in MANIFEST.service
     )
     fleet = msgspec.structs.replace(MANIFEST, service=services)
-    court.say(OPERATOR, Arranged(CommandId("fleet"), encode(fleet)))
+    court.say(OPERATOR, FleetReplaced(CommandId("fleet"), encode(fleet)))
     machine.actuator.begin(court.begin_epoch())
-    order = Order(certify(court, restart()))
+    order = ActionRequest(certify(court, restart()))
 
     machine.actuator.bound = {PAYMENTS: "edited since"}
     await machine.obey(order)
@@ -316,16 +324,18 @@ async def test_a_plan_for_services_at_two_places_is_left_alone_and_the_log_says_
     )
     court.say(
         OPERATOR,
-        Arranged(CommandId("fleet"), encode(msgspec.structs.replace(MANIFEST, service=services))),
+        FleetReplaced(
+            CommandId("fleet"), encode(msgspec.structs.replace(MANIFEST, service=services))
+        ),
     )
     machine.actuator.begin(court.begin_epoch())
     both = (RestartService(PAYMENTS, FIRST), RestartService(CATALOG, FIRST))
 
-    await machine.obey(Order(certify(court, plan_of(*both, service=PAYMENTS))))
+    await machine.obey(ActionRequest(certify(court, plan_of(*both, service=PAYMENTS))))
 
     assert not machine.shop.effects
     (said,) = machine.council.said
-    assert isinstance(said, Explained)
+    assert isinstance(said, StepFailureExplained)
     assert "several places" in said.why
 
 
@@ -334,7 +344,7 @@ async def test_a_plan_that_was_approved_since_it_was_new_there_lives_as_long_as_
 ) -> None:
     court = machine.court
     fleet = msgspec.structs.replace(MANIFEST, earns_trust=True)
-    court.say(OPERATOR, Arranged(CommandId("fleet"), encode(fleet)))
+    court.say(OPERATOR, FleetReplaced(CommandId("fleet"), encode(fleet)))
     machine.actuator.begin(court.begin_epoch())
     assert not machine.actuator.another_fleet.is_set(), "trust alone binds nothing to other hands"
     machine.clock.now_ms = NOT_AFTER_MS - machine.rules.spans.ask_ms
@@ -345,14 +355,14 @@ async def test_a_plan_that_was_approved_since_it_was_new_there_lives_as_long_as_
     certificate = court.attempt.certificate
     unapproved = msgspec.structs.replace(certificate.body, approval=NO_DIGEST)
 
-    await machine.obey(Order(signed_by_all(unapproved, restart())))
+    await machine.obey(ActionRequest(signed_by_all(unapproved, restart())))
     assert not machine.shop.effects
-    await machine.obey(Order(certificate))
+    await machine.obey(ActionRequest(certificate))
 
     assert len(machine.shop.effects) == 1
 
 
-def signed_by_all(body: CertificateBody, plan: Plan) -> Certificate:
+def signed_by_all(body: CertificateBody, plan: RemediationPlan) -> Certificate:
     """A certificate about ``body`` by all agents of the court."""
     return Certificate(body, plan, {it: sign_body(body, signer_of(it)) for it in AGENTS})
 
@@ -362,9 +372,9 @@ async def test_older_attempt_cannot_act_after_a_newer_one(machine: Machine) -> N
     withheld = certify(court, restart())
     court.act(OutcomeKind.NOT_DONE)
     newer = certify(court, restart("catalog"))
-    await machine.obey(Order(newer))
+    await machine.obey(ActionRequest(newer))
 
-    await machine.obey(Order(withheld))
+    await machine.obey(ActionRequest(withheld))
 
     assert [key.certificate for key in machine.shop.effects] == [certificate_digest(newer.body)]
 
@@ -379,8 +389,8 @@ async def test_garbage_is_no_order(machine: Machine) -> None:
 # --- undo -----------------------------------------------------------------------------------------
 
 
-async def acted_roll_back(machine: Machine) -> Order:
-    order = Order(certify(machine.court, good_roll_back()))
+async def acted_roll_back(machine: Machine) -> ActionRequest:
+    order = ActionRequest(certify(machine.court, good_roll_back()))
     await machine.obey(order)
     machine.court.act()
     return order
@@ -414,7 +424,7 @@ async def test_operators_word_undoes_it(machine: Machine) -> None:
 async def test_forged_undo_orders_undo_nothing(machine: Machine, forgery: str) -> None:
     order = await acted_roll_back(machine)
     court, other = machine.court, Court(name="other")
-    word = Worse(CHECKOUT, 1)
+    word = IncidentWorsened(CHECKOUT, 1)
     forged = {
         "one agent": (court.sign(DETECTION, word)[1],),
         "twice the same": (court.sign(DETECTION, word)[1], court.sign(DETECTION, word)[1]),
@@ -422,25 +432,25 @@ async def test_forged_undo_orders_undo_nothing(machine: Machine, forgery: str) -
         "garbage": (b"", b"\x00"),
     }[forgery]
 
-    await machine.obey(Order(order.certificate, forged))
+    await machine.obey(ActionRequest(order.certificate, forged))
 
     assert len(machine.shop.effects) == 1
 
 
 async def test_words_about_another_attempt_undo_nothing(machine: Machine) -> None:
     order = await acted_roll_back(machine)
-    words = tuple(machine.court.sign(agent, Worse(CHECKOUT, 2))[1] for agent in AGENTS)
+    words = tuple(machine.court.sign(agent, IncidentWorsened(CHECKOUT, 2))[1] for agent in AGENTS)
 
-    await machine.obey(Order(order.certificate, words))
+    await machine.obey(ActionRequest(order.certificate, words))
 
     assert len(machine.shop.effects) == 1
 
 
 async def test_what_was_not_done_is_not_undone(machine: Machine) -> None:
     certificate = certify(machine.court, good_roll_back())
-    words = tuple(machine.court.sign(agent, Worse(CHECKOUT, 1))[1] for agent in AGENTS)
+    words = tuple(machine.court.sign(agent, IncidentWorsened(CHECKOUT, 1))[1] for agent in AGENTS)
 
-    await machine.obey(Order(certificate, words))
+    await machine.obey(ActionRequest(certificate, words))
 
     assert not machine.shop.effects
 
@@ -471,14 +481,14 @@ async def test_agents_cannot_fire_an_undo_long_after_the_action(machine: Machine
 async def test_undo_does_not_go_over_a_newer_change_of_the_same_service(machine: Machine) -> None:
     order = await acted_roll_back(machine)
     court = machine.court
-    words = tuple(court.sign(agent, Worse(CHECKOUT, 1))[1] for agent in AGENTS)
-    court.elapse(Step.RECOVER)
+    words = tuple(court.sign(agent, IncidentWorsened(CHECKOUT, 1))[1] for agent in AGENTS)
+    court.elapse(IncidentStep.RECOVER)
     (action,) = restart().actions
     now = machine.shop.running[PAYMENTS]
     newer = plan_of(msgspec.structs.replace(action, generation=now), service=PAYMENTS)
-    await machine.obey(Order(certify(court, newer)))
+    await machine.obey(ActionRequest(certify(court, newer)))
 
-    await machine.obey(Order(order.certificate, words))
+    await machine.obey(ActionRequest(order.certificate, words))
 
     assert machine.shop.running[PAYMENTS].release == "0.9.0"
     assert len(machine.shop.effects) == 2
@@ -488,15 +498,15 @@ async def test_undo_does_not_go_over_a_newer_change_of_the_same_service(machine:
 
 
 async def test_frozen_actuator_does_nothing_and_does_it_after_the_thaw(machine: Machine) -> None:
-    order = Order(certify(machine.court, restart()))
+    order = ActionRequest(certify(machine.court, restart()))
     frozen = machine.actuator.freeze_or_thaw(
-        machine.court.sign(OPERATOR, Frozen(CommandId("f")))[1]
+        machine.court.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
     )
     await machine.obey(order)
     assert (frozen, machine.shop.effects) == ("frozen", [])
 
     thawed = machine.actuator.freeze_or_thaw(
-        machine.court.sign(OPERATOR, Thawed(CommandId("t")))[1]
+        machine.court.sign(OPERATOR, AutomationUnfrozen(CommandId("t")))[1]
     )
     await machine.obey(order)
 
@@ -505,7 +515,9 @@ async def test_frozen_actuator_does_nothing_and_does_it_after_the_thaw(machine: 
 
 
 async def test_freeze_survives_a_crash(machine: Machine) -> None:
-    machine.actuator.freeze_or_thaw(machine.court.sign(OPERATOR, Frozen(CommandId("f")))[1])
+    machine.actuator.freeze_or_thaw(
+        machine.court.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
+    )
 
     await machine.restart()
 
@@ -515,13 +527,15 @@ async def test_freeze_survives_a_crash(machine: Machine) -> None:
 async def test_freeze_between_two_steps_stops_the_second(machine: Machine) -> None:
     first = RestartService(PAYMENTS, FIRST)
     second = RestartService(PAYMENTS, msgspec.structs.replace(FIRST, pid=4712, started_ms=1_001))
-    order = Order(certify(machine.court, plan_of(first, second, service=PAYMENTS)))
+    order = ActionRequest(certify(machine.court, plan_of(first, second, service=PAYMENTS)))
     machine.council.kill_after = True
     with pytest.raises(Killed):
         await machine.actuator.obey(encode(order))
     machine.start()
 
-    machine.actuator.freeze_or_thaw(machine.court.sign(OPERATOR, Frozen(CommandId("f")))[1])
+    machine.actuator.freeze_or_thaw(
+        machine.court.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
+    )
     await machine.actuator.settle()
     await machine.obey(order)
 
@@ -530,10 +544,10 @@ async def test_freeze_between_two_steps_stops_the_second(machine: Machine) -> No
 
 def test_old_thaw_sent_again_does_not_take(machine: Machine) -> None:
     say = machine.actuator.freeze_or_thaw
-    say(machine.court.sign(OPERATOR, Frozen(CommandId("f1")))[1])
-    old = machine.court.sign(OPERATOR, Thawed(CommandId("t1")))[1]
+    say(machine.court.sign(OPERATOR, AutomationFrozen(CommandId("f1")))[1])
+    old = machine.court.sign(OPERATOR, AutomationUnfrozen(CommandId("t1")))[1]
     say(old)
-    say(machine.court.sign(OPERATOR, Frozen(CommandId("f2")))[1])
+    say(machine.court.sign(OPERATOR, AutomationFrozen(CommandId("f2")))[1])
 
     assert say(old) == "refused: older than the last word"
     assert machine.journal.frozen
@@ -541,10 +555,10 @@ def test_old_thaw_sent_again_does_not_take(machine: Machine) -> None:
 
 def test_old_freeze_sent_again_does_not_take_once_it_was_thawed(machine: Machine) -> None:
     say = machine.actuator.freeze_or_thaw
-    old = machine.court.sign(OPERATOR, Frozen(CommandId("f")))[1]
+    old = machine.court.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
     say(old)
     assert say(old) == "frozen"
-    say(machine.court.sign(OPERATOR, Thawed(CommandId("t")))[1])
+    say(machine.court.sign(OPERATOR, AutomationUnfrozen(CommandId("t")))[1])
 
     assert say(old) == "refused: obeyed and thawed before; freeze anew"
     assert not machine.journal.frozen
@@ -552,8 +566,8 @@ def test_old_freeze_sent_again_does_not_take_once_it_was_thawed(machine: Machine
 
 def test_freeze_takes_even_when_another_operator_counts_higher(machine: Machine) -> None:
     say, court = machine.actuator.freeze_or_thaw, machine.court
-    early = court.sign(OTHER_OPERATOR, Frozen(CommandId("f")))[1]
-    say(court.sign(OPERATOR, Thawed(CommandId("t")))[1])
+    early = court.sign(OTHER_OPERATOR, AutomationFrozen(CommandId("f")))[1]
+    say(court.sign(OPERATOR, AutomationUnfrozen(CommandId("t")))[1])
 
     assert say(early) == "frozen"
     assert machine.journal.frozen
@@ -562,20 +576,22 @@ def test_freeze_takes_even_when_another_operator_counts_higher(machine: Machine)
 def test_nobody_freezes_for_ever_or_thaws_ahead_of_time(machine: Machine) -> None:
     say, court = machine.actuator.freeze_or_thaw, machine.court
     court._counter = 1 << 62
-    assert say(court.sign(OTHER_OPERATOR, Frozen(CommandId("f")))[1]) == "frozen"
-    assert "clock is ahead" in say(court.sign(OTHER_OPERATOR, Thawed(CommandId("t1")))[1])
+    assert say(court.sign(OTHER_OPERATOR, AutomationFrozen(CommandId("f")))[1]) == "frozen"
+    assert "clock is ahead" in say(
+        court.sign(OTHER_OPERATOR, AutomationUnfrozen(CommandId("t1")))[1]
+    )
 
     machine.clock.now_ms += 700_000
     court._counter = machine.clock.now_ms
-    assert say(court.sign(OPERATOR, Thawed(CommandId("t2")))[1]) == "thawed"
+    assert say(court.sign(OPERATOR, AutomationUnfrozen(CommandId("t2")))[1]) == "thawed"
 
 
 @pytest.mark.parametrize(
     "raw",
     [
-        lambda court: court.sign(DETECTION, Frozen(CommandId("f")))[1],
-        lambda court: Court(name="other").sign(OPERATOR, Frozen(CommandId("f")))[1],
-        lambda court: court.sign(OPERATOR, Worse(CHECKOUT, 1))[1],
+        lambda court: court.sign(DETECTION, AutomationFrozen(CommandId("f")))[1],
+        lambda court: Court(name="other").sign(OPERATOR, AutomationFrozen(CommandId("f")))[1],
+        lambda court: court.sign(OPERATOR, IncidentWorsened(CHECKOUT, 1))[1],
         lambda court: court.sign(OPERATOR)[1],
         lambda court: b"freeze!",
     ],
@@ -588,7 +604,7 @@ def test_only_operators_freeze(machine: Machine, raw: Callable[[Court], bytes]) 
 
 def test_journal_keeps_progress(machine: Machine) -> None:
     certificate = certify(machine.court, restart())
-    order = Order(certificate)
+    order = ActionRequest(certificate)
     key = ActionKey(certificate_digest(certificate.body), 0)
 
     assert machine.journal.entry(key) is None
@@ -596,4 +612,4 @@ def test_journal_keeps_progress(machine: Machine) -> None:
     machine.start()
     (entry,) = machine.journal.unsettled()
 
-    assert (entry.progress, entry.order, entry.report) == (Progress.INTENDED, order, None)
+    assert (entry.progress, entry.order, entry.report) == (StepProgress.INTENDED, order, None)

@@ -13,7 +13,7 @@ from engine.core.aws.bindings import (
     fencing_number,
 )
 from engine.core.interfaces import ActionKey
-from engine.core.types import Generation, OutcomeKind, RestartService, RollBack, ServiceName
+from engine.core.types import InstanceId, OutcomeKind, RestartService, RollBack, ServiceName
 from engine.remediation.actuator.aws_executor import AwsExecutor
 from tests.unit.core.aws.ecs import Ecs
 from tests.unit.core.aws.service import clients_of
@@ -31,7 +31,7 @@ async def test_a_restart_is_done_when_another_task_runs() -> None:
     ecs = Ecs()
     old = ecs.start("orders")
     began_ms = round(ecs.tasks[old]["createdAt"].timestamp() * 1_000)
-    action = RestartService(NAME, Generation(fencing_number(old), began_ms, "shop:1"))
+    action = RestartService(NAME, InstanceId(fencing_number(old), began_ms, "shop:1"))
     hands = executor(EcsService("shop", "orders"), ecs=ecs)
 
     restarting = asyncio.create_task(hands.perform(KEY, action))
@@ -84,7 +84,7 @@ async def test_a_release_gets_all_calls_of_an_alias() -> None:
     function = Lambda()
     hands = executor(LambdaAlias("orders", "live"), **{"lambda": function})
 
-    report = await hands.perform(KEY, RollBack(NAME, Generation(0, 0, "1"), "1"))
+    report = await hands.perform(KEY, RollBack(NAME, InstanceId(0, 0, "1"), "1"))
 
     assert report.outcome is OutcomeKind.DONE
     assert function.alias["RoutingConfig"] == {"AdditionalVersionWeights": {}}
@@ -145,7 +145,7 @@ class AutoScaling:
 async def test_a_release_of_a_group_replaces_its_instance() -> None:
     group = AutoScaling()
     hands = executor(AutoScalingGroup("orders", "orders"), autoscaling=group)
-    live = Generation(fencing_number("i-0000000000000000a"), 0, "2")
+    live = InstanceId(fencing_number("i-0000000000000000a"), 0, "2")
 
     report = await hands.perform(KEY, RollBack(NAME, live, "1"))
 

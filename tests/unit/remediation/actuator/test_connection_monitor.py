@@ -5,34 +5,34 @@ from pathlib import Path
 
 import pytest
 
-from engine.consensus.cluster.fleet_manifest import ServiceStatus, ToldStatus
+from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus, ServiceStatus
 from engine.core.types import ServiceName
-from engine.remediation.actuator import connection_monitor as unanswered
-from engine.remediation.actuator.connection_monitor import Unanswered
+from engine.remediation.actuator import connection_monitor
+from engine.remediation.actuator.connection_monitor import ConnectionMonitor
 
-STATUS = ToldStatus((ServiceStatus(ServiceName("api"), True, None, process=4_711),))
+STATUS = ReportedFleetStatus((ServiceStatus(ServiceName("api"), True, None, process=4_711),))
 NAME = "обработчик".encode()[:15]
 """As the kernel keeps it: cut within a letter."""
 
 
 @pytest.fixture
-def looking(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Unanswered:
+def looking(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ConnectionMonitor:
     """It looks at one process, which a signal has stopped, on a machine without connections."""
     (tmp_path / "4711").mkdir()
     (tmp_path / "4711" / "stat").write_bytes(b"4711 (" + NAME + b") T 1 4711")
-    monkeypatch.setattr(unanswered, "_tcp", lambda _: ([], False))
-    monkeypatch.setattr(unanswered, "_unix", tuple)
-    return Unanswered(lambda: STATUS, tmp_path)
+    monkeypatch.setattr(connection_monitor, "_read_tcp_sockets", lambda _: ([], False))
+    monkeypatch.setattr(connection_monitor, "_read_unix_sockets", tuple)
+    return ConnectionMonitor(lambda: STATUS, tmp_path)
 
 
-def test_a_process_may_be_called_anything(looking: Unanswered) -> None:
+def test_a_process_may_be_called_anything(looking: ConnectionMonitor) -> None:
     looking.look()
 
     assert looking.status.services[0].halted
 
 
 def test_who_goes_on_is_halted_no_more_before_the_next_look(
-    looking: Unanswered, tmp_path: Path
+    looking: ConnectionMonitor, tmp_path: Path
 ) -> None:
     looking.look()
     (tmp_path / "4711" / "stat").write_bytes(b"4711 (api) S 1 4711")
@@ -42,10 +42,10 @@ def test_who_goes_on_is_halted_no_more_before_the_next_look(
 
 @pytest.mark.parametrize("error", [TimeoutError("slow"), ValueError("strange")])
 async def test_what_the_kernel_does_not_tell_is_not_known_and_asked_again(
-    looking: Unanswered, monkeypatch: pytest.MonkeyPatch, error: Exception
+    looking: ConnectionMonitor, monkeypatch: pytest.MonkeyPatch, error: Exception
 ) -> None:
-    monkeypatch.setattr(unanswered, "LOOK_EVERY_S", 0.01)
-    monkeypatch.setattr(unanswered, "REST_TIMES", 0)
+    monkeypatch.setattr(connection_monitor, "POLL_INTERVAL_S", 0.01)
+    monkeypatch.setattr(connection_monitor, "PAUSE_FACTOR", 0)
     looking.look()
     is_told = False
 
@@ -58,7 +58,7 @@ async def test_what_the_kernel_does_not_tell_is_not_known_and_asked_again(
         while looking.status.services[0].halted is not wanted:  # noqa: ASYNC110 -- it looks in a thread
             await asyncio.sleep(0.01)
 
-    monkeypatch.setattr(unanswered, "_tcp", tell)
+    monkeypatch.setattr(connection_monitor, "_read_tcp_sockets", tell)
     async with asyncio.timeout(20):
         task = asyncio.create_task(looking.run())
         await until_halted_is(False)
@@ -69,13 +69,13 @@ async def test_what_the_kernel_does_not_tell_is_not_known_and_asked_again(
 
 
 def test_a_dear_look_is_rare_and_that_is_said(
-    looking: Unanswered, monkeypatch: pytest.MonkeyPatch
+    looking: ConnectionMonitor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     spent_s = iter([0.0, 0.01, 1.0, 1.5, 2.0, 2.01])
     monkeypatch.setattr("time.thread_time", lambda: next(spent_s))
 
     looking.look()
-    assert looking.rest_s == unanswered.LOOK_EVERY_S
+    assert looking.rest_s == connection_monitor.POLL_INTERVAL_S
     assert looking.status.partly == ""
 
     looking.look()
@@ -87,8 +87,8 @@ def test_a_dear_look_is_rare_and_that_is_said(
 
 
 def test_connections_that_are_not_read_are_told_of(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(unanswered, "MAX_PARTS", 0)
-    looking = Unanswered(lambda: STATUS)
+    monkeypatch.setattr(connection_monitor, "MAX_PARTS", 0)
+    looking = ConnectionMonitor(lambda: STATUS)
 
     looking.look()
 
@@ -96,7 +96,7 @@ def test_connections_that_are_not_read_are_told_of(monkeypatch: pytest.MonkeyPat
 
 
 def test_a_service_is_halted_when_all_who_do_its_work_are(
-    looking: Unanswered, tmp_path: Path
+    looking: ConnectionMonitor, tmp_path: Path
 ) -> None:
     def started(pid: int, state: str, *children: int) -> None:
         (tmp_path / f"{pid}" / "task" / f"{pid}").mkdir(parents=True, exist_ok=True)

@@ -8,9 +8,9 @@ import pytest
 
 from engine.remediation.actuator import freeze_socket
 from engine.remediation.actuator.freeze_socket import (
-    MAX_CALLERS,
+    MAX_CONNECTIONS,
     MAX_LINE_BYTES,
-    knock,
+    send_freeze_command,
     serve_freeze_socket,
 )
 
@@ -51,7 +51,7 @@ async def say(path: Path, data: bytes, *, eof: bool = False) -> str:
 async def test_what_is_said_arrives_and_the_answer_comes_back(
     path: Path, listener: Listener
 ) -> None:
-    assert await knock(path, b"signed word") == "frozen"
+    assert await send_freeze_command(path, b"signed word") == "frozen"
     assert listener.heard == [b"signed word"]
 
 
@@ -76,21 +76,21 @@ async def test_a_line_that_is_too_long_or_cut_off_is_refused(
 async def test_a_slow_caller_is_sent_away_and_keeps_nobody_waiting(
     path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(freeze_socket, "PATIENCE_S", 0.3)
+    monkeypatch.setattr(freeze_socket, "REQUEST_TIMEOUT_S", 0.3)
     slow = asyncio.create_task(say(path, b"ab"))
 
-    assert await knock(path, b"quick") == "frozen"
+    assert await send_freeze_command(path, b"quick") == "frozen"
     assert await slow == NONSENSE
 
 
 async def test_callers_at_once_are_bounded_and_the_door_stays_open(path: Path) -> None:
-    idle = [await asyncio.open_unix_connection(path) for _ in range(MAX_CALLERS)]
+    idle = [await asyncio.open_unix_connection(path) for _ in range(MAX_CONNECTIONS)]
 
-    assert "too many" in await knock(path, b"one more")
+    assert "too many" in await send_freeze_command(path, b"one more")
 
     for _, writer in idle:
         writer.close()
-    answers = [await knock(path, b"again") for _ in range(MAX_CALLERS)]
+    answers = [await send_freeze_command(path, b"again") for _ in range(MAX_CONNECTIONS)]
     assert answers[-1] == "frozen"
 
 
@@ -98,7 +98,7 @@ async def test_a_caller_who_goes_away_harms_nobody(path: Path) -> None:
     _, writer = await asyncio.open_unix_connection(path)
     writer.transport.abort()
 
-    assert await knock(path, b"word") == "frozen"
+    assert await send_freeze_command(path, b"word") == "frozen"
 
 
 async def test_only_its_owner_may_knock_and_it_goes_with_its_actuator(
@@ -110,7 +110,7 @@ async def test_only_its_owner_may_knock_and_it_goes_with_its_actuator(
         assert path.stat().st_mode & 0o777 == 0o600
     assert not path.exists()
     with pytest.raises(OSError, match="No such file"):
-        await knock(path, b"word")
+        await send_freeze_command(path, b"word")
 
 
 async def test_a_door_opens_however_deep_its_folder_lies(tmp_path: Path) -> None:
@@ -120,5 +120,5 @@ async def test_a_door_opens_however_deep_its_folder_lies(tmp_path: Path) -> None
 
     async with serve_freeze_socket(folder / "freeze.sock", lambda _: "frozen"):
         assert (folder / "freeze.sock").stat().st_mode & 0o777 == 0o600
-        assert await knock(folder / "freeze.sock", b"word") == "frozen"
+        assert await send_freeze_command(folder / "freeze.sock", b"word") == "frozen"
     assert not (folder / "freeze.sock").exists()

@@ -6,7 +6,11 @@ from collections.abc import AsyncGenerator, Callable
 import pytest
 
 from engine.core.signing import Domain, Ed25519Signer, Ed25519Verifier
-from engine.remediation.actuator.freeze_tcp import MOST_OF_ONE_MACHINE, knock_far, serve_freeze_port
+from engine.remediation.actuator.freeze_tcp import (
+    MAX_CONNECTIONS_PER_HOST,
+    send_remote_freeze_command,
+    serve_freeze_port,
+)
 
 ACTUATOR, STRANGER = Ed25519Signer.from_seed(bytes(32)), Ed25519Signer.from_seed(bytes([1]) * 32)
 VERIFIER = Ed25519Verifier()
@@ -33,14 +37,16 @@ async def say(at: Address, line: bytes) -> str:
 
 
 async def test_a_word_is_obeyed_and_the_answer_is_proven(at: Address) -> None:
-    assert await knock_far(at, b"freeze", ACTUATOR.public_key, VERIFIER) == "frozen"
-    refused = await knock_far(at, b"anything", ACTUATOR.public_key, VERIFIER)
+    assert (
+        await send_remote_freeze_command(at, b"freeze", ACTUATOR.public_key, VERIFIER) == "frozen"
+    )
+    refused = await send_remote_freeze_command(at, b"anything", ACTUATOR.public_key, VERIFIER)
     assert refused.startswith("refused")
 
 
 async def test_an_answer_of_somebody_else_is_none(at: Address) -> None:
     with pytest.raises(ConnectionError, match="cannot prove to be the actuator"):
-        await knock_far(at, b"freeze", STRANGER.public_key, VERIFIER)
+        await send_remote_freeze_command(at, b"freeze", STRANGER.public_key, VERIFIER)
 
 
 async def test_an_answer_to_another_word_is_none(
@@ -56,7 +62,7 @@ async def test_an_answer_to_another_word_is_none(
 
     async with await asyncio.start_server(replay, *other):
         with pytest.raises(ConnectionError, match="cannot prove"):
-            await knock_far(other, b"freeze again", ACTUATOR.public_key, VERIFIER)
+            await send_remote_freeze_command(other, b"freeze again", ACTUATOR.public_key, VERIFIER)
 
 
 async def test_a_refusal_to_nobody_in_particular_frees_nothing(at: Address) -> None:
@@ -70,9 +76,9 @@ async def test_a_refusal_to_nobody_in_particular_frees_nothing(at: Address) -> N
 
 
 async def test_a_machine_that_fills_its_places_keeps_no_other_out(at: Address) -> None:
-    idle = [await asyncio.open_connection(*at) for _ in range(MOST_OF_ONE_MACHINE)]
+    idle = [await asyncio.open_connection(*at) for _ in range(MAX_CONNECTIONS_PER_HOST)]
 
-    full = await knock_far(at, b"freeze", ACTUATOR.public_key, VERIFIER)
+    full = await send_remote_freeze_command(at, b"freeze", ACTUATOR.public_key, VERIFIER)
     other = await asyncio.open_connection(*at, local_addr=("127.0.0.2", 0))
     other[1].write(b"freeze".hex().encode() + b"\n")
     answer = (await other[0].readline()).decode().split()[1]
@@ -85,4 +91,6 @@ async def test_a_machine_that_fills_its_places_keeps_no_other_out(at: Address) -
 
 async def test_nobody_there_is_an_error(unused_tcp_port: int) -> None:
     with pytest.raises(OSError, match=r"Connect call failed"):
-        await knock_far(("127.0.0.1", unused_tcp_port), b"freeze", ACTUATOR.public_key, VERIFIER)
+        await send_remote_freeze_command(
+            ("127.0.0.1", unused_tcp_port), b"freeze", ACTUATOR.public_key, VERIFIER
+        )

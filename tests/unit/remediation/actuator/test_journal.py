@@ -10,10 +10,10 @@ import pytest
 
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.core.codec import Malformed
-from engine.core.interfaces import ActionKey, Report
+from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.types import OutcomeKind
-from engine.remediation.actuator.authorization import Order
-from engine.remediation.actuator.journal import Journal, Progress
+from engine.remediation.actuator.authorization import ActionRequest
+from engine.remediation.actuator.journal import ActionJournal, StepProgress
 from tests.court import Court, restart
 from tests.unit.remediation.actuator.hands import FIRST, certify
 
@@ -21,7 +21,7 @@ DIE_AFTER = """
 import os, signal, sys
 from pathlib import Path
 from engine.act.journal import Journal
-from engine.core.interfaces import Report
+from engine.core.interfaces import ExecutorReport
 from engine.core.types import OutcomeKind
 from tests.unit.remediation.actuator.test_journal import KEY, ORDER, walk
 journal = Journal(Path(sys.argv[1]))
@@ -31,12 +31,12 @@ os.kill(os.getpid(), signal.SIGKILL)
 """
 
 CERTIFICATE = certify(Court(), restart())
-ORDER = Order(CERTIFICATE)
+ORDER = ActionRequest(CERTIFICATE)
 KEY = ActionKey(certificate_digest(CERTIFICATE.body), 0)
-DONE = Report(OutcomeKind.DONE, FIRST, "new run")
+DONE = ExecutorReport(OutcomeKind.DONE, FIRST, "new run")
 
 
-def walk(journal: Journal) -> list[Callable[[], object]]:
+def walk(journal: ActionJournal) -> list[Callable[[], object]]:
     """The steps in the life of an action, in order."""
     return [
         lambda: journal.intend(KEY, ORDER, 1, 1),
@@ -58,9 +58,11 @@ def test_every_step_survives_sigkill(tmp_path: Path, steps: int) -> None:
     )
 
     assert died.returncode == -signal.SIGKILL
-    journal = Journal(path)
+    journal = ActionJournal(path)
     entry = journal.entry(KEY)
-    expected = [None, Progress.INTENDED, Progress.FINISHED, *[Progress.REPORTED] * 3][steps]
+    expected = [None, StepProgress.INTENDED, StepProgress.FINISHED, *[StepProgress.REPORTED] * 3][
+        steps
+    ]
     assert (entry.progress if entry else None) is expected
     assert (entry.report if entry else None) == (DONE if steps >= 2 else None)
     assert len(journal.unsettled()) == (1 if steps in {1, 2} else 0)
@@ -68,7 +70,7 @@ def test_every_step_survives_sigkill(tmp_path: Path, steps: int) -> None:
 
 
 def test_step_is_intended_once(tmp_path: Path) -> None:
-    journal = Journal(tmp_path / "journal.sqlite")
+    journal = ActionJournal(tmp_path / "journal.sqlite")
     journal.intend(KEY, ORDER, 1, 1)
 
     with pytest.raises(Exception, match="UNIQUE"):
@@ -76,7 +78,7 @@ def test_step_is_intended_once(tmp_path: Path) -> None:
 
 
 def test_thaw_needs_a_newer_number_and_freeze_a_new_word(tmp_path: Path) -> None:
-    journal = Journal(tmp_path / "journal.sqlite")
+    journal = ActionJournal(tmp_path / "journal.sqlite")
 
     assert journal.freeze(10, b"first")
     assert not journal.thaw(10)
@@ -94,4 +96,4 @@ def test_file_that_is_no_journal_is_named(tmp_path: Path) -> None:
     path.write_bytes(b"no database at all" * 100)
 
     with pytest.raises(Malformed, match=r"journal\.sqlite: no journal.*restore it"):
-        Journal(path)
+        ActionJournal(path)

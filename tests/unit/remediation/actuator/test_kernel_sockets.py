@@ -13,12 +13,16 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.consensus.cluster.fleet_manifest import ServiceStatus, ToldStatus
+from engine.consensus.cluster.fleet_manifest import ReportedFleetStatus, ServiceStatus
 from engine.core.types import ServiceName
-from engine.remediation.actuator import connection_monitor as unanswered
-from engine.remediation.actuator import kernel_sockets
-from engine.remediation.actuator.kernel_sockets import Tcp
-from engine.telemetry.waiting_connections import LEAST_PARTS, MOST_PARTS, PART_MS, KeptWaiting
+from engine.remediation.actuator import connection_monitor, kernel_sockets
+from engine.remediation.actuator.kernel_sockets import TcpSocketInfo
+from engine.telemetry.waiting_connections import (
+    INTERVAL_MS,
+    MAX_INTERVALS,
+    MIN_INTERVALS,
+    WaitingConnections,
+)
 
 WAITED_MS = 20
 
@@ -52,7 +56,11 @@ def test_whoever_asked_last_waits_and_so_does_whom_nobody_has_taken(server: sock
     with ExitStack() as stack:
         clients_of(server, stack)
         time.sleep(2 * WAITED_MS / 1_000)
-        at = [it for it in unanswered._tcp()[0] if it.port == server.getsockname()[1]]
+        at = [
+            it
+            for it in connection_monitor._read_tcp_sockets()[0]
+            if it.port == server.getsockname()[1]
+        ]
 
     waiting = [it for it in at if it.waited_ms >= WAITED_MS]
     assert [it.listens for it in at].count(True) == 1
@@ -62,9 +70,11 @@ def test_whoever_asked_last_waits_and_so_does_whom_nobody_has_taken(server: sock
 def test_who_waits_is_counted_for_the_service_that_listens(
     server: socket.socket, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(kernel_sockets, "WAITS_MS", WAITED_MS)
-    status = ToldStatus((ServiceStatus(ServiceName("api"), True, None, process=os.getpid()),))
-    looking = unanswered.Unanswered(lambda: status)
+    monkeypatch.setattr(kernel_sockets, "LONG_WAIT_MS", WAITED_MS)
+    status = ReportedFleetStatus(
+        (ServiceStatus(ServiceName("api"), True, None, process=os.getpid()),)
+    )
+    looking = connection_monitor.ConnectionMonitor(lambda: status)
     looking.look()
     assert looking.status == status
 
@@ -79,8 +89,10 @@ def test_who_waits_is_counted_for_the_service_that_listens(
 
 
 def test_a_unix_socket_tells_how_many_nobody_has_taken(tmp_path: Path) -> None:
-    status = ToldStatus((ServiceStatus(ServiceName("api"), True, None, process=os.getpid()),))
-    looking = unanswered.Unanswered(lambda: status)
+    status = ReportedFleetStatus(
+        (ServiceStatus(ServiceName("api"), True, None, process=os.getpid()),)
+    )
+    looking = connection_monitor.ConnectionMonitor(lambda: status)
     with ExitStack() as stack:
         listening = stack.enter_context(socket.socket(socket.AF_UNIX))
         listening.bind(str(tmp_path / "api"))
@@ -96,8 +108,10 @@ def test_a_unix_socket_tells_how_many_nobody_has_taken(tmp_path: Path) -> None:
 
 
 def test_who_speaks_first_is_waited_for_by_whom_he_has_not_taken(server: socket.socket) -> None:
-    status = ToldStatus((ServiceStatus(ServiceName("api"), True, None, process=os.getpid()),))
-    looking = unanswered.Unanswered(lambda: status)
+    status = ReportedFleetStatus(
+        (ServiceStatus(ServiceName("api"), True, None, process=os.getpid()),)
+    )
+    looking = connection_monitor.ConnectionMonitor(lambda: status)
     with ExitStack() as stack:
         for _ in range(2):
             stack.enter_context(socket.create_connection(server.getsockname()))
@@ -111,16 +125,16 @@ def test_who_speaks_first_is_waited_for_by_whom_he_has_not_taken(server: socket.
 def test_who_waits_for_whom_is_known_by_both_ends(
     server: socket.socket, monkeypatch: pytest.MonkeyPatch, *, speaks: bool
 ) -> None:
-    monkeypatch.setattr(kernel_sockets, "WAITS_MS", WAITED_MS)
+    monkeypatch.setattr(kernel_sockets, "LONG_WAIT_MS", WAITED_MS)
     asks = "import socket, sys; c = socket.create_connection(('127.0.0.1', int(sys.argv[1])));"
     asks += "c.sendall(b'?');" * speaks + "print(flush=True); c.recv(1)"
     port = str(server.getsockname()[1])
     with subprocess.Popen([sys.executable, "-c", asks, port], stdout=subprocess.PIPE) as client:
         pids = {"store": os.getpid(), "app": client.pid}
-        status = ToldStatus(
+        status = ReportedFleetStatus(
             tuple(ServiceStatus(ServiceName(it), True, None, process=pids[it]) for it in pids)
         )
-        looking = unanswered.Unanswered(lambda: status)
+        looking = connection_monitor.ConnectionMonitor(lambda: status)
         try:
             assert client.stdout is not None
             client.stdout.readline()
@@ -138,8 +152,10 @@ def test_who_waits_for_whom_is_known_by_both_ends(
 
 def test_a_process_that_a_signal_has_stopped_is_told_of() -> None:
     with subprocess.Popen(["sleep", "60"]) as process:
-        status = ToldStatus((ServiceStatus(ServiceName("api"), True, None, process=process.pid),))
-        looking = unanswered.Unanswered(lambda: status)
+        status = ReportedFleetStatus(
+            (ServiceStatus(ServiceName("api"), True, None, process=process.pid),)
+        )
+        looking = connection_monitor.ConnectionMonitor(lambda: status)
         try:
             looking.look()
             assert not looking.status.services[0].halted
@@ -154,24 +170,24 @@ def test_a_process_that_a_signal_has_stopped_is_told_of() -> None:
 def test_two_services_at_one_port_are_told_apart_by_their_address() -> None:
     here, there = b"\0" * 15 + b"\1", b"\0" * 15 + b"\2"
     sockets = [
-        Tcp(here, 80, 1, listens=True),
-        Tcp(kernel_sockets.ANYWHERE, 80, 2, listens=True),
-        Tcp(here, 80, 0, listens=False, waited_ms=9_000),
-        Tcp(there, 80, 9, listens=False, waited_ms=9_000),
-        Tcp(there, 80, 8, listens=False, waited_ms=100),
-        Tcp(here, 81, 7, listens=False, waited_ms=9_000),
+        TcpSocketInfo(here, 80, 1, listens=True),
+        TcpSocketInfo(kernel_sockets.ANY_ADDRESS, 80, 2, listens=True),
+        TcpSocketInfo(here, 80, 0, listens=False, waited_ms=9_000),
+        TcpSocketInfo(there, 80, 9, listens=False, waited_ms=9_000),
+        TcpSocketInfo(there, 80, 8, listens=False, waited_ms=100),
+        TcpSocketInfo(here, 81, 7, listens=False, waited_ms=9_000),
     ]
 
-    assert kernel_sockets.unanswered(sockets, {1: "web", 2: "api"}) == {"web": 1, "api": 1}
+    assert kernel_sockets.count_unanswered(sockets, {1: "web", 2: "api"}) == {"web": 1, "api": 1}
 
 
 def test_only_more_than_usual_is_news() -> None:
-    waiting = KeptWaiting()
-    for part in range(1, MOST_PARTS):
-        waiting.tell(part * PART_MS, 4)
-        assert waiting.is_unusual == (part <= LEAST_PARTS)
+    waiting = WaitingConnections()
+    for part in range(1, MAX_INTERVALS):
+        waiting.tell(part * INTERVAL_MS, 4)
+        assert waiting.is_unusual == (part <= MIN_INTERVALS)
 
-    waiting.tell(MOST_PARTS * PART_MS, 9)
+    waiting.tell(MAX_INTERVALS * INTERVAL_MS, 9)
     assert waiting.is_unusual
-    waiting.tell(MOST_PARTS * PART_MS + 1, 5)
+    waiting.tell(MAX_INTERVALS * INTERVAL_MS + 1, 5)
     assert not waiting.is_unusual

@@ -15,21 +15,21 @@ from structlog.testing import capture_logs
 from engine.consensus.cluster.fleet_manifest import ServiceStatus
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
-from engine.core.lifecycle import State
-from engine.core.types import Generation, OutcomeKind, RestartService, ServiceName
+from engine.core.lifecycle import ProcessLifecycleState
+from engine.core.types import InstanceId, OutcomeKind, RestartService, ServiceName
 from engine.remediation.actuator.local_executor import LocalExecutor
-from engine.remediation.orchestrators.observed_state import Look
-from engine.remediation.orchestrators.status_parsing import look_from_supervisord
-from engine.remediation.resources.bindings import Command, LocalBinding, Supervisord
-from engine.remediation.resources.executor_store import Mark, Memory
-from engine.remediation.resources.reader import Reader
-from engine.remediation.resources.settling import Settling
-from engine.server.executors import ByService
+from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.remediation.orchestrators.status_parsing import state_from_supervisord
+from engine.remediation.resources.bindings import CommandBinding, LocalBinding, Supervisord
+from engine.remediation.resources.executor_store import ExecutorStore, StartedActionRecord
+from engine.remediation.resources.reader import ServiceStateReader
+from engine.remediation.resources.settling import SettlingPolicy
+from engine.server.executors import RoutingExecutor
 from tests.until import until
 
 NAME = ServiceName("legacy")
 KEY = ActionKey(bytes(32), 0)
-QUICK = Settling(stays_s=0.05, within_s=2.0, failed_s=0.2, look_every_s=0.01)
+QUICK = SettlingPolicy(stays_s=0.05, within_s=2.0, failed_s=0.2, look_every_s=0.01)
 CTL = """#!/bin/sh
 cd {folder} || exit 4
 case "$1" in
@@ -49,7 +49,7 @@ class Machine:
     """A service with commands; the actuator on it can begin anew."""
 
     folder: Path
-    memory: Memory
+    memory: ExecutorStore
     says: str = 'echo "pid $(cat pid)"'
     delay: str = ""
 
@@ -58,9 +58,9 @@ class Machine:
         ctl = self.folder / "ctl"
         ctl.write_text(CTL.format(folder=self.folder, says=self.says, delay=self.delay))
         ctl.chmod(0o755)
-        self.binding = Command((str(ctl), "status"), (str(ctl), "restart"))
+        self.binding = CommandBinding((str(ctl), "status"), (str(ctl), "restart"))
         bindings: dict[str, LocalBinding] = {NAME: self.binding}
-        self.reader = Reader(bindings, self.memory, SystemClock())
+        self.reader = ServiceStateReader(bindings, self.memory, SystemClock())
         return LocalExecutor(bindings, self.reader, self.memory, SystemClock(), QUICK)
 
     async def status(self) -> ServiceStatus:
@@ -82,13 +82,13 @@ class Machine:
 
 
 @pytest.fixture
-def memory(tmp_path: Path) -> Iterator[Memory]:
-    with closing(Memory(tmp_path / "hands.sqlite")) as memory:
+def memory(tmp_path: Path) -> Iterator[ExecutorStore]:
+    with closing(ExecutorStore(tmp_path / "hands.sqlite")) as memory:
         yield memory
 
 
 @pytest_asyncio.fixture
-async def machine(tmp_path: Path, memory: Memory) -> AsyncGenerator[Machine]:
+async def machine(tmp_path: Path, memory: ExecutorStore) -> AsyncGenerator[Machine]:
     (tmp_path / "pid").touch()
     yield Machine(tmp_path, memory)
     if left := (tmp_path / "pid").read_text():
@@ -127,7 +127,7 @@ async def test_what_was_begun_and_left_no_trace_is_unknown_and_not_repeated(
 ) -> None:
     executor = machine.start()
     action = await machine.restart()
-    machine.memory.keep(KEY, Mark(action.generation, was_alive=False))
+    machine.memory.keep(KEY, StartedActionRecord(action.generation, was_alive=False))
 
     assert (await executor.perform(KEY, action)).outcome is OutcomeKind.UNKNOWN
     assert (await machine.start().perform(KEY, action)).outcome is OutcomeKind.UNKNOWN
@@ -138,9 +138,9 @@ async def test_a_changed_command_ends_what_was_approved(machine: Machine) -> Non
     machine.start()
     action = await machine.restart()
     bindings: dict[str, LocalBinding] = {
-        NAME: Command(machine.binding.status, (*machine.binding.restart, "--wipe"))
+        NAME: CommandBinding(machine.binding.status, (*machine.binding.restart, "--wipe"))
     }
-    reader = Reader(bindings, machine.memory, SystemClock())
+    reader = ServiceStateReader(bindings, machine.memory, SystemClock())
 
     report = await LocalExecutor(bindings, reader, machine.memory, SystemClock(), QUICK).perform(
         KEY, action
@@ -191,42 +191,44 @@ async def test_a_release_that_ran_is_still_known_after_the_actuator_began_anew(
 
 
 async def test_supervisord_may_be_told_again_what_it_was_perhaps_never_told(
-    memory: Memory,
+    memory: ExecutorStore,
 ) -> None:
     """Before the stop arrived, the run is still there: it is not done, and may be done."""
 
-    async def look(_binding: object) -> Look:
-        return Look(alive=True, run="7 5", pid=7, started_ms=5_000)
+    async def look(_binding: object) -> ObservedState:
+        return ObservedState(alive=True, run="7 5", pid=7, started_ms=5_000)
 
     bindings: dict[str, LocalBinding] = {NAME: Supervisord("/run/supervisor.sock", "legacy")}
-    reader = Reader(bindings, memory, SystemClock(), look)
+    reader = ServiceStateReader(bindings, memory, SystemClock(), look)
     executor = LocalExecutor(bindings, reader, memory, SystemClock(), QUICK)
-    run = Generation(7, 5_000, "")
-    memory.keep(KEY, Mark(run, was_alive=True))
+    run = InstanceId(7, 5_000, "")
+    memory.keep(KEY, StartedActionRecord(run, was_alive=True))
 
     assert (await executor.observe(KEY, RestartService(NAME, run))).outcome is OutcomeKind.NOT_DONE
-    replaced = Generation(6, 4_000, "")
-    memory.keep(KEY, Mark(replaced, was_alive=True))
+    replaced = InstanceId(6, 4_000, "")
+    memory.keep(KEY, StartedActionRecord(replaced, was_alive=True))
     report = await executor.observe(KEY, RestartService(NAME, replaced))
     assert (report.outcome, report.generation) == (OutcomeKind.DONE, run)
 
 
 async def test_a_service_without_a_resource_is_watched_only() -> None:
-    action = RestartService(NAME, Generation(7, 5_000, ""))
+    action = RestartService(NAME, InstanceId(7, 5_000, ""))
 
-    report = await ByService({}).perform(KEY, action)
+    report = await RoutingExecutor({}).perform(KEY, action)
 
     assert report.outcome is OutcomeKind.NOT_DONE
     assert "watched only" in report.reason
 
 
-async def test_what_somebody_stopped_on_purpose_is_told_as_his_doing(memory: Memory) -> None:
+async def test_what_somebody_stopped_on_purpose_is_told_as_his_doing(memory: ExecutorStore) -> None:
     info: dict[str, object] = {"statename": "RUNNING", "pid": 7, "start": 5}
 
-    async def look(_: LocalBinding) -> Look:
-        return look_from_supervisord(info)
+    async def look(_: LocalBinding) -> ObservedState:
+        return state_from_supervisord(info)
 
-    reader = Reader({NAME: Supervisord("/run/s.sock", "legacy")}, memory, SystemClock(), look)
+    reader = ServiceStateReader(
+        {NAME: Supervisord("/run/s.sock", "legacy")}, memory, SystemClock(), look
+    )
     await reader.look(NAME)
     assert [it.alive for it in reader.status.services] == [True]
 
@@ -234,11 +236,11 @@ async def test_what_somebody_stopped_on_purpose_is_told_as_his_doing(memory: Mem
     stopped = await reader.look(NAME)
     assert stopped is not None
     assert stopped.life is not None
-    assert (stopped.alive, stopped.life.state) == (False, State.STOPPED)
+    assert (stopped.alive, stopped.life.state) == (False, ProcessLifecycleState.STOPPED)
     assert reader.status.services == (stopped,)
 
     info |= {"statename": "EXITED", "exitstatus": 1, "spawnerr": "Bad exit code 1"}
     await reader.look(NAME)
     (ended,) = reader.status.services
     assert ended.life is not None
-    assert (ended.exit, ended.life.state) == ("code 1", State.DEAD)
+    assert (ended.exit, ended.life.state) == ("code 1", ProcessLifecycleState.DEAD)

@@ -15,16 +15,16 @@ from engine.core.types import (
     CertificateBody,
     Digest,
     IncidentKey,
-    Plan,
+    IncidentWorsened,
     Policy,
-    Risk,
-    Worse,
+    RemediationPlan,
+    RiskLevel,
 )
 from engine.remediation.actuator.authorization import (
-    Conditions,
-    Order,
-    circumstance_objection,
-    proof_objection,
+    ActionRequest,
+    ExecutionConditions,
+    authorization_objection,
+    execution_objection,
 )
 from tests.court import (
     AGENTS,
@@ -43,10 +43,10 @@ from tests.unit.remediation.actuator.hands import NOW_MS, certify
 
 COURT = Court()
 CERTIFICATE = certify(COURT, roll_back())
-NOTHING_AGAINST = Conditions(NOW_MS)
+NOTHING_AGAINST = ExecutionConditions(NOW_MS)
 
 
-def signed(body: CertificateBody, plan: Plan, *signers: AgentId) -> Certificate:
+def signed(body: CertificateBody, plan: RemediationPlan, *signers: AgentId) -> Certificate:
     """A certificate that ``signers`` really signed."""
     signatures = {agent: sign_body(body, signer_of(agent)) for agent in signers or AGENTS}
     return Certificate(body, plan, signatures)
@@ -63,13 +63,13 @@ def plan_with(**changes: object) -> Certificate:
     return signed(body, plan)
 
 
-def proof(order: Order) -> str:
-    return proof_objection(order, [COURT.genesis], MANIFEST, VERIFIER)
+def proof(order: ActionRequest) -> str:
+    return authorization_objection(order, [COURT.genesis], MANIFEST, VERIFIER)
 
 
 def test_nothing_is_said_against_a_proven_order() -> None:
-    assert proof(Order(CERTIFICATE)) == ""
-    assert circumstance_objection(Order(CERTIFICATE), COURT.rules, NOTHING_AGAINST) == ""
+    assert proof(ActionRequest(CERTIFICATE)) == ""
+    assert execution_objection(ActionRequest(CERTIFICATE), COURT.rules, NOTHING_AGAINST) == ""
 
 
 @pytest.mark.parametrize(
@@ -104,13 +104,16 @@ def test_nothing_is_said_against_a_proven_order() -> None:
             lambda: certify(Court(name="other"), roll_back()),
             "the certificate is of another cluster",
         ),
-        (lambda: plan_with(risk=Risk.LOW), "the plan has another risk than the catalogue says"),
+        (
+            lambda: plan_with(risk=RiskLevel.LOW),
+            "the plan has another risk than the catalogue says",
+        ),
         (lambda: plan_with(undo=()), "the plan has another undo than the catalogue declares"),
         (lambda: plan_with(actions=()), "the plan has 0 actions, not 1 to 4"),
     ],
 )
 def test_order_without_proof_is_refused(forge: Callable[[], Certificate], reason: str) -> None:
-    assert proof(Order(forge())) == reason
+    assert proof(ActionRequest(forge())) == reason
 
 
 def test_changed_byte_anywhere_in_the_body_breaks_the_certificate() -> None:
@@ -126,7 +129,7 @@ def test_changed_byte_anywhere_in_the_body_breaks_the_certificate() -> None:
         forged = msgspec.structs.replace(
             CERTIFICATE, body=msgspec.structs.replace(body, **{name: value})
         )
-        assert proof(Order(forged)).endswith("has 0 valid signatures; the quorum is 4")
+        assert proof(ActionRequest(forged)).endswith("has 0 valid signatures; the quorum is 4")
 
 
 @pytest.mark.parametrize(
@@ -143,7 +146,7 @@ def test_changed_byte_anywhere_in_the_body_breaks_the_certificate() -> None:
 def test_order_is_not_carried_out_now(conditions: dict[str, object], reason: str) -> None:
     known = msgspec.structs.replace(NOTHING_AGAINST, **conditions)
 
-    assert circumstance_objection(Order(CERTIFICATE), COURT.rules, known) == reason
+    assert execution_objection(ActionRequest(CERTIFICATE), COURT.rules, known) == reason
 
 
 @pytest.mark.parametrize(
@@ -156,7 +159,7 @@ def test_order_is_not_carried_out_now(conditions: dict[str, object], reason: str
 def test_actuator_holds_policy_itself(mode: Policy, reason: str) -> None:
     rules = Rules(automation=Automation(medium=mode))
 
-    assert circumstance_objection(Order(CERTIFICATE), rules, NOTHING_AGAINST) == reason
+    assert execution_objection(ActionRequest(CERTIFICATE), rules, NOTHING_AGAINST) == reason
 
 
 @pytest.mark.parametrize(
@@ -177,15 +180,15 @@ def test_actuator_holds_policy_itself(mode: Policy, reason: str) -> None:
     ],
 )
 def test_undo_is_not_carried_out_now(conditions: dict[str, object], reason: str) -> None:
-    words = tuple(COURT.sign(agent, Worse(CHECKOUT, 1))[1] for agent in AGENTS[:2])
-    order = Order(CERTIFICATE, words)
+    words = tuple(COURT.sign(agent, IncidentWorsened(CHECKOUT, 1))[1] for agent in AGENTS[:2])
+    order = ActionRequest(CERTIFICATE, words)
     known = msgspec.structs.replace(NOTHING_AGAINST, **conditions)
 
     assert proof(order) == ""
-    assert circumstance_objection(order, COURT.rules, known) == reason
+    assert execution_objection(order, COURT.rules, known) == reason
 
 
 def test_plan_of_another_certificate_does_not_pass() -> None:
     swapped = msgspec.structs.replace(CERTIFICATE, plan=restart())
 
-    assert proof(Order(swapped)) == "the certificate does not name this plan"
+    assert proof(ActionRequest(swapped)) == "the certificate does not name this plan"

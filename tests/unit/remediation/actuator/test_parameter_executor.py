@@ -7,22 +7,28 @@ from pathlib import Path
 
 import pytest
 
-from engine.consensus.cluster.runtime_parameters import Dial
+from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
-from engine.core.types import Adjust, EndSession, Knob, OutcomeKind, ServiceName
+from engine.core.types import (
+    EndSession,
+    OutcomeKind,
+    RuntimeParameterKind,
+    ServiceName,
+    SetParameter,
+)
 from engine.remediation.actuator.local_executor import LocalExecutor
-from engine.remediation.actuator.parameter_executor import Turner
-from engine.remediation.orchestrators.custom_parameters import OwnDial
-from engine.remediation.resources.bindings import Command, LocalBinding, turned_by
-from engine.remediation.resources.executor_store import Memory
-from engine.remediation.resources.reader import Reader
-from engine.server.executors import ByService
+from engine.remediation.actuator.parameter_executor import ParameterExecutor
+from engine.remediation.orchestrators.custom_parameters import CustomParameter
+from engine.remediation.resources.bindings import CommandBinding, LocalBinding, describe_adjustment
+from engine.remediation.resources.executor_store import ExecutorStore
+from engine.remediation.resources.reader import ServiceStateReader
+from engine.server.executors import RoutingExecutor
 from tests.until import until
 
 NAME = ServiceName("legacy")
 KEY, UNDO = ActionKey(bytes(32), 0), ActionKey(bytes(32), 0, undo=True)
-SHED = Adjust(NAME, Knob.ADMITTED, "1000", "150", lapses_s=60)
+SHED = SetParameter(NAME, RuntimeParameterKind.ADMITTED, "1000", "150", lapses_s=60)
 CTL = """#!/bin/sh
 cd {folder} || exit 4
 case "$1" in
@@ -36,35 +42,38 @@ esac
 class Machine:
     """A service whose values are files; the actuator on it can begin anew."""
 
-    def __init__(self, folder: Path, memory: Memory) -> None:
+    def __init__(self, folder: Path, memory: ExecutorStore) -> None:
         self.folder = folder
         self.memory = memory
         self.before = ":"
         for name, value in {"admitted": "1000", "settings": "monday"}.items():
             (folder / name).write_text(value)
 
-    def start(self) -> ByService:
+    def start(self) -> RoutingExecutor:
         """What an actuator makes when it starts."""
         ctl = self.folder / "ctl"
         ctl.write_text(CTL.format(folder=self.folder, before=self.before))
         ctl.chmod(0o755)
         dials = tuple(
-            OwnDial(
+            CustomParameter(
                 knob,
                 (str(ctl), "get", knob),
                 (str(ctl), "set", knob, "{value}"),
                 values,
                 within_s=1.0,
             )
-            for knob, values in ((Knob.ADMITTED, (1000, 150)), (Knob.SETTINGS, ()))
+            for knob, values in (
+                (RuntimeParameterKind.ADMITTED, (1000, 150)),
+                (RuntimeParameterKind.SETTINGS, ()),
+            )
         )
-        self.binding = Command((str(ctl), "status"), (str(ctl), "restart"), dial=dials)
+        self.binding = CommandBinding((str(ctl), "status"), (str(ctl), "restart"), dial=dials)
         bindings: dict[str, LocalBinding] = {NAME: self.binding}
         clock = SystemClock()
-        self.reader = Reader(bindings, self.memory, clock)
-        self.turner = Turner(bindings, self.reader, self.memory, clock)
+        self.reader = ServiceStateReader(bindings, self.memory, clock)
+        self.turner = ParameterExecutor(bindings, self.reader, self.memory, clock)
         local = LocalExecutor(bindings, self.reader, self.memory, clock)
-        return ByService({NAME: local}, self.turner)
+        return RoutingExecutor({NAME: local}, self.turner)
 
     def value(self, name: str = "admitted") -> str:
         return (self.folder / name).read_text().strip()
@@ -78,7 +87,7 @@ class Machine:
 
 @pytest.fixture
 def machine(tmp_path: Path) -> Iterator[Machine]:
-    with closing(Memory(tmp_path / "hands.sqlite")) as memory:
+    with closing(ExecutorStore(tmp_path / "hands.sqlite")) as memory:
         yield Machine(tmp_path, memory)
 
 
@@ -94,16 +103,18 @@ async def test_a_dial_is_told_turned_once_for_its_key_and_turned_back_by_the_und
         (status,) = machine.reader.status.services
     finally:
         reading.cancel()
-    assert status.dial(Knob.ADMITTED) == Dial(Knob.ADMITTED, "1000", ("150",))
+    assert status.dial(RuntimeParameterKind.ADMITTED) == RuntimeParameter(
+        RuntimeParameterKind.ADMITTED, "1000", ("150",)
+    )
 
     done = await hands.perform(KEY, SHED)
     again = await machine.start().perform(KEY, SHED)
 
     assert done.outcome is OutcomeKind.DONE
     assert (again, machine.value(), machine.turned) == (done, "150", ["admitted 150"])
-    assert turned_by(machine.binding, SHED) == f"{machine.folder}/ctl set admitted 150"
+    assert describe_adjustment(machine.binding, SHED) == f"{machine.folder}/ctl set admitted 150"
 
-    undo = Adjust(NAME, Knob.ADMITTED, "150", "1000")
+    undo = SetParameter(NAME, RuntimeParameterKind.ADMITTED, "150", "1000")
     assert (await hands.perform(UNDO, undo)).outcome is OutcomeKind.DONE
     assert (machine.value(), machine.memory.lapses()) == ("1000", {})
 
@@ -113,7 +124,9 @@ async def test_what_was_turned_for_a_while_goes_back_also_by_an_actuator_that_be
     machine: Machine,
 ) -> None:
     hands = machine.start()
-    await hands.perform(KEY, Adjust(NAME, Knob.ADMITTED, "1000", "150", lapses_s=1))
+    await hands.perform(
+        KEY, SetParameter(NAME, RuntimeParameterKind.ADMITTED, "1000", "150", lapses_s=1)
+    )
     assert machine.value() == "150"
 
     machine.start()
@@ -129,7 +142,9 @@ async def test_what_was_turned_for_a_while_goes_back_also_by_an_actuator_that_be
 @pytest.mark.usefixtures("hurried")
 async def test_what_somebody_has_turned_since_is_left_to_him(machine: Machine) -> None:
     hands = machine.start()
-    await hands.perform(KEY, Adjust(NAME, Knob.ADMITTED, "1000", "150", lapses_s=1))
+    await hands.perform(
+        KEY, SetParameter(NAME, RuntimeParameterKind.ADMITTED, "1000", "150", lapses_s=1)
+    )
     (machine.folder / "admitted").write_text("500")
     lapsing = asyncio.create_task(machine.turner.run())
     try:
@@ -180,9 +195,11 @@ async def test_a_command_that_turned_nothing_has_not_done_it(
 async def test_a_value_that_nobody_allowed_reaches_no_command(machine: Machine) -> None:
     hands = machine.start()
     for value in ("0", "--help", "150; reboot"):
-        report = await hands.perform(KEY, Adjust(NAME, Knob.ADMITTED, "1000", value, lapses_s=9))
+        report = await hands.perform(
+            KEY, SetParameter(NAME, RuntimeParameterKind.ADMITTED, "1000", value, lapses_s=9)
+        )
         assert report.reason == "it may not be turned to that"
-    no_dial = await hands.perform(KEY, Adjust(NAME, Knob.RETRIES, "3", "0"))
+    no_dial = await hands.perform(KEY, SetParameter(NAME, RuntimeParameterKind.RETRIES, "3", "0"))
     assert no_dial.reason == "this service has nothing of the kind that can be turned"
     session = await hands.perform(KEY, EndSession(NAME, "7", 5_000))
     assert session.reason == "there are no hands for this repair"
@@ -202,7 +219,9 @@ async def test_settings_go_back_to_what_was_live_before_and_not_to_what_was_left
     (dial,) = machine.reader.dials.of(NAME)
     assert (dial.now, dial.may_be, dial.since_ms > 0) == ("tuesday", ("monday",), True)
 
-    report = await hands.perform(KEY, Adjust(NAME, Knob.SETTINGS, "tuesday", "monday"))
+    report = await hands.perform(
+        KEY, SetParameter(NAME, RuntimeParameterKind.SETTINGS, "tuesday", "monday")
+    )
 
     (dial,) = machine.reader.dials.of(NAME)
     assert (report.outcome, machine.value("settings")) == (OutcomeKind.DONE, "monday")

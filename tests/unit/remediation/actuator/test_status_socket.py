@@ -5,17 +5,17 @@ from pathlib import Path
 
 import pytest
 
-from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus, ToldStatus
+from engine.consensus.cluster.fleet_manifest import FleetStatus, ReportedFleetStatus, ServiceStatus
 from engine.core.clock import SystemClock
 from engine.core.types import ServiceName
 from engine.remediation.actuator import status_socket
 from engine.remediation.actuator.status_socket import serve_status_socket
-from engine.remediation.orchestrators.observed_state import Look, Unreadable
+from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
 from engine.remediation.resources.bindings import LocalBinding, Supervisord
-from engine.remediation.resources.executor_store import Memory
-from engine.remediation.resources.reader import Reader
-from engine.telemetry.adapters.local_status import LocalStatus, ask_status
-from engine.telemetry.samples import Missed, Observation, StatusSeen
+from engine.remediation.resources.executor_store import ExecutorStore
+from engine.remediation.resources.reader import ServiceStateReader
+from engine.telemetry.adapters.local_status import LocalStatus, fetch_status
+from engine.telemetry.samples import MissedScrape, Observation, StatusObservation
 from engine.telemetry.source_register import SourceRegister
 from tests.until import until
 
@@ -33,16 +33,16 @@ async def test_an_agent_hears_the_status_and_notices_when_nobody_tells_it(tmp_pa
         await asking.ask()
 
     missed, told = seen
-    assert isinstance(missed, Missed)
+    assert isinstance(missed, MissedScrape)
     assert missed.source == "status"
-    assert isinstance(told, StatusSeen)
+    assert isinstance(told, StatusObservation)
     assert told.status == STATUS
 
 
 async def test_what_is_told_in_part_shows_at_its_source(tmp_path: Path) -> None:
     sources = SourceRegister()
     asking = LocalStatus(tmp_path / "status.sock", lambda _: None, SystemClock(), register=sources)
-    told = ToldStatus(STATUS.services, partly="connections are looked at every 30 s only")
+    told = ReportedFleetStatus(STATUS.services, partly="connections are looked at every 30 s only")
 
     async with serve_status_socket(tmp_path / "status.sock", lambda: told):
         await asking.ask()
@@ -54,7 +54,7 @@ async def test_what_is_told_in_part_shows_at_its_source(tmp_path: Path) -> None:
 async def test_who_never_stops_talking_is_sent_away_and_keeps_nobody_waiting(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(status_socket, "PATIENCE_S", 0.3)
+    monkeypatch.setattr(status_socket, "CLIENT_TIMEOUT_S", 0.3)
     path = tmp_path / "status.sock"
 
     async def talk() -> None:
@@ -68,10 +68,10 @@ async def test_who_never_stops_talking_is_sent_away_and_keeps_nobody_waiting(
 
     async with serve_status_socket(path, lambda: STATUS):
         talking = asyncio.create_task(talk())
-        assert await ask_status(path) == STATUS
+        assert await fetch_status(path) == STATUS
         with pytest.raises(ConnectionError):
             await talking
-        assert await ask_status(path) == STATUS
+        assert await fetch_status(path) == STATUS
 
 
 async def test_a_service_that_hangs_holds_up_no_other_and_is_not_called_dead(
@@ -79,17 +79,19 @@ async def test_a_service_that_hangs_holds_up_no_other_and_is_not_called_dead(
 ) -> None:
     asked = {"hangs": 0, "silent": 0, "well": 0}
 
-    async def look(binding: LocalBinding) -> Look:
+    async def look(binding: LocalBinding) -> ObservedState:
         assert isinstance(binding, Supervisord)
         asked[binding.program] += 1
         if binding.program == "hangs":
             await asyncio.Event().wait()
         if binding.program == "silent":
-            raise Unreadable("nobody answers")
-        return Look(alive=True, run="7 5", pid=7, started_ms=5_000)
+            raise StateUnavailableError("nobody answers")
+        return ObservedState(alive=True, run="7 5", pid=7, started_ms=5_000)
 
     bindings = {name: Supervisord("/run/supervisor.sock", name) for name in asked}
-    reader = Reader(bindings, Memory(tmp_path / "hands.sqlite"), SystemClock(), look)
+    reader = ServiceStateReader(
+        bindings, ExecutorStore(tmp_path / "hands.sqlite"), SystemClock(), look
+    )
     running = asyncio.create_task(reader.run())
 
     await until(lambda: reader.status.services)

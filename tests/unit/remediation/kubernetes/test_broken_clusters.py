@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from engine.consensus.cluster.findings import Complaint, remedy_in
-from engine.remediation.orchestrators.kubernetes.diagnose.findings import complaints_in
-from engine.remediation.orchestrators.kubernetes.diagnose.objects import things_in
+from engine.consensus.cluster.findings import OrchestratorFinding, remedy_for_finding
+from engine.remediation.orchestrators.kubernetes.diagnose.findings import diagnose_namespace
+from engine.remediation.orchestrators.kubernetes.diagnose.objects import parse_objects
 from engine.remediation.orchestrators.kubernetes.state import unix_ms
 from tests.broken_clusters.snapshots import HERE, Snapshot, read
 from tests.reported_clusters.objects import Report
@@ -23,18 +23,18 @@ BROKEN = [
 """Recorded once the rules were written; three of them have changed since."""
 
 
-def complaints(snapshot: Snapshot) -> dict[str, tuple[Complaint, ...]]:
-    things = things_in([json.dumps({"items": [*as_read(snapshot.items)]})])
+def complaints(snapshot: Snapshot) -> dict[str, tuple[OrchestratorFinding, ...]]:
+    things = parse_objects([json.dumps({"items": [*as_read(snapshot.items)]})])
     assert not things.dropped
     fleet = {it.title: it.title for it in things.workloads if it.kind != "ReplicaSet"}
-    return complaints_in(things, fleet, unix_ms(snapshot.at))
+    return diagnose_namespace(things, fleet, unix_ms(snapshot.at))
 
 
 @pytest.mark.parametrize("it", BROKEN, ids=lambda it: it.name)
 def test_what_was_broken_is_named_first_with_the_command_to_type(it: Snapshot) -> None:
     found = first_named(Report(it.name, it.at_fault, it.items), unix_ms(it.at))
     assert found.startswith(tuple(f"{one} " for one in it.at_fault))
-    assert "kubectl " in remedy_in(found)
+    assert "kubectl " in remedy_for_finding(found)
 
 
 def test_a_cluster_that_is_well_has_no_complaint_whoever_works_on_it() -> None:

@@ -3,8 +3,8 @@
 import json
 from typing import Any
 
-from engine.remediation.orchestrators.kubernetes.diagnose.findings import complaints_in
-from engine.remediation.orchestrators.kubernetes.diagnose.objects import things_in
+from engine.remediation.orchestrators.kubernetes.diagnose.findings import diagnose_namespace
+from engine.remediation.orchestrators.kubernetes.diagnose.objects import parse_objects
 from tests.reported_clusters.objects import (
     Thing,
     container,
@@ -26,8 +26,8 @@ NO_NODES = "0/3 nodes are available: "
 
 
 def first_of(title: str, *parts: list[dict[str, Any]]) -> str:
-    things = things_in([json.dumps({"items": [it for part in parts for it in part]})])
-    return complaints_in(things, {title: "it"}, NOW_MS)["it"][0].thing
+    things = parse_objects([json.dumps({"items": [it for part in parts for it in part]})])
+    return diagnose_namespace(things, {title: "it"}, NOW_MS)["it"][0].thing
 
 
 def with_spec(made: dict[str, Any], **spec: Any) -> dict[str, Any]:
@@ -213,6 +213,6 @@ def test_what_goes_on_as_a_series_is_told_each_half_hour() -> None:
     for it in rows:
         if it["kind"] == "Event":
             it["series"] = {"count": 9, "lastObservedTime": it["lastTimestamp"]}
-    things = things_in([json.dumps({"items": rows})])
-    found = complaints_in(things, {"StatefulSet orders": "orders"}, NOW_MS + 1_200_000)
+    things = parse_objects([json.dumps({"items": rows})])
+    found = diagnose_namespace(things, {"StatefulSet orders": "orders"}, NOW_MS + 1_200_000)
     assert found["orders"][0].thing == "ResourceQuota few"

@@ -7,14 +7,14 @@ import pytest
 from msgspec.structs import replace
 
 from engine.consensus.cluster.findings import (
-    MEANINGS,
-    Complaint,
-    ComplaintKind,
-    meaning_of,
-    remedy_in,
+    FINDING_EXPLANATIONS,
+    OrchestratorFinding,
+    OrchestratorFindingKind,
+    explanation_for,
+    remedy_for_finding,
 )
-from engine.remediation.orchestrators.kubernetes.diagnose.findings import complaints_in
-from engine.remediation.orchestrators.kubernetes.diagnose.objects import MAX_THINGS, things_in
+from engine.remediation.orchestrators.kubernetes.diagnose.findings import diagnose_namespace
+from engine.remediation.orchestrators.kubernetes.diagnose.objects import MAX_OBJECTS, parse_objects
 from tests.reported_clusters.objects import (
     LATER,
     claim,
@@ -37,9 +37,11 @@ UNBOUND = "pod has unbound immediate PersistentVolumeClaims"
 KILLED = container(restarts=1, last=(137, "Error"))
 
 
-def told(*parts: list[dict[str, Any]], now_ms: int = NOW_MS) -> dict[str, tuple[Complaint, ...]]:
-    things = things_in([json.dumps({"items": [it for part in parts for it in part]})])
-    return complaints_in(things, FLEET, now_ms)
+def told(
+    *parts: list[dict[str, Any]], now_ms: int = NOW_MS
+) -> dict[str, tuple[OrchestratorFinding, ...]]:
+    things = parse_objects([json.dumps({"items": [it for part in parts for it in part]})])
+    return diagnose_namespace(things, FLEET, now_ms)
 
 
 def blamed(*parts: list[dict[str, Any]]) -> str:
@@ -72,7 +74,7 @@ def test_a_quota_that_keeps_a_new_release_from_starting_is_told_while_all_old_po
 def test_a_pod_may_take_a_minute_to_become_ready() -> None:
     starting = workload("orders", pod(container(ready=False)))
     assert not told(starting, now_ms=NOW_MS - 330_000)
-    assert told(starting)["orders"][0].kind is ComplaintKind.FAILS_PROBE
+    assert told(starting)["orders"][0].kind is OrchestratorFindingKind.FAILS_PROBE
 
 
 @pytest.mark.parametrize(("at", "is_told"), [("07:05:20", True), ("07:04:40", False)])
@@ -112,12 +114,12 @@ def test_objects_that_cannot_be_read_are_counted_and_hide_no_others() -> None:
         {"kind": "Lease"},
     ]
     items = [*broken, *workload("orders", pod(container("ImagePullBackOff")))]
-    things = things_in([json.dumps({"items": items})])
+    things = parse_objects([json.dumps({"items": items})])
     assert things.dropped == 2
-    assert complaints_in(things, FLEET, NOW_MS)["orders"]
-    many = things_in([json.dumps({"items": [{"kind": "Lease"}] * (MAX_THINGS + 3)})])
+    assert diagnose_namespace(things, FLEET, NOW_MS)["orders"]
+    many = parse_objects([json.dumps({"items": [{"kind": "Lease"}] * (MAX_OBJECTS + 3)})])
     assert many.dropped == 3
-    assert things_in(['{"items": [', '{"items": []}']).dropped == 1
+    assert parse_objects(['{"items": [', '{"items": []}']).dropped == 1
 
 
 def test_what_is_stopped_on_purpose_and_what_is_not_bound_gives_no_complaint() -> None:
@@ -210,8 +212,10 @@ def test_a_node_that_ails_is_at_fault_for_what_was_killed_there() -> None:
 def test_a_pod_that_every_node_has_and_that_fails_on_one_is_that_nodes_fault() -> None:
     ends = container("CrashLoopBackOff", restarts=9, last=(1, "Error"))
     well = (pod(container(), node="node-b"), pod(container(), node="node-c"))
-    things = things_in([json.dumps({"items": workload("net", pod(ends), *well, kind="DaemonSet")})])
-    first, *_ = complaints_in(things, {"DaemonSet net": "net"}, NOW_MS)["net"]
+    things = parse_objects(
+        [json.dumps({"items": workload("net", pod(ends), *well, kind="DaemonSet")})]
+    )
+    first, *_ = diagnose_namespace(things, {"DaemonSet net": "net"}, NOW_MS)["net"]
     assert first.in_words == "Node node-a fails, or throws pods out"
     assert blamed(workload("orders", pod(ends), *well)) == "Deployment orders"
 
@@ -303,57 +307,72 @@ def test_an_init_container_that_does_not_end_keeps_its_pod_waiting() -> None:
 
 
 def test_each_kind_is_known_again_by_its_words() -> None:
-    for kind, meaning in MEANINGS.items():
-        assert meaning_of(Complaint(kind, "Deployment orders", detail="code 1").in_words) is meaning
-    assert set(MEANINGS) == set(ComplaintKind)
-    assert meaning_of("Connection refused") is None
+    for kind, meaning in FINDING_EXPLANATIONS.items():
+        assert (
+            explanation_for(
+                OrchestratorFinding(kind, "Deployment orders", detail="code 1").in_words
+            )
+            is meaning
+        )
+    assert set(FINDING_EXPLANATIONS) == set(OrchestratorFindingKind)
+    assert explanation_for("Connection refused") is None
 
 
 @pytest.mark.parametrize(
     ("kind", "thing", "command"),
     [
-        (ComplaintKind.ENDS, "Deployment orders", "kubectl logs deployment/orders --previous"),
-        (ComplaintKind.ENDS, "Job import", "kubectl logs job/import"),
-        (ComplaintKind.ENDS, "CronJob night", "kubectl describe cronjob/night"),
-        (ComplaintKind.CORDONED, "Node node-a", "kubectl uncordon node-a"),
-        (ComplaintKind.MISSING, "Secret orders-key", "kubectl describe secret"),
-        (ComplaintKind.NO_ROOM, "Nodes", "kubectl describe nodes"),
-        (ComplaintKind.QUOTA, "ResourceQuota few", "kubectl describe resourcequota/few"),
+        (
+            OrchestratorFindingKind.ENDS,
+            "Deployment orders",
+            "kubectl logs deployment/orders --previous",
+        ),
+        (OrchestratorFindingKind.ENDS, "Job import", "kubectl logs job/import"),
+        (OrchestratorFindingKind.ENDS, "CronJob night", "kubectl describe cronjob/night"),
+        (OrchestratorFindingKind.CORDONED, "Node node-a", "kubectl uncordon node-a"),
+        (OrchestratorFindingKind.MISSING, "Secret orders-key", "kubectl describe secret"),
+        (OrchestratorFindingKind.NO_ROOM, "Nodes", "kubectl describe nodes"),
+        (OrchestratorFindingKind.QUOTA, "ResourceQuota few", "kubectl describe resourcequota/few"),
     ],
 )
 def test_a_complaint_comes_with_the_command_to_type_next(
-    kind: ComplaintKind, thing: str, command: str
+    kind: OrchestratorFindingKind, thing: str, command: str
 ) -> None:
-    assert remedy_in(Complaint(kind, thing, detail="code 1").in_words).endswith(f": {command}")
-    assert not remedy_in("Connection refused")
+    assert remedy_for_finding(OrchestratorFinding(kind, thing, detail="code 1").in_words).endswith(
+        f": {command}"
+    )
+    assert not remedy_for_finding("Connection refused")
 
 
 def test_controllers_that_see_no_order_are_to_blame_and_a_restart_cannot_help() -> None:
     made = workload("orders")[:1] + workload("mail")[:1]
-    things = things_in([json.dumps({"items": made})])
+    things = parse_objects([json.dumps({"items": made})])
     since_ms = things.workloads[0].made_ms
     unheeded = dict.fromkeys(FLEET, since_ms)
 
-    def judged(*more: dict[str, Any], now_ms: int = NOW_MS) -> dict[str, tuple[Complaint, ...]]:
-        seen = things_in([json.dumps({"items": [*made, *more]})])
-        return complaints_in(replace(seen, unheeded=unheeded), FLEET, now_ms)
+    def judged(
+        *more: dict[str, Any], now_ms: int = NOW_MS
+    ) -> dict[str, tuple[OrchestratorFinding, ...]]:
+        seen = parse_objects([json.dumps({"items": [*made, *more]})])
+        return diagnose_namespace(replace(seen, unheeded=unheeded), FLEET, now_ms)
 
     for complaint, *_ in judged().values():
         assert complaint.in_words == (
             "Controllers of the cluster do not work: nothing that is ordered gets carried out"
         )
         assert not complaint.meaning.restart_may_mend
-        assert remedy_in(complaint.in_words).startswith("look at kube-controller-manager: kubectl")
+        assert remedy_for_finding(complaint.in_words).startswith(
+            "look at kube-controller-manager: kubectl"
+        )
     assert judged().keys() == {"orders", "mail"}
     assert not judged(now_ms=since_ms + 20_000)
 
-    def kinds(*more: dict[str, Any]) -> set[ComplaintKind]:
+    def kinds(*more: dict[str, Any]) -> set[OrchestratorFindingKind]:
         return {it.kind for told in judged(*more).values() for it in told}
 
     # Somebody makes pods, and somebody says why he does not.
     later = workload("search", pod(container()))
     later[-1]["metadata"]["creationTimestamp"] = LATER
-    assert ComplaintKind.NOT_CARRIED_OUT not in kinds(*later)
+    assert OrchestratorFindingKind.NOT_CARRIED_OUT not in kinds(*later)
     refused = said("FailedCreate", 'pods "orders-x" is forbidden: exceeded quota: shop')
     told_of = [it for title in FLEET for it in other(*title.split(), refused)[1:]]
-    assert ComplaintKind.NOT_CARRIED_OUT not in kinds(*told_of)
+    assert OrchestratorFindingKind.NOT_CARRIED_OUT not in kinds(*told_of)

@@ -5,13 +5,13 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
-from engine.analysis.diagnosis.calls import Graph, troubles
-from engine.analysis.diagnosis.evidence import Ground
-from engine.analysis.diagnosis.facts import Fact, fact_reasons
-from engine.analysis.diagnosis.ranking import ranked
-from engine.remediation.orchestrators.kubernetes.diagnose.findings import complaints_in
-from engine.remediation.orchestrators.kubernetes.diagnose.objects import things_in
-from engine.remediation.orchestrators.kubernetes.read import AROUND
+from engine.analysis.diagnosis.calls import DependencyGraph, symptoms_by_service
+from engine.analysis.diagnosis.evidence import EvidenceKind
+from engine.analysis.diagnosis.facts import ServiceFacts, fact_reasons
+from engine.analysis.diagnosis.ranking import rank_suspects
+from engine.remediation.orchestrators.kubernetes.diagnose.findings import diagnose_namespace
+from engine.remediation.orchestrators.kubernetes.diagnose.objects import parse_objects
+from engine.remediation.orchestrators.kubernetes.read import CONTEXT_QUERIES
 from tests.reported_clusters.all_reports import JUDGES, SEEN
 from tests.reported_clusters.objects import Report
 
@@ -26,7 +26,7 @@ NOW_MS = 1_797_750_360_000
 
 def _asked_for() -> dict[str, bool]:
     """Each kind, as its address has it, with whether it is told when somebody changed such an object."""
-    asked = {it: "--show-managed-fields" in flags for it, *flags in AROUND.values()}
+    asked = {it: "--show-managed-fields" in flags for it, *flags in CONTEXT_QUERIES.values()}
     kinds = {kind.partition(".")[0]: told for it, told in asked.items() for kind in it.split(",")}
     # Workloads that are bound are asked for by each look, which leaves that out.
     return kinds | dict.fromkeys(("pods", "statefulsets", "daemonsets"), False)
@@ -51,17 +51,19 @@ def as_read(things: Iterable[dict[str, Any]]) -> Iterator[dict[str, Any]]:
 
 def first_named(report: Report, now_ms: int = NOW_MS) -> str:
     """What the ranking says of the service that it suspects most; nothing where none could be watched."""
-    things = things_in([json.dumps({"kind": "List", "items": [*as_read(report.things)]})])
+    things = parse_objects([json.dumps({"kind": "List", "items": [*as_read(report.things)]})])
     assert not things.dropped, report.link
     fleet = {it.title: it.metadata.name for it in things.workloads if it.kind != "ReplicaSet"}
-    told = complaints_in(things, fleet, now_ms)
+    told = diagnose_namespace(things, fleet, now_ms)
     names = list(fleet.values())
-    facts = {name: Fact(name, complaints=told.get(name, ())) for name in names}
-    graph = Graph({name: frozenset({name}) for name in names}, {})
-    reasons = fact_reasons(facts, troubles(names, {}, now_ms), graph)
-    suspects = ranked(names, reasons, {}, None).suspects
+    facts = {name: ServiceFacts(name, complaints=told.get(name, ())) for name in names}
+    graph = DependencyGraph({name: frozenset({name}) for name in names}, {})
+    reasons = fact_reasons(facts, symptoms_by_service(names, {}, now_ms), graph)
+    suspects = rank_suspects(names, reasons, {}, None).suspects
     words = (
-        (it.signal for it in suspects[0].reasons if it.ground is Ground.EVENTS) if suspects else ()
+        (it.signal for it in suspects[0].reasons if it.ground is EvidenceKind.EVENTS)
+        if suspects
+        else ()
     )
     return next(iter(words), "")
 

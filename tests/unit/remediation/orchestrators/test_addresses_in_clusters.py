@@ -4,11 +4,11 @@ from typing import Any
 
 import pytest
 
-from engine.remediation.orchestrators.discovered import Way
-from engine.remediation.orchestrators.discovery_options import Context
+from engine.remediation.orchestrators.discovered import ExposureKind
+from engine.remediation.orchestrators.discovery_options import KubeContext
 from engine.remediation.orchestrators.kubernetes.inventory import services
 
-CONTEXT = Context("prod", "shop", "k8s.example.com", "me")
+CONTEXT = KubeContext("prod", "shop", "k8s.example.com", "me")
 Thing = dict[str, Any]
 
 
@@ -39,22 +39,22 @@ def ingress(host: str, *paths: str, to: str = "web", **more: Any) -> Thing:
     }
 
 
-def found(*items: Thing) -> list[tuple[str, Way, str]]:
+def found(*items: Thing) -> list[tuple[str, ExposureKind, str]]:
     (it,) = services({"items": items}, CONTEXT)
     return [(address.url, address.way, address.host) for address in it.addresses]
 
 
-WITHIN = ("http://web.shop.svc/", Way.WITHIN, "")
+WITHIN = ("http://web.shop.svc/", ExposureKind.WITHIN, "")
 
 
 def test_an_ingress_comes_before_a_load_balancer_and_both_before_the_service() -> None:
     balanced = service(balancer="192.0.2.2")
 
     assert found(deployment(), balanced, ingress("shop.example", "/")) == [
-        ("http://shop.example/", Way.INGRESS, ""),
+        ("http://shop.example/", ExposureKind.INGRESS, ""),
         # By its address too, for a machine that does not know the name.
-        ("http://192.0.2.1/", Way.INGRESS, "shop.example"),
-        ("http://192.0.2.2/", Way.BALANCER, ""),
+        ("http://192.0.2.1/", ExposureKind.INGRESS, "shop.example"),
+        ("http://192.0.2.2/", ExposureKind.BALANCER, ""),
         WITHIN,
     ]
     assert found(deployment(), service()) == [WITHIN]
@@ -83,7 +83,7 @@ def test_the_page_of_a_probe_is_known_to_answer() -> None:
     )
     front = service({"port": 9999, "targetPort": 3333})
 
-    assert found(probed, front) == [("http://web.shop.svc:9999/healthz", Way.WITHIN, "")]
+    assert found(probed, front) == [("http://web.shop.svc:9999/healthz", ExposureKind.WITHIN, "")]
     urls = [it[0] for it in found(probed, front, ingress("api.example", "/"))]
     assert urls.index("http://api.example/") < urls.index("http://api.example/healthz")
     # An address may hold a secret.
@@ -97,7 +97,7 @@ def test_what_does_not_speak_http_by_its_owners_word_is_no_address() -> None:
     assert found(deployment(), service(*ports, {"port": 5671})) == []
     assert found(deployment(), service({"port": 53, "protocol": "UDP"})) == []
     assert found(deployment(), service({"port": 7777, "name": "http"})) == [
-        ("http://web.shop.svc:7777/", Way.WITHIN, "")
+        ("http://web.shop.svc:7777/", ExposureKind.WITHIN, "")
     ]
 
 

@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from engine.remediation.orchestrators.action_context import Effect
+from engine.remediation.orchestrators.action_context import ActionContext
 from engine.remediation.orchestrators.docker import releases
 from engine.remediation.orchestrators.docker.hashes import hashes_of
 from engine.remediation.orchestrators.docker.pins import changed_services
-from engine.remediation.orchestrators.tools import Refused
+from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.resources.bindings import Compose
 from tests.unit.remediation.resources.test_compose_pins import of_service
 
@@ -121,7 +121,7 @@ def _tool(folder: Path, gone: str) -> None:
 
 
 async def _roll_back(folder: Path, release: str) -> str:
-    effect = Effect("order", folder, lambda: None, lambda _pid: None)
+    effect = ActionContext("order", folder, lambda: None, lambda _pid: None)
     return await releases.release(Compose("shop", "api"), release, effect)
 
 
@@ -133,12 +133,12 @@ async def test_a_service_with_an_env_file_is_rolled_back_unless_that_was_changed
 
     changed = {"image": "shop/api:2", "environment": {"FROM_FILE": "2"}}
     (files / "api.json").write_text(json.dumps(changed))
-    with pytest.raises(Refused, match="was changed and not put live"):
+    with pytest.raises(ActionRefusedError, match="was changed and not put live"):
         await _roll_back(files, "1@old")
 
 
 @pytest.mark.parametrize("said", ["No such image: x", "Error: x: image not known"])
 async def test_an_image_that_is_gone_is_no_fault_of_dockers(files: Path, said: str) -> None:
     _tool(files, said)
-    with pytest.raises(Refused, match="is not here any more"):
+    with pytest.raises(ActionRefusedError, match="is not here any more"):
         await _roll_back(files, "1@gone")

@@ -4,22 +4,27 @@ from pathlib import Path
 
 import pytest
 
-from engine.config.loader import Settings, bound_in, read_settings
-from engine.consensus.cluster.runtime_parameters import Dial
+from engine.config.loader import EngineSettings, binding_digests, read_settings
+from engine.consensus.cluster.runtime_parameters import RuntimeParameter
 from engine.core.codec import Malformed
 from engine.core.types import (
-    Adjust,
     FaultKind,
     Hypothesis,
-    Knob,
-    Plan,
-    Risk,
+    RemediationPlan,
+    RiskLevel,
+    RuntimeParameterKind,
     ServiceName,
+    SetParameter,
 )
-from engine.incidents.views.commands import commands_in_words
-from engine.remediation.orchestrators.custom_parameters import OwnDial, after, dial_in, value_in
+from engine.incidents.views.commands import describe_plan_commands
+from engine.remediation.orchestrators.custom_parameters import (
+    CustomParameter,
+    parameter_state,
+    parse_parameter_output,
+    record_value,
+)
 from engine.remediation.resources.bindings import (
-    Command,
+    CommandBinding,
     Compose,
     Docker,
     Kubernetes,
@@ -27,12 +32,12 @@ from engine.remediation.resources.bindings import (
     Supervisord,
     Systemd,
 )
-from engine.remediation.resources.instances import KnownRun, generation_of
+from engine.remediation.resources.instances import KnownInstance, instance_id_of
 from engine.remediation.resources.validation import read_resources
 
 ORDERS = ServiceName("orders")
 READ, TURN = ("/bin/cat", "/run/admitted"), ("/bin/cp", "/etc/{value}", "/run/admitted")
-DIAL = OwnDial(Knob.ADMITTED, READ, TURN, (1000, 500, 150))
+DIAL = CustomParameter(RuntimeParameterKind.ADMITTED, READ, TURN, (1000, 500, 150))
 WRITTEN = """
 knob = "admitted"
 values = [1000, 500, 150]
@@ -61,7 +66,7 @@ def test_a_way_belongs_to_a_caller_as_the_fleet_calls_him(tmp_path: Path) -> Non
     settings, _, _ = read_settings(tmp_path / "prod.toml")
     binding = settings.resources["orders"]
     assert isinstance(binding, Systemd)
-    assert binding.own_dial(Knob.ROUTE, "web-shop") is not None
+    assert binding.own_dial(RuntimeParameterKind.ROUTE, "web-shop") is not None
 
     (tmp_path / "prod.toml").write_text(route)
     with pytest.raises(Malformed, match="route of WebShop: nobody of that name calls anything"):
@@ -110,8 +115,8 @@ def test_a_dial_is_given_once() -> None:
 
 
 def test_a_repair_goes_one_step_and_none_from_where_somebody_else_has_put_it() -> None:
-    def stands(value: str) -> Dial:
-        return dial_in(DIAL, after((), value, 5_000), is_full=False)
+    def stands(value: str) -> RuntimeParameter:
+        return parameter_state(DIAL, record_value((), value, 5_000), is_full=False)
 
     assert stands("1000").may_be == ("500",)
     assert stands("500").may_be == ("150",)
@@ -119,19 +124,19 @@ def test_a_repair_goes_one_step_and_none_from_where_somebody_else_has_put_it() -
 
 
 def test_what_is_read_is_a_value_or_nothing() -> None:
-    assert value_in("64\n") == ("64", False)
-    assert value_in("64 full\n") == ("64", True)
+    assert parse_parameter_output("64\n") == ("64", False)
+    assert parse_parameter_output("64 full\n") == ("64", True)
     for printed in ("", "64 MB", "--all", "all is well here"):
         with pytest.raises(ValueError, match=r"."):
-            value_in(printed)
+            parse_parameter_output(printed)
 
 
 def test_a_plan_is_shown_with_the_very_command_and_nobody_slips_another_one_in() -> None:
     def shown(value: str) -> str:
-        action = Adjust(ORDERS, Knob.ADMITTED, "1000", value, lapses_s=10)
+        action = SetParameter(ORDERS, RuntimeParameterKind.ADMITTED, "1000", value, lapses_s=10)
         hypothesis = Hypothesis(ORDERS, FaultKind.OVERLOADED, 900, ())
-        plan = Plan((action,), (), hypothesis, (ORDERS,), Risk.MEDIUM, 1)
-        return commands_in_words(plan, {"orders": Systemd("orders.service", dial=(DIAL,))})
+        plan = RemediationPlan((action,), (), hypothesis, (ORDERS,), RiskLevel.MEDIUM, 1)
+        return describe_plan_commands(plan, {"orders": Systemd("orders.service", dial=(DIAL,))})
 
     assert shown("500").endswith("to 500, for 10 s: /bin/cp /etc/500 /run/admitted")
     assert "/bin/cp" not in shown("500 /etc/shadow")
@@ -144,7 +149,7 @@ def test_a_plan_is_shown_with_the_very_command_and_nobody_slips_another_one_in()
         (Docker("a"), 17660737103817, "9c9d24667d3bd1953391f8b344ecbdf5"),
         (Compose("a", "b"), 134323471900157, "bc33c7462fc26b869cc7f322df9216da"),
         (Kubernetes("prod", "shop", "orders"), 110809938547152, "c639c57fd9fb077de60f1a06de0e7dbd"),
-        (Command(("/a",), ("/b",)), 266195167470427, "35b17ec8dca192b905dcc27c141ea963"),
+        (CommandBinding(("/a",), ("/b",)), 266195167470427, "35b17ec8dca192b905dcc27c141ea963"),
         (Supervisord("/run/s", "a"), 279380958027152, "1a2426a5fc5eac3a134980b6be03dbf6"),
     ],
 )
@@ -152,6 +157,6 @@ def test_what_old_settings_bind_is_the_same_run_and_the_same_resource(
     binding: LocalBinding, run: int, bound: str
 ) -> None:
     """Both numbers stand in clusters that go on with this release."""
-    known = KnownRun("a", 7, 5_000, "1", alive=True)
-    assert generation_of(known, binding).pid == run
-    assert bound_in(Settings(resources={"a": binding})) == {"a": bound}
+    known = KnownInstance("a", 7, 5_000, "1", alive=True)
+    assert instance_id_of(known, binding).pid == run
+    assert binding_digests(EngineSettings(resources={"a": binding})) == {"a": bound}

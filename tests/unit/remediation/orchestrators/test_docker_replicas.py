@@ -14,25 +14,30 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.consensus.cluster.findings import ComplaintKind, remedy_in
+from engine.consensus.cluster.findings import OrchestratorFindingKind, remedy_for_finding
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
-from engine.core.lifecycle import MAX_DEPLOYMENT_MS, Hold
+from engine.core.lifecycle import MAX_DEPLOYMENT_MS, ActionHold
 from engine.core.process.halted import is_halted
 from engine.core.types import OutcomeKind, RestartService, ServiceName
 from engine.remediation.actuator.local_executor import LocalExecutor
-from engine.remediation.orchestrators.action_context import Effect
+from engine.remediation.orchestrators.action_context import ActionContext
 from engine.remediation.orchestrators.discovered import kind_of
 from engine.remediation.orchestrators.docker.change import restart
 from engine.remediation.orchestrators.docker.inventory import services
-from engine.remediation.orchestrators.docker.read import Containers
+from engine.remediation.orchestrators.docker.read import ContainerReader
 from engine.remediation.orchestrators.docker.replicas import findings
-from engine.remediation.orchestrators.docker.state import PROJECT, SERVICE, Container, End
-from engine.remediation.orchestrators.observed_state import Look
-from engine.remediation.orchestrators.tools import Refused
+from engine.remediation.orchestrators.docker.state import (
+    PROJECT,
+    SERVICE,
+    ContainerExit,
+    DockerContainer,
+)
+from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.remediation.orchestrators.tools import ActionRefusedError
 from engine.remediation.resources.bindings import Compose
-from engine.remediation.resources.executor_store import Memory
-from engine.remediation.resources.reader import Reader
+from engine.remediation.resources.executor_store import ExecutorStore
+from engine.remediation.resources.reader import ServiceStateReader
 from tests.until import until
 
 DOCKER = """#!{python}
@@ -62,22 +67,24 @@ def iso(unix_ms: int) -> str:
     return datetime.fromtimestamp(unix_ms / 1_000, UTC).isoformat()
 
 
-def _container(name: str, at_ms: int, service: str, state: dict[str, object]) -> Container:
+def _container(name: str, at_ms: int, service: str, state: dict[str, object]) -> DockerContainer:
     labels = {
         PROJECT: "shop",
         SERVICE: service,
         "com.docker.compose.depends_on": "migrate:service_completed_successfully:false",
     }
     inspected = {"Id": name, "Name": f"/shop-{name}", "Image": "sha256:1", "Created": iso(at_ms)}
-    return msgspec.convert(inspected | {"State": state, "Config": {"Labels": labels}}, Container)
+    return msgspec.convert(
+        inspected | {"State": state, "Config": {"Labels": labels}}, DockerContainer
+    )
 
 
-def running(name: str, at_ms: int, service: str = "web", **state: object) -> Container:
+def running(name: str, at_ms: int, service: str = "web", **state: object) -> DockerContainer:
     usual = {"Status": "running", "Running": True, "StartedAt": iso(at_ms)}
     return _container(name, at_ms, service, usual | state)
 
 
-def created(name: str, at_ms: int, **state: object) -> Container:
+def created(name: str, at_ms: int, **state: object) -> DockerContainer:
     usual = {"Status": "created", "Running": False, "StartedAt": "0001-01-01T00:00:00Z"}
     return _container(name, at_ms, "web", usual | state)
 
@@ -91,21 +98,21 @@ class Daemon:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
-        self.source = Containers()
+        self.source = ContainerReader()
         tool = folder / "docker"
         tool.write_text(DOCKER.format(python=sys.executable, project=PROJECT, service=SERVICE))
         tool.chmod(0o755)
 
-    def has(self, *containers: Container) -> None:
+    def has(self, *containers: DockerContainer) -> None:
         (self.folder / "containers.json").write_bytes(msgspec.json.encode(containers))
 
-    async def look(self, binding: Compose) -> Look:
+    async def look(self, binding: Compose) -> ObservedState:
         look = (await self.source.look({"it": binding}))["it"]
-        assert isinstance(look, Look)
+        assert isinstance(look, ObservedState)
         return look
 
     async def restart(self, binding: Compose) -> str:
-        await restart(binding, Effect("test", self.folder, lambda: None, lambda _: None, ()))
+        await restart(binding, ActionContext("test", self.folder, lambda: None, lambda _: None, ()))
         return (self.folder / "restarted").read_text()
 
 
@@ -122,9 +129,9 @@ async def test_a_held_back_container_is_starting_and_says_what_it_depends_on(
 
     look = await daemon.look(WEB)
 
-    assert (look.alive, look.phase, look.hold) == (False, "starting", Hold.DEPLOYMENT)
+    assert (look.alive, look.phase, look.hold) == (False, "starting", ActionHold.DEPLOYMENT)
     assert [(it.kind, it.detail) for it in look.complaints] == [
-        (ComplaintKind.HELD_BACK, "depends on migrate")
+        (OrchestratorFindingKind.HELD_BACK, "depends on migrate")
     ]
 
 
@@ -133,7 +140,7 @@ async def test_a_container_that_docker_could_not_start_is_not_held_back(daemon: 
 
     look = await daemon.look(WEB)
 
-    assert (look.exit, look.hold) == ("port is already allocated", Hold.NONE)
+    assert (look.exit, look.hold) == ("port is already allocated", ActionHold.NONE)
 
 
 async def test_a_new_container_beside_the_running_one_is_no_restart(daemon: Daemon) -> None:
@@ -144,16 +151,16 @@ async def test_a_new_container_beside_the_running_one_is_no_restart(daemon: Daem
 
     look = await daemon.look(WEB)
 
-    assert (look.alive, look.run, look.hold) == (True, before.run, Hold.DEPLOYMENT)
-    with pytest.raises(Refused, match="deployment is in progress"):
+    assert (look.alive, look.run, look.hold) == (True, before.run, ActionHold.DEPLOYMENT)
+    with pytest.raises(ActionRefusedError, match="deployment is in progress"):
         await daemon.restart(WEB)
 
 
 async def test_the_executor_refuses_when_a_deployment_began_after_the_plan(daemon: Daemon) -> None:
     database = running("d", now_ms() - 60_000, "db")
     daemon.has(database)
-    with closing(Memory(daemon.folder / "memory.sqlite")) as memory:
-        reader = Reader({"db": DB}, memory, SystemClock())
+    with closing(ExecutorStore(daemon.folder / "memory.sqlite")) as memory:
+        reader = ServiceStateReader({"db": DB}, memory, SystemClock())
         status = await reader.look("db")
         assert status is not None
         assert status.generation is not None
@@ -163,7 +170,7 @@ async def test_the_executor_refuses_when_a_deployment_began_after_the_plan(daemo
         executor = LocalExecutor({"db": DB}, reader, memory, SystemClock())
         report = await executor.perform(ActionKey(bytes(32), 0), action)
 
-    assert (report.outcome, report.reason) == (OutcomeKind.NOT_DONE, Hold.DEPLOYMENT)
+    assert (report.outcome, report.reason) == (OutcomeKind.NOT_DONE, ActionHold.DEPLOYMENT)
     assert not (daemon.folder / "restarted").exists()
 
 
@@ -173,7 +180,7 @@ async def test_the_leftover_of_an_aborted_deployment_blocks_nothing_and_stays_un
     long_ago_ms = now_ms() - 2 * MAX_DEPLOYMENT_MS
     daemon.has(running("a", long_ago_ms), created("b", long_ago_ms))
 
-    assert (await daemon.look(WEB)).hold is Hold.NONE
+    assert (await daemon.look(WEB)).hold is ActionHold.NONE
     assert await daemon.restart(WEB) == "a"
 
 
@@ -209,29 +216,35 @@ def test_a_health_check_that_cannot_run_is_no_finding(status: str, code: int, ou
 def test_a_halted_replica_is_named_with_the_command_that_restarts_it() -> None:
     (found,) = findings([running("a", 1_000), running("B", 1_000)], {}, {"B": 5_000}, ())
 
-    assert (found.kind, found.since_ms, found.serves) == (ComplaintKind.HALTED, 5_000, True)
-    assert remedy_in(found.in_words).endswith(": docker restart shop-B")
+    assert (found.kind, found.since_ms, found.serves) == (
+        OrchestratorFindingKind.HALTED,
+        5_000,
+        True,
+    )
+    assert remedy_for_finding(found.in_words).endswith(": docker restart shop-B")
 
 
 @pytest.mark.parametrize("by_hand", [True, False])
 def test_an_exited_replica_is_a_finding_unless_somebody_stopped_it(by_hand: bool) -> None:
     exited = running("b", 1_000, Status="exited", Running=False, ExitCode=137)
 
-    found = findings([running("a", 1_000), exited], {"b": End(by_hand=by_hand)}, {}, ())
+    found = findings([running("a", 1_000), exited], {"b": ContainerExit(by_hand=by_hand)}, {}, ())
 
-    assert [it.kind for it in found] == ([] if by_hand else [ComplaintKind.REPLICA_DOWN])
+    assert [it.kind for it in found] == ([] if by_hand else [OrchestratorFindingKind.REPLICA_DOWN])
 
 
 def test_a_replica_that_docker_restarts_is_left_to_docker() -> None:
     looping = running("b", 1_000, Status="restarting", Restarting=True, ExitCode=1)
 
-    assert findings([running("a", 1_000), looping], {"b": End(by_hand=False)}, {}, ()) == ()
+    assert (
+        findings([running("a", 1_000), looping], {"b": ContainerExit(by_hand=False)}, {}, ()) == ()
+    )
 
 
 async def test_the_last_status_is_marked_while_docker_does_not_answer(daemon: Daemon) -> None:
     daemon.has(running("a", 1_000))
-    with closing(Memory(daemon.folder / "memory.sqlite")) as memory:
-        reader = Reader({"web": WEB}, memory, SystemClock())
+    with closing(ExecutorStore(daemon.folder / "memory.sqlite")) as memory:
+        reader = ServiceStateReader({"web": WEB}, memory, SystemClock())
 
         def marks() -> list[bool]:
             return [it.life.is_unconfirmed for it in reader.status.services if it.life]

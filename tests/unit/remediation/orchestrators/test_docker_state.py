@@ -5,21 +5,21 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.core.lifecycle import Phase
-from engine.remediation.orchestrators.docker.change import restart_within_s
-from engine.remediation.orchestrators.docker.read import Containers, source
+from engine.core.lifecycle import OrchestratorPhase
+from engine.remediation.orchestrators.docker.change import restart_timeout_s
+from engine.remediation.orchestrators.docker.read import ContainerReader, source
 from engine.remediation.orchestrators.docker.state import (
     RELEASE,
-    Container,
-    End,
-    chosen,
-    containers_in,
-    end_in,
-    look_from_docker,
+    ContainerExit,
+    DockerContainer,
+    matching_container_ids,
+    parse_containers,
+    parse_exit_events,
     sharing_network,
+    state_from_docker,
     unix_ms,
 )
-from engine.remediation.orchestrators.observed_state import Unreadable
+from engine.remediation.orchestrators.observed_state import StateUnavailableError
 from engine.remediation.orchestrators.status_parsing import is_release
 from engine.remediation.resources.bindings import Compose, Docker
 
@@ -27,7 +27,7 @@ ID, IMAGE = "c1ac06db082a" + "0" * 52, "sha256:7018b2cd240c" + "0" * 52
 STARTED = "2026-12-20T12:44:39.648639659Z"
 
 
-def container(identity: str = ID, **changes: object) -> Container:
+def container(identity: str = ID, **changes: object) -> DockerContainer:
     """One that runs; ``changes`` by their places, with dots for underscores."""
     said: dict[str, object] = {
         "Id": identity,
@@ -45,11 +45,11 @@ def container(identity: str = ID, **changes: object) -> Container:
         for part in way:
             at = at[part]  # type: ignore[assignment]
         at[last] = value
-    return containers_in(msgspec.json.encode([said]).decode())[0]
+    return parse_containers(msgspec.json.encode([said]).decode())[0]
 
 
 def test_a_run_is_named_by_container_and_start() -> None:
-    look = look_from_docker([container()], {})
+    look = state_from_docker([container()], {})
     assert (look.alive, look.run, look.pid) == (True, f"{ID} {STARTED}", 77)
     assert look.started_ms == unix_ms(STARTED) == 1_797_770_679_648
 
@@ -76,28 +76,28 @@ def test_a_release_is_the_tag_and_the_image_that_it_meant_then(
 
 def test_between_two_tries_it_is_dead_although_docker_calls_it_running() -> None:
     seen = container(State_Restarting=True, State_ExitCode=137, RestartCount=3)
-    look = look_from_docker([seen], {ID: End("signal 9", by_hand=False)})
+    look = state_from_docker([seen], {ID: ContainerExit("signal 9", by_hand=False)})
     assert (look.alive, look.exit, look.restarts, look.on_purpose) == (False, "signal 9", 3, False)
 
 
 @pytest.mark.parametrize(
     ("policy", "end", "on_purpose"),
     [
-        ("no", End("code 1", by_hand=False), False),
-        ("no", End("code 0", by_hand=True), True),
-        ("no", End(), False),
+        ("no", ContainerExit("code 1", by_hand=False), False),
+        ("no", ContainerExit("code 0", by_hand=True), True),
+        ("no", ContainerExit(), False),
         # It would have been started again.
-        ("always", End(), True),
-        ("always", End("signal 9", by_hand=False), False),
+        ("always", ContainerExit(), True),
+        ("always", ContainerExit("signal 9", by_hand=False), False),
     ],
 )
 def test_who_stopped_it_decides_whether_that_is_a_fault(
-    policy: str, end: End, on_purpose: bool
+    policy: str, end: ContainerExit, on_purpose: bool
 ) -> None:
     seen = container(
         State_Status="exited", State_Running=False, HostConfig_RestartPolicy={"Name": policy}
     )
-    assert look_from_docker([seen], {ID: end}).on_purpose == on_purpose
+    assert state_from_docker([seen], {ID: end}).on_purpose == on_purpose
 
 
 def test_what_docker_could_not_start_after_a_boot_was_stopped_by_nobody() -> None:
@@ -108,8 +108,8 @@ def test_what_docker_could_not_start_after_a_boot_was_stopped_by_nobody() -> Non
         State_Error="driver failed programming external connectivity",
         HostConfig_RestartPolicy={"Name": "always"},
     )
-    look = look_from_docker([seen], {})
-    assert (look.on_purpose, look.phase) == (False, Phase.NONE)
+    look = state_from_docker([seen], {})
+    assert (look.on_purpose, look.phase) == (False, OrchestratorPhase.NONE)
     assert look.exit.startswith("driver failed")
 
 
@@ -119,32 +119,38 @@ def test_memory_explains_only_the_end_that_it_brings() -> None:
             State_Status="exited", State_Running=False, State_ExitCode=code, State_OOMKilled=True
         )
         die = f'{{"Action":"die","Actor":{{"Attributes":{{"exitCode":"{code}"}}}}}}\n'
-        assert look_from_docker([seen], {}).exit == how
-        assert end_in('{"Action":"oom"}\n' + die).how == how
+        assert state_from_docker([seen], {}).exit == how
+        assert parse_exit_events('{"Action":"oom"}\n' + die).how == how
 
 
 @pytest.mark.parametrize(
     ("changes", "phase"),
     [
-        ({"State_Running": False, "State_Status": "exited"}, Phase.ENDED),
-        ({"State_Restarting": True, "State_ExitCode": 7}, Phase.RETRYING),
-        ({"State_Restarting": True}, Phase.ENDED),
-        ({"State_Health": {"Status": "starting"}}, Phase.STARTING),
-        ({"State_Health": {"Status": "healthy"}}, Phase.NONE),
-        ({"State_Status": "paused"}, Phase.STOPPING),
+        ({"State_Running": False, "State_Status": "exited"}, OrchestratorPhase.ENDED),
+        ({"State_Restarting": True, "State_ExitCode": 7}, OrchestratorPhase.RETRYING),
+        ({"State_Restarting": True}, OrchestratorPhase.ENDED),
+        ({"State_Health": {"Status": "starting"}}, OrchestratorPhase.STARTING),
+        ({"State_Health": {"Status": "healthy"}}, OrchestratorPhase.NONE),
+        ({"State_Status": "paused"}, OrchestratorPhase.STOPPING),
     ],
 )
-def test_docker_tells_what_is_under_way(changes: dict[str, object], phase: Phase) -> None:
-    assert look_from_docker([container(**changes)], {}).phase is phase
+def test_docker_tells_what_is_under_way(
+    changes: dict[str, object], phase: OrchestratorPhase
+) -> None:
+    assert state_from_docker([container(**changes)], {}).phase is phase
 
 
 def test_events_tell_how_a_run_ended_and_whether_somebody_wanted_that() -> None:
     die = '{"Action":"die","Actor":{"ID":"a","Attributes":{"exitCode":"%d"}},"time":1}\n'
-    assert end_in(die % 7) == End("code 7", by_hand=False)
-    assert end_in(die % 7 + die % 139) == End("signal 11", by_hand=False)
-    assert end_in('{"Action":"oom"}\n' + die % 137) == End("out of memory", by_hand=False)
-    assert end_in(die % 137 + '{"Action":"stop"}\n') == End("signal 9", by_hand=True)
-    assert end_in("not JSON\n") == End()
+    assert parse_exit_events(die % 7) == ContainerExit("code 7", by_hand=False)
+    assert parse_exit_events(die % 7 + die % 139) == ContainerExit("signal 11", by_hand=False)
+    assert parse_exit_events('{"Action":"oom"}\n' + die % 137) == ContainerExit(
+        "out of memory", by_hand=False
+    )
+    assert parse_exit_events(die % 137 + '{"Action":"stop"}\n') == ContainerExit(
+        "signal 9", by_hand=True
+    )
+    assert parse_exit_events("not JSON\n") == ContainerExit()
 
 
 PODMAN = '{"ID":"a","Name":"web","Status":"%s","Type":"container","time":1%s}\n'
@@ -152,22 +158,22 @@ PODMAN = '{"ID":"a","Name":"web","Status":"%s","Type":"container","time":1%s}\n'
 
 def test_podman_tells_the_same_in_words_of_its_own() -> None:
     died, stop = PODMAN % ("died", ',"ContainerExitCode":7'), PODMAN % ("stop", "")
-    assert end_in(died) == End("code 7", by_hand=False)
-    assert end_in(stop + died) == End("code 7", by_hand=True)
-    assert end_in(stop + died + died) == End("code 7", by_hand=False)
+    assert parse_exit_events(died) == ContainerExit("code 7", by_hand=False)
+    assert parse_exit_events(stop + died) == ContainerExit("code 7", by_hand=True)
+    assert parse_exit_events(stop + died + died) == ContainerExit("code 7", by_hand=False)
     assert unix_ms("2026-12-20T13:44:39.648639659+01:00") == unix_ms(STARTED)
     assert unix_ms("0001-01-01T00:00:00Z") == unix_ms("") == 0
 
     crashed = container(State_Status="stopped", State_Running=False, State_ExitCode=0)
-    assert look_from_docker([crashed], {}).phase is Phase.ENDED
+    assert state_from_docker([crashed], {}).phase is OrchestratorPhase.ENDED
     stopped = container(State_Status="exited", State_Running=False, State_StoppedByUser=True)
-    assert look_from_docker([stopped], {}).on_purpose
+    assert state_from_docker([stopped], {}).on_purpose
 
 
 def test_each_of_many_containers_has_its_time_to_stop() -> None:
-    assert restart_within_s([container()] * 2) == 120
-    assert restart_within_s([container()] * 12) == 180
-    assert restart_within_s([container(Config_StopTimeout=600)]) == 605
+    assert restart_timeout_s([container()] * 2) == 120
+    assert restart_timeout_s([container()] * 12) == 180
+    assert restart_timeout_s([container(Config_StopTimeout=600)]) == 605
 
 
 @pytest.mark.parametrize(
@@ -189,8 +195,8 @@ async def test_whoever_finds_docker_silent_is_told_to_start_it(
     tool.chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
 
-    with pytest.raises(Unreadable) as error:
-        await Containers().look({"web": Docker("web")})
+    with pytest.raises(StateUnavailableError) as error:
+        await ContainerReader().look({"web": Docker("web")})
 
     assert error.value.mend == f"{mend} start docker"
 
@@ -203,9 +209,9 @@ def test_what_speaks_of_changes_names_no_field_of_one_version() -> None:
 
 def test_containers_are_found_by_name_or_by_service() -> None:
     listed = "a\tweb\t\t\t\nb\tshop-api-1\tshop\tapi\tFalse\nc\tshop-api-run-1\tshop\tapi\tTrue\n"
-    assert chosen(listed, Docker("web")) == ["a"]
-    assert chosen(listed, Compose("shop", "api")) == ["b"]
-    assert chosen(listed, Compose("shop", "web")) == []
+    assert matching_container_ids(listed, Docker("web")) == ["a"]
+    assert matching_container_ids(listed, Compose("shop", "api")) == ["b"]
+    assert matching_container_ids(listed, Compose("shop", "web")) == []
 
 
 def test_who_uses_the_network_of_another_is_known() -> None:

@@ -29,7 +29,7 @@ async def test_a_look_is_due_at_once_when_something_changes_and_else_seldom(
     most_s: float,
 ) -> None:
     monkeypatch.setattr(event_stream, "CONNECTED_S", 0.0)
-    monkeypatch.setattr(event_stream, "LOOK_RARELY_S", 6.0)
+    monkeypatch.setattr(event_stream, "IDLE_POLL_INTERVAL_S", 6.0)
     watch, loop = EventStream(argv), asyncio.get_running_loop()
     hearing = asyncio.create_task(watch.run())
     await asyncio.sleep(0.3)
@@ -49,8 +49,8 @@ async def test_a_look_is_due_at_once_when_something_changes_and_else_seldom(
 async def test_slow_looks_see_the_first_changes_at_once_and_are_rested_from_later(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(event_stream, "AT_MOST_EVERY_S", 0.0)
-    monkeypatch.setattr(event_stream, "AT_ONCE_S", 3.0)
+    monkeypatch.setattr(event_stream, "MIN_POLL_INTERVAL_S", 0.0)
+    monkeypatch.setattr(event_stream, "BURST_ALLOWANCE_S", 3.0)
     watch, loop = EventStream(("sleep", "60")), asyncio.get_running_loop()
 
     async def paused_s() -> float:

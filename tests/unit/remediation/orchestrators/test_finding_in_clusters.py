@@ -5,20 +5,20 @@ from typing import Any
 
 import pytest
 
-from engine.config.discovery.calls import calls
-from engine.core.types import Generation, RestartService, ServiceName
-from engine.remediation.orchestrators.discovery_options import Context
+from engine.config.discovery.calls import infer_calls
+from engine.core.types import InstanceId, RestartService, ServiceName
+from engine.remediation.orchestrators.discovery_options import KubeContext
 from engine.remediation.orchestrators.kubernetes.inventory import (
     context_of,
-    is_of_the_cluster,
+    is_system_namespace,
     services,
 )
-from engine.remediation.orchestrators.kubernetes.login import objection_in
+from engine.remediation.orchestrators.kubernetes.login import explain_kubectl_error
 from engine.remediation.orchestrators.kubernetes.settings import config_maps_in
-from engine.remediation.resources.bindings import Kubernetes, action_by
+from engine.remediation.resources.bindings import Kubernetes, describe_action
 from engine.remediation.resources.validation import read_resources
 
-CONTEXT = Context("prod", "shop", "k8s.example.com", "me", "aws sso login")
+CONTEXT = KubeContext("prod", "shop", "k8s.example.com", "me", "aws sso login")
 
 
 def workload(name: str, kind: str = "Deployment", namespace: str = "shop", **pod: Any) -> Any:
@@ -30,7 +30,7 @@ def workload(name: str, kind: str = "Deployment", namespace: str = "shop", **pod
 
 def called(*items: Any, maps: Any = None) -> set[tuple[str, str]]:
     found = services({"items": items}, CONTEXT, config_maps_in({"items": maps or []}))
-    return {(it.caller, it.callee) for it in calls(found, {})}
+    return {(it.caller, it.callee) for it in infer_calls(found, {})}
 
 
 def config_map(name: str, namespace: str = "shop", **data: str) -> Any:
@@ -106,14 +106,14 @@ def test_each_kind_of_workload_is_bound_as_what_it_is_and_jobs_as_jobs() -> None
     assert ran.state == "has done its work"
     table = read_resources({"db": found["db"].resource})["db"]
     binding = Kubernetes(**{key: it for key, it in table.items() if key != "type"})  # type: ignore[arg-type]
-    restart = RestartService(ServiceName("db"), Generation(1, 1, "1"))
-    assert action_by(binding, restart).endswith("rollout restart statefulset/db")
+    restart = RestartService(ServiceName("db"), InstanceId(1, 1, "1"))
+    assert describe_action(binding, restart).endswith("rollout restart statefulset/db")
 
 
 def test_namespaces_of_the_cluster_itself_are_left_out() -> None:
     its_own = ("kube-system", "istio-system", "openshift-dns", "gke-managed-cim")
-    assert all(map(is_of_the_cluster, its_own))
-    assert not any(map(is_of_the_cluster, ("shop", "default", "ingress-nginx", "systems")))
+    assert all(map(is_system_namespace, its_own))
+    assert not any(map(is_system_namespace, ("shop", "default", "ingress-nginx", "systems")))
 
 
 @pytest.mark.parametrize(
@@ -164,7 +164,7 @@ def test_namespaces_of_the_cluster_itself_are_left_out() -> None:
 def test_an_ended_login_and_a_missing_right_are_said_with_the_remedy(
     complaint: str, said: str, mend: str
 ) -> None:
-    assert objection_in(complaint, CONTEXT) == (said, mend)
+    assert explain_kubectl_error(complaint, CONTEXT) == (said, mend)
 
 
 def test_how_to_log_in_is_known_by_who_gives_the_tokens() -> None:

@@ -6,13 +6,19 @@ from typing import Any
 
 import pytest
 
-from engine.core.lifecycle import Phase, State, Who, follow, heard
-from engine.core.types import Alteration, Generation, RestartService, ServiceName
-from engine.remediation.orchestrators.kubernetes.jobs import looks_in
+from engine.core.lifecycle import (
+    OrchestratorPhase,
+    ProcessLifecycleState,
+    Who,
+    track_lifecycle,
+    with_orchestrator_report,
+)
+from engine.core.types import InstanceId, RestartService, ServiceChangeKind, ServiceName
+from engine.remediation.orchestrators.kubernetes.jobs import parse_job_states
 from engine.remediation.orchestrators.kubernetes.read import source
 from engine.remediation.orchestrators.kubernetes.rights import role_for
-from engine.remediation.orchestrators.observed_state import Look
-from engine.remediation.resources.bindings import Kubernetes, action_by, knows_releases
+from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.remediation.resources.bindings import Kubernetes, describe_action, knows_releases
 
 NIGHTLY = Kubernetes("", "shop", "nightly", kind="CronJob")
 AT = "2026-12-20T03:00:0%dZ"
@@ -40,9 +46,9 @@ def pod(number: int, **state: Any) -> dict[str, Any]:
     return {"kind": "Pod", "metadata": metadata, "status": {"containerStatuses": containers}}
 
 
-def seen(*items: dict[str, Any]) -> Look:
+def seen(*items: dict[str, Any]) -> ObservedState:
     cron = {"kind": "CronJob", "metadata": {"name": "nightly", "uid": "cron"}}
-    return looks_in(json.dumps({"items": [cron, *items]}), {"nightly": NIGHTLY})["nightly"]
+    return parse_job_states(json.dumps({"items": [cron, *items]}), {"nightly": NIGHTLY})["nightly"]
 
 
 RUNS = {"running": {"startedAt": AT % 2}}
@@ -53,30 +59,30 @@ DONE = job(1, ("Complete", ""), completionTime=AT % 1)
 @pytest.mark.parametrize(
     ("items", "state", "ended"),
     [
-        ([], State.ENDED, "it has not run yet"),
-        ([DONE], State.ENDED, "code 0"),
-        ([DONE, job(2, active=1), pod(2, **RUNS)], State.STARTING, ""),
-        ([DONE, job(2, active=1), pod(2, waiting={"reason": "ContainerCreating"})], State.STARTING, "not started"),
-        ([DONE, job(2, active=1, failed=1), pod(2, **BROKE)], State.DEAD, "code 3"),
+        ([], ProcessLifecycleState.ENDED, "it has not run yet"),
+        ([DONE], ProcessLifecycleState.ENDED, "code 0"),
+        ([DONE, job(2, active=1), pod(2, **RUNS)], ProcessLifecycleState.STARTING, ""),
+        ([DONE, job(2, active=1), pod(2, waiting={"reason": "ContainerCreating"})], ProcessLifecycleState.STARTING, "not started"),
+        ([DONE, job(2, active=1, failed=1), pod(2, **BROKE)], ProcessLifecycleState.DEAD, "code 3"),
         (
             [DONE, job(2, ("Failed", "BackoffLimitExceeded"), failed=7), pod(2, **BROKE)],
-            State.DEAD,
+            ProcessLifecycleState.DEAD,
             "code 3, BackoffLimitExceeded",
         ),
-        ([job(1, ("Failed", "DeadlineExceeded")), job(2, ("Complete", ""))], State.ENDED, "code 0"),
+        ([job(1, ("Failed", "DeadlineExceeded")), job(2, ("Complete", ""))], ProcessLifecycleState.ENDED, "code 0"),
     ],
 )  # fmt: skip
 def test_the_newest_job_says_whether_the_work_gets_done(
-    items: list[dict[str, Any]], state: State, ended: str
+    items: list[dict[str, Any]], state: ProcessLifecycleState, ended: str
 ) -> None:
     look = seen(*items)
-    course, _ = follow("nightly", None, look, 1)
+    course, _ = track_lifecycle("nightly", None, look, 1)
     assert (course.life.state, look.exit) == (state, ended)
 
 
 def test_a_job_that_is_tried_again_is_not_given_up() -> None:
     tried = seen(job(2, active=1, failed=1), pod(2, **BROKE))
-    assert (tried.phase, tried.restarts) == (Phase.RETRYING, 1)
+    assert (tried.phase, tried.restarts) == (OrchestratorPhase.RETRYING, 1)
     assert seen(job(2, active=1), pod(2, **RUNS)).speaks == "pod-2"
 
 
@@ -94,37 +100,39 @@ COMPLETE, FAILED = ("Complete", ""), ("Failed", "BackoffLimitExceeded")
 @pytest.mark.parametrize(
     ("before", "next_run", "by", "what"),
     [
-        (COMPLETE, run(2), Who.ORCHESTRATOR, Alteration.STARTED),
-        (COMPLETE, run(2, "nightly:2"), Who.DEPLOYMENT, Alteration.RELEASED),
-        (FAILED, run(2), Who.UNKNOWN, Alteration.STARTED),
-        (FAILED, run(2, "nightly:2"), Who.DEPLOYMENT, Alteration.RELEASED),
+        (COMPLETE, run(2), Who.ORCHESTRATOR, ServiceChangeKind.STARTED),
+        (COMPLETE, run(2, "nightly:2"), Who.DEPLOYMENT, ServiceChangeKind.RELEASED),
+        (FAILED, run(2), Who.UNKNOWN, ServiceChangeKind.STARTED),
+        (FAILED, run(2, "nightly:2"), Who.DEPLOYMENT, ServiceChangeKind.RELEASED),
     ],
 )
 def test_the_next_run_is_starting_until_its_pod_runs_and_is_no_release(
-    before: tuple[str, str], next_run: dict[str, Any], by: Who, what: Alteration
+    before: tuple[str, str], next_run: dict[str, Any], by: Who, what: ServiceChangeKind
 ) -> None:
-    course, _ = follow("nightly", None, seen(run(1, "nightly:1", before)), 1)
-    course, events = follow("nightly", course, seen(run(1, "nightly:1", before), next_run), 2)
+    course, _ = track_lifecycle("nightly", None, seen(run(1, "nightly:1", before)), 1)
+    course, events = track_lifecycle(
+        "nightly", course, seen(run(1, "nightly:1", before), next_run), 2
+    )
 
-    view = heard(None, course.life, course.life.since_ms, is_asked=False)
+    view = with_orchestrator_report(None, course.life, course.life.since_ms, is_asked=False)
     assert (course.life.by, [it.what for it in events]) == (by, [what])
     assert view.is_excused(course.life.since_ms + 60_000)
     creating = pod(2, waiting={"reason": "ContainerCreating"})
-    course, events = follow("nightly", course, seen(next_run, creating), 3)
+    course, events = track_lifecycle("nightly", course, seen(next_run, creating), 3)
     assert (events, course.life.again) == ((), False)
 
 
 def test_a_pod_that_has_done_its_work_is_no_failure_before_its_job_says_so() -> None:
     ended = pod(2, terminated={"exitCode": 0, "finishedAt": AT % 3})
     ended["status"]["phase"] = "Succeeded"
-    assert seen(job(2, active=1), ended).phase is Phase.STARTING
+    assert seen(job(2, active=1), ended).phase is OrchestratorPhase.STARTING
     waits = pod(2, waiting={"reason": "ImagePullBackOff"})
-    assert seen(job(2, active=1), waits).phase is Phase.RETRYING
+    assert seen(job(2, active=1), waits).phase is OrchestratorPhase.RETRYING
 
 
 def test_nobody_starts_a_job_and_its_right_is_to_be_read() -> None:
-    restart = RestartService(ServiceName("nightly"), Generation(1, 1, "1"))
-    assert action_by(NIGHTLY, restart).startswith("nothing")
+    restart = RestartService(ServiceName("nightly"), InstanceId(1, 1, "1"))
+    assert describe_action(NIGHTLY, restart).startswith("nothing")
     assert not knows_releases(NIGHTLY)
     role = role_for([NIGHTLY])
     assert "resources: [cronjobs, jobs], verbs: [list]" in role
@@ -144,10 +152,10 @@ async def test_why_a_job_does_not_begin_is_told_and_a_cluster_is_asked_no_more_t
     monkeypatch.setenv("PATH", f"{tmp_path}:/bin:/usr/bin")
     jobs, _ = source(NIGHTLY)
 
-    async def told(*items: dict[str, Any]) -> Look:
+    async def told(*items: dict[str, Any]) -> ObservedState:
         (tmp_path / "jobs").write_text(json.dumps({"items": [cron, *items]}) + "\n")
         look = (await jobs.look({"nightly": NIGHTLY}))["nightly"]
-        assert isinstance(look, Look)
+        assert isinstance(look, ObservedState)
         return look
 
     assert (await told(DONE)).complaints == ()

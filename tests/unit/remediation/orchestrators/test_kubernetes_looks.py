@@ -11,12 +11,12 @@ from typing import Any
 import pytest
 import structlog
 
-from engine.consensus.cluster.findings import Complaint
-from engine.core.lifecycle import Phase
+from engine.consensus.cluster.findings import OrchestratorFinding
+from engine.core.lifecycle import OrchestratorPhase
 from engine.remediation.orchestrators.kubernetes import read as kubernetes
-from engine.remediation.orchestrators.kubernetes.read import Deployments
-from engine.remediation.orchestrators.observed_state import Look, Unreadable
-from engine.remediation.orchestrators.tools import Said
+from engine.remediation.orchestrators.kubernetes.read import WorkloadReader
+from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
+from engine.remediation.orchestrators.tools import CompletedTool
 from engine.remediation.resources.bindings import Kubernetes
 
 
@@ -25,12 +25,12 @@ async def test_settings_and_others_are_read_when_something_fails_and_then_once_a
 ) -> None:
     asked: Counter[str] = Counter()
 
-    async def run(argv: Sequence[str], _within_s: float) -> Said:
+    async def run(argv: Sequence[str], _within_s: float) -> CompletedTool:
         asked.update(argv[argv.index("get") + 1].split(","))
-        return Said(0, '{"items": []}', "")
+        return CompletedTool(0, '{"items": []}', "")
 
     monkeypatch.setattr(kubernetes.tools, "run", run)
-    deployments, binding = Deployments(), Kubernetes("test", "shop", "orders")
+    deployments, binding = WorkloadReader(), Kubernetes("test", "shop", "orders")
 
     async def look(*, ail: bool) -> tuple[int, int, int]:
         asked.clear()
@@ -42,7 +42,7 @@ async def test_settings_and_others_are_read_when_something_fails_and_then_once_a
     assert await look(ail=True) == (1, 0, 0)
     assert await look(ail=False) == (0, 0, 0)
     assert await look(ail=True) == (1, 1, 0)
-    monkeypatch.setattr(kubernetes, "AROUND_EVERY_S", 0.0)
+    monkeypatch.setattr(kubernetes, "CONTEXT_INTERVAL_S", 0.0)
     assert await look(ail=True) == (1, 1, 1)
     assert await look(ail=False) == (1, 1, 0)
 
@@ -82,14 +82,14 @@ async def test_what_may_not_be_read_is_said_once_and_the_rest_of_the_same_answer
     )
     tool.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:/bin:/usr/bin")
-    monkeypatch.setattr(kubernetes, "AROUND_EVERY_S", 0.0)
-    deployments, binding = Deployments(), Kubernetes("test", "shop", "orders")
+    monkeypatch.setattr(kubernetes, "CONTEXT_INTERVAL_S", 0.0)
+    deployments, binding = WorkloadReader(), Kubernetes("test", "shop", "orders")
 
     with structlog.testing.capture_logs() as logs:
         looks = [(await deployments.look({"orders": binding}))["orders"] for _ in range(2)]
 
     for look in looks:
-        assert isinstance(look, Look)
+        assert isinstance(look, ObservedState)
         assert look.complaints[0].thing == "MutatingWebhookConfiguration labels"
     assert [it["why"] for it in logs] == ["it may not list jobs"]
     asked = (tmp_path / "asked").read_text()
@@ -102,13 +102,13 @@ async def test_who_never_works_is_asked_about_no_more_often_than_who_does(
 ) -> None:
     asked: list[str] = []
 
-    async def run(argv: Sequence[str], _within_s: float) -> Said:
+    async def run(argv: Sequence[str], _within_s: float) -> CompletedTool:
         asked.append(argv[argv.index("get") + 1])
         items = [NO_PODS] if asked[-1].startswith("deployments,") else []
-        return Said(0, json.dumps({"items": items}), "")
+        return CompletedTool(0, json.dumps({"items": items}), "")
 
     monkeypatch.setattr(kubernetes.tools, "run", run)
-    deployments, binding = Deployments(), Kubernetes("test", "shop", "orders")
+    deployments, binding = WorkloadReader(), Kubernetes("test", "shop", "orders")
 
     async def look() -> bool:
         asked.clear()
@@ -116,9 +116,9 @@ async def test_who_never_works_is_asked_about_no_more_often_than_who_does(
         return "events" in asked
 
     assert [await look() for _ in range(3)] == [True] * 3
-    monkeypatch.setattr(kubernetes, "NEWS_S", 0.0)
+    monkeypatch.setattr(kubernetes, "NEW_FAILURE_S", 0.0)
     assert [await look() for _ in range(3)] == [False] * 3
-    monkeypatch.setattr(kubernetes, "AROUND_EVERY_S", 0.0)
+    monkeypatch.setattr(kubernetes, "CONTEXT_INTERVAL_S", 0.0)
     assert await look()
 
 
@@ -127,15 +127,15 @@ async def test_the_event_loop_goes_on_while_a_namespace_is_judged(
 ) -> None:
     loop, went_on = asyncio.get_running_loop(), Event()
 
-    def judge(*_: object) -> dict[str, tuple[Complaint, ...]]:
+    def judge(*_: object) -> dict[str, tuple[OrchestratorFinding, ...]]:
         loop.call_soon_threadsafe(went_on.set)
         assert went_on.wait(10.0), "nobody obeys orders meanwhile"
         return {"orders": ()}
 
-    monkeypatch.setattr(kubernetes, "complaints_in", judge)
+    monkeypatch.setattr(kubernetes, "diagnose_namespace", judge)
     binding = Kubernetes("test", "shop", "orders")
 
-    told = await Deployments()._complaints(binding, '{"items": []}', {}, ail=False)
+    told = await WorkloadReader()._complaints(binding, '{"items": []}', {}, ail=False)
 
     assert told == {"orders": ()}
 
@@ -145,18 +145,18 @@ async def test_one_question_without_an_answer_does_not_mend_what_was_told(
 ) -> None:
     answers = ['{"items": []}', ""]
 
-    async def run(_argv: Sequence[str], _within_s: float) -> Said:
+    async def run(_argv: Sequence[str], _within_s: float) -> CompletedTool:
         if not answers[0]:
-            raise Unreadable("kubectl did not answer within 15 s")
-        return Said(0, answers[0], "")
+            raise StateUnavailableError("kubectl did not answer within 15 s")
+        return CompletedTool(0, answers[0], "")
 
     monkeypatch.setattr(kubernetes.tools, "run", run)
-    deployments, binding = Deployments(), Kubernetes("test", "shop", "orders")
+    deployments, binding = WorkloadReader(), Kubernetes("test", "shop", "orders")
     await deployments._complaints(binding, '{"items": []}', {}, ail=True)
     answers.pop(0)
     await deployments._complaints(binding, '{"items": []}', {}, ail=True)
     assert all(deployments._around.values())
-    monkeypatch.setattr(kubernetes, "AROUND_EVERY_S", 0.0)
+    monkeypatch.setattr(kubernetes, "CONTEXT_INTERVAL_S", 0.0)
     await deployments._complaints(binding, '{"items": []}', {}, ail=True)
     assert not any(deployments._around.values())
 
@@ -167,17 +167,17 @@ async def test_a_workload_that_no_controller_has_seen_is_told_with_the_reason(
     made = {"name": "orders", "uid": "a", "generation": 1}
     made["creationTimestamp"] = "2020-12-20T07:00:00Z"
 
-    async def run(argv: Sequence[str], _within_s: float) -> Said:
+    async def run(argv: Sequence[str], _within_s: float) -> CompletedTool:
         asked = argv[argv.index("get") + 1]
         items = [NO_PODS | {"metadata": made}] if asked.startswith("deployments,") else []
-        return Said(0, json.dumps({"items": items}), "")
+        return CompletedTool(0, json.dumps({"items": items}), "")
 
     monkeypatch.setattr(kubernetes.tools, "run", run)
     binding = Kubernetes("test", "shop", "orders")
 
-    look = (await Deployments().look({"orders": binding}))["orders"]
+    look = (await WorkloadReader().look({"orders": binding}))["orders"]
 
-    assert isinstance(look, Look)
+    assert isinstance(look, ObservedState)
     assert [it.thing for it in look.complaints] == ["Controllers"]
 
 
@@ -187,22 +187,22 @@ async def test_that_pods_are_starting_is_told_before_anybody_asks_why_they_do_no
     asked: list[str] = []
     wanted = 0
 
-    async def run(argv: Sequence[str], _within_s: float) -> Said:
+    async def run(argv: Sequence[str], _within_s: float) -> CompletedTool:
         asked.append(argv[argv.index("get") + 1])
         spec = NO_PODS["spec"] | {"replicas": wanted}
         items = [NO_PODS | {"spec": spec}] if asked[-1].startswith("deployments,") else []
-        return Said(0, json.dumps({"items": items}), "")
+        return CompletedTool(0, json.dumps({"items": items}), "")
 
     monkeypatch.setattr(kubernetes.tools, "run", run)
-    deployments, binding = Deployments(), Kubernetes("test", "shop", "orders")
+    deployments, binding = WorkloadReader(), Kubernetes("test", "shop", "orders")
 
-    async def look() -> tuple[Phase, bool]:
+    async def look() -> tuple[OrchestratorPhase, bool]:
         asked.clear()
         seen = (await deployments.look({"orders": binding}))["orders"]
-        assert isinstance(seen, Look)
+        assert isinstance(seen, ObservedState)
         return seen.phase, "events" in asked
 
     await look()
     wanted = 1
-    assert await look() == (Phase.STARTING, False)
-    assert await look() == (Phase.STARTING, True)
+    assert await look() == (OrchestratorPhase.STARTING, False)
+    assert await look() == (OrchestratorPhase.STARTING, True)

@@ -5,8 +5,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from engine.core.lifecycle import Phase, Who
-from engine.core.types import Generation, RestartService, RollBack, ServiceName
+from engine.core.lifecycle import OrchestratorPhase, Who
+from engine.core.types import InstanceId, RestartService, RollBack, ServiceName
 from engine.remediation.orchestrators.kubernetes import change
 from engine.remediation.orchestrators.kubernetes.patches import (
     manager_for,
@@ -17,13 +17,13 @@ from engine.remediation.orchestrators.kubernetes.patches import (
 from engine.remediation.orchestrators.kubernetes.releases import RESTARTED, release_of
 from engine.remediation.orchestrators.kubernetes.rollouts import (
     Rollout,
-    Unheeded,
-    look_from_kubernetes,
+    UnobservedChange,
+    find_unobserved_changes,
     rollouts_in,
-    unheeded_in,
+    state_from_kubernetes,
     workloads_in,
 )
-from engine.remediation.orchestrators.kubernetes.startup import allowed_ms
+from engine.remediation.orchestrators.kubernetes.startup import startup_timeout_ms
 from engine.remediation.orchestrators.kubernetes.state import REVISION, Condition, unix_ms
 from engine.remediation.resources.bindings import Kubernetes
 
@@ -78,7 +78,7 @@ def rollout(
 
 
 def test_a_run_is_told_with_how_the_one_before_it_ended() -> None:
-    look = look_from_kubernetes(rollout(replica_set(1, 2), pod(1, RUNS, 3, terminated=ENDED)))
+    look = state_from_kubernetes(rollout(replica_set(1, 2), pod(1, RUNS, 3, terminated=ENDED)))
     assert (look.alive, look.restarts, look.last_exit) == (True, 3, "out of memory")
     assert (look.started_ms, look.release[:4]) == (STARTED_MS, "1.0@")
 
@@ -96,12 +96,12 @@ def test_a_run_is_told_with_how_the_one_before_it_ended() -> None:
     ],
 )
 def test_a_dead_service_is_told_with_the_reason(parts: list[dict[str, Any]], exit_: str) -> None:
-    look = look_from_kubernetes(rollout(replica_set(1, 0), *parts))
+    look = state_from_kubernetes(rollout(replica_set(1, 0), *parts))
     assert (look.alive, look.exit, look.on_purpose) == (False, exit_, False)
 
 
 def test_scaled_to_nothing_is_stopped_on_purpose() -> None:
-    assert look_from_kubernetes(rollout(replica_set(1, 0), replicas=0)).on_purpose
+    assert state_from_kubernetes(rollout(replica_set(1, 0), replicas=0)).on_purpose
 
 
 def test_the_release_that_serves_is_live_until_the_next_one_does() -> None:
@@ -109,8 +109,8 @@ def test_the_release_that_serves_is_live_until_the_next_one_does() -> None:
     done = rollout(replica_set(1, 0), replica_set(2, 2, "1.1"), pod(2, RUNS), tag="1.1")
 
     assert starting.is_under_way
-    assert look_from_kubernetes(starting).release[:4] == "1.0@"
-    look = look_from_kubernetes(done)
+    assert state_from_kubernetes(starting).release[:4] == "1.0@"
+    look = state_from_kubernetes(done)
     assert (look.release[:4], [it.release[:4] for it in look.past]) == ("1.1@", ["1.0@"])
     assert look.coming is None
 
@@ -120,11 +120,11 @@ def test_a_release_that_does_not_work_beside_the_live_one_is_told_since_its_pods
 ):
     fails = pod(2, {"waiting": {"reason": "CrashLoopBackOff"}}, 2, terminated=ENDED)
     parts = replica_set(1, 2), pod(1, RUNS), fails
-    coming = look_from_kubernetes(rollout(*parts, replica_set(2, 0, "1.1"), tag="1.1")).coming
+    coming = state_from_kubernetes(rollout(*parts, replica_set(2, 0, "1.1"), tag="1.1")).coming
     assert coming is not None
     assert (coming.release[:4], coming.live_since_ms) == ("1.1@", unix_ms("2026-12-20T07:00:00Z"))
     # A restart brings no other release.
-    assert look_from_kubernetes(rollout(*parts, replica_set(2, 0))).coming is None
+    assert state_from_kubernetes(rollout(*parts, replica_set(2, 0))).coming is None
 
 
 def test_a_restart_is_the_same_release_and_other_settings_are_another() -> None:
@@ -139,7 +139,7 @@ def test_a_restart_is_the_same_release_and_other_settings_are_another() -> None:
 
 def test_a_patch_holds_only_for_what_was_seen_and_sets_no_replicas() -> None:
     seen = rollout(replica_set(1, 0), replica_set(2, 2, "1.1"), tag="1.1", **{REVISION: "2"})
-    run = Generation(1, 1, release_of(template("1.1")))
+    run = InstanceId(1, 1, release_of(template("1.1")))
     back = RollBack(ServiceName("orders"), run, release_of(template("1.0")))
 
     assert objection_to(seen, back, BINDING) == ""
@@ -158,7 +158,7 @@ def test_a_patch_holds_only_for_what_was_seen_and_sets_no_replicas() -> None:
 def test_flux_does_not_notice_a_restart() -> None:
     mark = {"kustomize.toolkit.fluxcd.io/name": "shop"}
     seen = rollout(replica_set(1, 2), **mark)
-    restart = RestartService(ServiceName("orders"), Generation(1, 1, release_of(template("1.0"))))
+    restart = RestartService(ServiceName("orders"), InstanceId(1, 1, release_of(template("1.0"))))
 
     assert objection_to(seen, restart, BINDING) == ""
     assert manager_for(seen.deployment) == "flux-client-side-apply"
@@ -166,12 +166,12 @@ def test_flux_does_not_notice_a_restart() -> None:
 
 
 def test_what_was_deployed_since_is_not_restarted() -> None:
-    older = RestartService(ServiceName("orders"), Generation(1, 1, release_of(template("0.9"))))
+    older = RestartService(ServiceName("orders"), InstanceId(1, 1, release_of(template("0.9"))))
     assert "another release" in objection_to(rollout(replica_set(1, 2)), older, BINDING)
 
 
 def test_what_never_ran_has_no_release_that_another_one_could_replace() -> None:
-    never = RestartService(ServiceName("orders"), Generation(1, 0, ""))
+    never = RestartService(ServiceName("orders"), InstanceId(1, 0, ""))
     assert "another release" not in objection_to(rollout(replica_set(1, 2)), never, BINDING)
 
 
@@ -184,22 +184,24 @@ def test_an_order_that_no_controller_sees_is_known_by_its_generation_and_nothing
         deployment = msgspec.structs.replace(whole.deployment, status=status)
         return msgspec.structs.replace(whole, deployment=deployment)
 
-    def waiting(generation: int, before: dict[str, Unheeded], now_ms: int) -> list[int]:
-        found = unheeded_in({("Deployment", "orders"): seen(generation)}, before, now_ms)
+    def waiting(generation: int, before: dict[str, UnobservedChange], now_ms: int) -> list[int]:
+        found = find_unobserved_changes(
+            {("Deployment", "orders"): seen(generation)}, before, now_ms
+        )
         return [it.since_ms for it in found.values()]
 
-    before = unheeded_in({("Deployment", "orders"): seen(1)}, {}, 5_000)
+    before = find_unobserved_changes({("Deployment", "orders"): seen(1)}, {}, 5_000)
     assert waiting(1, before, 9_000) == [5_000]
     assert waiting(2, before, 9_000) == [9_000]  # Somebody works, though not fast enough.
     assert waiting(3, before, 9_000) == []
-    restart = RestartService(ServiceName("orders"), Generation(1, 0, ""))
+    restart = RestartService(ServiceName("orders"), InstanceId(1, 0, ""))
     assert "kube-controller-manager" in objection_to(seen(0), restart, BINDING)
     assert objection_to(seen(3), restart, BINDING) == ""
 
 
 def test_what_somebody_else_has_in_hand_is_left_to_him_with_his_next_step() -> None:
     flux = {"kustomize.toolkit.fluxcd.io/name": "shop"}
-    run = Generation(1, 1, release_of(template("1.1")))
+    run = InstanceId(1, 1, release_of(template("1.1")))
     back = RollBack(ServiceName("orders"), run, release_of(template("1.0")))
     sets = (replica_set(1, 0), replica_set(2, 2, "1.1"))
 
@@ -223,8 +225,8 @@ def with_conditions(thing: dict[str, Any], *conditions: dict[str, Any]) -> dict[
 
 
 def test_a_gap_between_two_sets_of_pods_is_a_start() -> None:
-    look = look_from_kubernetes(rollout(replica_set(1, 0)))
-    assert (look.alive, look.phase, look.on_purpose) == (False, Phase.STARTING, False)
+    look = state_from_kubernetes(rollout(replica_set(1, 0)))
+    assert (look.alive, look.phase, look.on_purpose) == (False, OrchestratorPhase.STARTING, False)
 
 
 def test_what_the_cluster_has_given_up_is_no_start() -> None:
@@ -232,8 +234,8 @@ def test_what_the_cluster_has_given_up_is_no_start() -> None:
     gave_up = Condition("Progressing", "False", reason="ProgressDeadlineExceeded")
     status = msgspec.structs.replace(seen.deployment.status, conditions=(gave_up,))
     deployment = msgspec.structs.replace(seen.deployment, status=status)
-    look = look_from_kubernetes(msgspec.structs.replace(seen, deployment=deployment))
-    assert (look.alive, look.phase) == (False, Phase.NONE)
+    look = state_from_kubernetes(msgspec.structs.replace(seen, deployment=deployment))
+    assert (look.alive, look.phase) == (False, OrchestratorPhase.NONE)
 
 
 def test_a_pod_serves_when_its_sidecars_do() -> None:
@@ -256,7 +258,7 @@ def test_a_new_release_that_never_worked_is_not_restarted(
     if works:
         new = with_conditions(new, READY)
     seen = rollout(replica_set(1, 0), replica_set(2, 0, "1.1"), new, tag="1.1")
-    restart = RestartService(ServiceName("orders"), Generation(1, 1, release_of(template("1.1"))))
+    restart = RestartService(ServiceName("orders"), InstanceId(1, 1, release_of(template("1.1"))))
     now_ms = unix_ms("2026-12-20T07:00:00Z") + 60_000 * minutes
     objection = objection_to(seen, restart, BINDING, now_ms)
     assert objection.endswith("undo deployment/orders leads to the one before") is refused
@@ -287,11 +289,11 @@ def test_other_kinds_are_read_and_rolled_back_as_deployments_are(kind: str) -> N
     parts = [numbered(kind, 0, 2, waits), numbered(kind, 1, 2, waits)]
     items = [_thing(kind, metadata, spec, status), revision(1, "1.0"), revision(2, "1.1"), *parts]
     seen = workloads_in(msgspec.json.encode({"items": items}).decode())[kind, "db"]
-    look = look_from_kubernetes(seen)
+    look = state_from_kubernetes(seen)
 
     assert (look.alive, look.replicas, look.release[:4]) == (False, 2, "1.1@")
     assert [it.release for it in look.past] == [release_of(template("1.0"))]
-    run = Generation(1, 1, look.release)
+    run = InstanceId(1, 1, look.release)
     back = RollBack(ServiceName("db"), run, look.past[0].release)
     binding = Kubernetes("prod", "shop", "db", kind=kind)  # type: ignore[arg-type]
     assert objection_to(seen, back, binding) == ""
@@ -303,9 +305,9 @@ def test_a_daemon_set_that_no_controller_has_seen_is_not_stopped_on_purpose() ->
     items = [_thing("DaemonSet", metadata, {"template": template("1.0")}, {})]
     (agent,) = workloads_in(msgspec.json.encode({"items": items}).decode()).values()
 
-    look = look_from_kubernetes(agent)
+    look = state_from_kubernetes(agent)
 
-    assert (look.alive, look.on_purpose, look.phase) == (False, False, Phase.STARTING)
+    assert (look.alive, look.on_purpose, look.phase) == (False, False, OrchestratorPhase.STARTING)
 
 
 def test_a_replication_controller_is_its_own_release_and_left_to_people() -> None:
@@ -316,9 +318,9 @@ def test_a_replication_controller_is_its_own_release_and_left_to_people() -> Non
     seen = workloads_in(msgspec.json.encode({"items": items}).decode())[
         "ReplicationController", "old"
     ]
-    look = look_from_kubernetes(seen)
+    look = state_from_kubernetes(seen)
     assert (look.alive, look.replicas, look.release[:4], look.past) == (True, 2, "1.1@", ())
-    restart = RestartService(ServiceName("old"), Generation(1, 1, look.release))
+    restart = RestartService(ServiceName("old"), InstanceId(1, 1, look.release))
     binding = Kubernetes("prod", "shop", "old", kind="ReplicationController")
     said = objection_to(seen, restart, binding)
     assert said == "its new pods come when you delete the old ones; see replicationcontroller/old"
@@ -331,10 +333,10 @@ def test_the_pod_that_does_not_work_has_most_to_say() -> None:
     well, ill = with_conditions(pod(1, RUNS), READY), pod(1, RUNS, 2, terminated=ENDED)
     well["metadata"] = well["metadata"] | {"name": "a-well"}
     ill["metadata"] = ill["metadata"] | {"name": "b-ill"}
-    assert look_from_kubernetes(rollout(replica_set(1, 2), well, ill)).speaks == "b-ill"
-    assert look_from_kubernetes(rollout(replica_set(1, 2), well)).speaks == "a-well"
+    assert state_from_kubernetes(rollout(replica_set(1, 2), well, ill)).speaks == "b-ill"
+    assert state_from_kubernetes(rollout(replica_set(1, 2), well)).speaks == "a-well"
     waits = pod(1, {"waiting": {"reason": "ContainerCreating"}})
-    assert look_from_kubernetes(rollout(replica_set(1, 2), waits)).speaks == ""
+    assert state_from_kubernetes(rollout(replica_set(1, 2), waits)).speaks == ""
 
 
 def test_of_a_pod_with_many_containers_one_is_read() -> None:
@@ -343,7 +345,7 @@ def test_of_a_pod_with_many_containers_one_is_read() -> None:
     crowded["status"]["containerStatuses"] = [
         {"name": it, "state": RUNS, "ready": it != "ill", "restartCount": 0} for it in names
     ]
-    assert look_from_kubernetes(rollout(replica_set(1, 2), crowded)).speaks == "pod ill"
+    assert state_from_kubernetes(rollout(replica_set(1, 2), crowded)).speaks == "pod ill"
 
 
 # --- how long a start may take ----------------------------------------------------------------------
@@ -356,7 +358,7 @@ def allowed_s(usual_s: int, **probe: object) -> int:
     container = {**spec.template["spec"]["containers"][0], **probe}
     template = {**spec.template, "spec": {"containers": [container]}}
     spec = msgspec.structs.replace(spec, template=template)
-    return allowed_ms(spec, seen.pods, 1_000 * usual_s) // 1_000
+    return startup_timeout_ms(spec, seen.pods, 1_000 * usual_s) // 1_000
 
 
 def test_a_start_may_take_as_long_as_before_and_as_its_owner_wishes() -> None:
@@ -375,7 +377,7 @@ def test_only_while_somebody_is_served_a_start_may_take_as_long_as_the_workload_
     spec = rollout(replica_set(1, 0)).deployment.spec
     alone = rollout(replica_set(1, 0), waits).pods
     beside = rollout(replica_set(1, 1), waits, serves).pods
-    assert [allowed_ms(spec, it, 5_000) // 1_000 for it in (alone, beside)] == [120, 600]
+    assert [startup_timeout_ms(spec, it, 5_000) // 1_000 for it in (alone, beside)] == [120, 600]
 
 
 # --- who had a pod replaced -------------------------------------------------------------------------
@@ -391,7 +393,7 @@ def test_a_pod_that_is_deleted_beside_one_that_ended_long_ago_is_no_crash(
     new = pod(1, RUNS)
     new["metadata"] = new["metadata"] | {"name": "new", "creationTimestamp": made}
     seen = rollout(replica_set(1, 2), pod(1, RUNS, 1, terminated=ENDED), new)
-    assert look_from_kubernetes(seen).replaced_by is by
+    assert state_from_kubernetes(seen).replaced_by is by
 
 
 def test_what_has_no_annotations_gets_them_with_the_first_order() -> None:
@@ -418,4 +420,4 @@ def test_a_slow_starter_is_waited_for_as_long_as_its_owner_allows(
         progress_deadline_seconds=deadline_s,
     )
     deployment = msgspec.structs.replace(seen.deployment, spec=spec)
-    assert change._step_s(msgspec.structs.replace(seen, deployment=deployment)) == waits_s
+    assert change._step_timeout_s(msgspec.structs.replace(seen, deployment=deployment)) == waits_s

@@ -3,9 +3,9 @@
 import msgspec
 import pytest
 
-from engine.consensus.cluster.runtime_parameters import Dial
-from engine.core.types import Adjust, Knob, ServiceName
-from engine.remediation.orchestrators.custom_parameters import replicas_dial
+from engine.consensus.cluster.runtime_parameters import RuntimeParameter
+from engine.core.types import RuntimeParameterKind, ServiceName, SetParameter
+from engine.remediation.orchestrators.custom_parameters import replicas_parameter
 from engine.remediation.orchestrators.kubernetes.rollouts import Rollout
 from engine.remediation.orchestrators.kubernetes.scaling import (
     Autoscaler,
@@ -21,8 +21,8 @@ HPA = """{"items": [{"kind": "HorizontalPodAutoscaler", "metadata": {"name": "by
 {"scaleTargetRef": {"apiVersion": "apps/v1", "kind": "Deployment", "name": "orders"}, "minReplicas": 1, "maxReplicas": 6}}]}"""
 
 
-def _turn(old: int, new: int) -> Adjust:
-    return Adjust(ServiceName("orders"), Knob.REPLICAS, str(old), str(new))
+def _turn(old: int, new: int) -> SetParameter:
+    return SetParameter(ServiceName("orders"), RuntimeParameterKind.REPLICAS, str(old), str(new))
 
 
 def _rollout(*, paused: bool = False, **labels: str) -> Rollout:
@@ -31,9 +31,11 @@ def _rollout(*, paused: bool = False, **labels: str) -> Rollout:
 
 
 def test_there_is_one_more_up_to_what_its_owner_lets_it_have() -> None:
-    assert replicas_dial(2, most=4) == (Dial(Knob.REPLICAS, "2", ("3",)),)
-    assert replicas_dial(4, most=4) == (Dial(Knob.REPLICAS, "4"),)
-    assert replicas_dial(0, most=4) == replicas_dial(2, most=0) == ()
+    assert replicas_parameter(2, most=4) == (
+        RuntimeParameter(RuntimeParameterKind.REPLICAS, "2", ("3",)),
+    )
+    assert replicas_parameter(4, most=4) == (RuntimeParameter(RuntimeParameterKind.REPLICAS, "4"),)
+    assert replicas_parameter(0, most=4) == replicas_parameter(2, most=0) == ()
 
 
 @pytest.mark.parametrize(
@@ -48,7 +50,7 @@ def test_there_is_one_more_up_to_what_its_owner_lets_it_have() -> None:
     ],
 )
 def test_what_somebody_else_sets_is_refused_with_the_next_step(
-    rollout: Rollout, action: Adjust, autoscalers: tuple[Autoscaler, ...] | None, why: str
+    rollout: Rollout, action: SetParameter, autoscalers: tuple[Autoscaler, ...] | None, why: str
 ) -> None:
     said = objection_to_scaling(rollout, action, ORDERS, autoscalers)
     assert (why in said) if why else not said

@@ -7,13 +7,18 @@ from xmlrpc.client import dumps
 
 import pytest
 
-from engine.core.io.command_output import MAX_BYTES, MAX_OBJECTS, json_in, objection_to
+from engine.core.io.command_output import (
+    MAX_BYTES,
+    MAX_OBJECTS,
+    output_size_error,
+    parse_json_output,
+)
 from engine.remediation.orchestrators import tools
-from engine.remediation.orchestrators.docker.state import containers_in
-from engine.remediation.orchestrators.kubernetes.diagnose.objects import things_in
+from engine.remediation.orchestrators.docker.state import parse_containers
+from engine.remediation.orchestrators.kubernetes.diagnose.objects import parse_objects
 from engine.remediation.orchestrators.kubernetes.rollouts import rollouts_in
-from engine.remediation.orchestrators.observed_state import Unreadable
-from engine.remediation.orchestrators.supervisord.client import MAX_ANSWER_BYTES, said_in
+from engine.remediation.orchestrators.observed_state import StateUnavailableError
+from engine.remediation.orchestrators.supervisord.client import MAX_ANSWER_BYTES, parse_rpc_response
 from tests.parser_limits import assert_held_at_its_limit
 
 
@@ -26,9 +31,9 @@ def test_as_many_objects_as_are_read_are_read_in_time() -> None:
         return listed('{"kind":"Pod"}', int(MAX_OBJECTS * share) - 2)
 
     text = build(1.0)
-    assert not objection_to(text)
+    assert not output_size_error(text)
     assert len(text) < MAX_BYTES
-    assert_held_at_its_limit(things_in, lambda share: [build(share)])
+    assert_held_at_its_limit(parse_objects, lambda share: [build(share)])
 
 
 def test_containers_are_read_in_time() -> None:
@@ -38,7 +43,7 @@ def test_containers_are_read_in_time() -> None:
         one = json.dumps(it)
         return f"[{','.join([one] * int(5_000 * share))}]"
 
-    assert_held_at_its_limit(containers_in, build)
+    assert_held_at_its_limit(parse_containers, build)
 
 
 def test_the_time_for_deployments_grows_with_their_number_alone() -> None:
@@ -69,7 +74,7 @@ def test_an_answer_of_supervisord_is_read_in_time() -> None:
         count = int((MAX_ANSWER_BYTES * share - 200) / len("<value><i4>1</i4></value>\n"))
         return dumps(([1] * count,), methodresponse=True).replace("int>", "i4>").encode()
 
-    assert_held_at_its_limit(said_in, build)
+    assert_held_at_its_limit(parse_rpc_response, build)
 
 
 @pytest.mark.parametrize(
@@ -79,14 +84,14 @@ def test_an_answer_of_supervisord_is_read_in_time() -> None:
 )
 def test_no_other_answer_is_taken_for_supervisords(answer: bytes) -> None:
     with pytest.raises(ValueError, match=r"over 2 MiB|words of its own"):
-        said_in(answer)
+        parse_rpc_response(answer)
 
 
 @pytest.mark.parametrize("text", ["[" * 200_000, '{"a":' * 200_000], ids=["lists", "objects"])
 def test_what_is_nested_too_deep_is_refused(text: str) -> None:
     with pytest.raises(ValueError, match="nested too deep"):
-        json_in(text)
-    assert things_in([text]).dropped == 1
+        parse_json_output(text)
+    assert parse_objects([text]).dropped == 1
 
 
 @pytest.mark.parametrize(
@@ -99,5 +104,5 @@ def test_what_is_nested_too_deep_is_refused(text: str) -> None:
 )
 def test_a_tool_that_prints_too_much_is_refused(program: str, why: str) -> None:
     argv = (sys.executable, "-c", program)
-    with pytest.raises(Unreadable, match=why):
+    with pytest.raises(StateUnavailableError, match=why):
         asyncio.run(tools.run(argv, 60))

@@ -7,16 +7,16 @@ from pathlib import Path
 
 import pytest
 
-from engine.remediation.orchestrators import user_commands as running
+from engine.remediation.orchestrators import user_commands
 from engine.remediation.orchestrators.command_safety import objection_to
-from engine.remediation.orchestrators.observed_state import Unreadable
+from engine.remediation.orchestrators.observed_state import StateUnavailableError
 from engine.remediation.orchestrators.user_commands import (
     MAX_OUTPUT_BYTES,
-    TooLong,
+    CommandTimeoutError,
     change,
     look,
 )
-from engine.remediation.resources.bindings import Command, Within
+from engine.remediation.resources.bindings import CommandBinding, CommandTimeouts
 from tests.until import until
 
 
@@ -51,20 +51,20 @@ async def test_what_a_restart_leaves_running_lives_on_and_is_not_waited_for(tmp_
 
     assert time.monotonic() - began_s < 20
     pid = int((tmp_path / "pid").read_text())
-    started = running.start_of(pid)
-    assert not await running.ended_within(pid, 0.3)
-    assert running.start_of(pid) == started != ("", 0)
+    started = user_commands.process_start_time(pid)
+    assert not await user_commands.ended_within(pid, 0.3)
+    assert user_commands.process_start_time(pid) == started != ("", 0)
     os.killpg(os.getpgid(pid), signal.SIGKILL)
 
 
 async def test_a_command_that_hangs_is_ended_with_all_that_it_started(tmp_path: Path) -> None:
     ctl = script(tmp_path / "ctl", f"sleep 600 & echo $! >{tmp_path}/pid; wait")
-    hangs = Command((ctl,), (ctl,), within_s=Within(status=0.5))
+    hangs = CommandBinding((ctl,), (ctl,), within_s=CommandTimeouts(status=0.5))
 
-    with pytest.raises(TooLong, match=r"took over 0.5 s"):
+    with pytest.raises(CommandTimeoutError, match=r"took over 0.5 s"):
         await change((ctl,), 0.5, ignore)
     first = int((tmp_path / "pid").read_text())
-    with pytest.raises(Unreadable, match=r"took over 0.5 s"):
+    with pytest.raises(StateUnavailableError, match=r"took over 0.5 s"):
         await look(hangs)
     second = int((tmp_path / "pid").read_text())
 
@@ -81,7 +81,7 @@ def _runs(pid: int) -> bool:
 async def test_of_an_endless_answer_only_the_beginning_is_kept(tmp_path: Path) -> None:
     ctl = script(tmp_path / "ctl", "echo pid $$; head -c 3000000 /dev/zero | tr '\\0' x")
 
-    seen = await look(Command((ctl,), (ctl,)))
+    seen = await look(CommandBinding((ctl,), (ctl,)))
 
     assert seen.alive
     assert seen.pid
@@ -123,8 +123,8 @@ async def test_it_is_checked_again_before_each_run(tmp_path: Path) -> None:
 
     with pytest.raises(PermissionError, match="others can write"):
         await change((ctl,), 5, ignore)
-    with pytest.raises(Unreadable, match="others can write") as refused:
-        await look(Command((ctl,), (ctl,)))
+    with pytest.raises(StateUnavailableError, match="others can write") as refused:
+        await look(CommandBinding((ctl,), (ctl,)))
 
     assert refused.value.mend == f"chmod go-w {ctl}"
     assert not (tmp_path / "ran").exists()

@@ -8,14 +8,14 @@ from typing import get_args
 import pytest
 
 from engine.remediation.orchestrators import registry
-from engine.remediation.orchestrators.base_binding import Bound
+from engine.remediation.orchestrators.base_binding import OrchestratorBinding
 from engine.remediation.orchestrators.registry import ORCHESTRATORS, PARTS
-from engine.remediation.resources.bindings import Command, LocalBinding
+from engine.remediation.resources.bindings import CommandBinding, LocalBinding
 
-BINDINGS = [it for it in get_args(LocalBinding) if it is not Command]
+BINDINGS = [it for it in get_args(LocalBinding) if it is not CommandBinding]
 
 
-def _folder(kind: type[Bound]) -> str:
+def _folder(kind: type[OrchestratorBinding]) -> str:
     return kind.__module__.split(".")[-2]
 
 
@@ -31,10 +31,10 @@ def test_no_folder_lacks_a_part() -> None:
     assert [f"{it.parent.name}/{it.name}" for it in needed if not it.exists()] == []
 
 
-def _parts(kind: type[Bound]) -> dict[str, list[str]]:
+def _parts(kind: type[OrchestratorBinding]) -> dict[str, list[str]]:
     """What the engine asks of the folder of ``kind``."""
-    is_alone = kind.read_with is Bound.read_with
-    grows = kind.most_runs is not Bound.most_runs
+    is_alone = kind.read_with is OrchestratorBinding.read_with
+    grows = kind.most_runs is not OrchestratorBinding.most_runs
     # Journals are followed for all units in one process.
     has_log = kind.keeps_log and _folder(kind) != "systemd"
     return {
@@ -47,13 +47,15 @@ def _parts(kind: type[Bound]) -> dict[str, list[str]]:
 
 
 @pytest.mark.parametrize("kind", BINDINGS, ids=lambda it: it.__name__)
-def test_a_folder_has_all_parts_as_the_registry_describes_them(kind: type[Bound]) -> None:
+def test_a_folder_has_all_parts_as_the_registry_describes_them(
+    kind: type[OrchestratorBinding],
+) -> None:
     protocols = {
-        "find": registry.Finds,
-        "read": registry.Reads,
-        "change": registry.Changes,
-        "rights": registry.Needs,
-        "logs": registry.Follows,
+        "find": registry.DiscoveryModule,
+        "read": registry.StateModule,
+        "change": registry.ChangeModule,
+        "rights": registry.PermissionsModule,
+        "logs": registry.LogsModule,
     }
     for part, functions in _parts(kind).items():
         for function in functions:

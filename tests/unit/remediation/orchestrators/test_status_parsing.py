@@ -2,14 +2,14 @@
 
 import pytest
 
-from engine.core.lifecycle import Phase, Who
-from engine.remediation.orchestrators.observed_state import Unreadable
+from engine.core.lifecycle import OrchestratorPhase, Who
+from engine.remediation.orchestrators.observed_state import StateUnavailableError
 from engine.remediation.orchestrators.status_parsing import (
-    end_before,
-    look_from_command,
-    look_from_supervisord,
     pid_in,
+    previous_exit,
     release_in,
+    state_from_command,
+    state_from_supervisord,
 )
 
 
@@ -53,10 +53,10 @@ def test_a_release_is_a_line_of_its_own_and_can_be_no_option(output: str, releas
 
 
 def test_exit_codes_mean_what_init_scripts_mean_by_them() -> None:
-    assert look_from_command(0, "pid 7", {7: ("100", 5_000)}).started_ms == 5_000
-    assert not look_from_command(3, "pid 7", {}).alive
-    with pytest.raises(Unreadable, match="ended with 4"):
-        look_from_command(4, "", {})
+    assert state_from_command(0, "pid 7", {7: ("100", 5_000)}).started_ms == 5_000
+    assert not state_from_command(3, "pid 7", {}).alive
+    with pytest.raises(StateUnavailableError, match="ended with 4"):
+        state_from_command(4, "", {})
 
 
 @pytest.mark.parametrize(
@@ -77,7 +77,7 @@ def test_supervisords_states_are_told(
 ) -> None:
     info = {"statename": state, "pid": pid, "start": 5, "exitstatus": exitstatus}
 
-    look = look_from_supervisord({**info, "spawnerr": spawnerr})
+    look = state_from_supervisord({**info, "spawnerr": spawnerr})
 
     assert (look.alive, look.exit, look.started_ms) == (alive, ended, 5_000)
 
@@ -85,17 +85,17 @@ def test_supervisords_states_are_told(
 @pytest.mark.parametrize(
     ("state", "spawnerr", "phase"),
     [
-        ("EXITED", "", Phase.ENDED),
-        ("EXITED", "Bad exit code 3", Phase.NONE),
-        ("BACKOFF", "Exited too quickly (process log may…)", Phase.RETRYING),
-        ("FATAL", "Exited too quickly (process log may…)", Phase.NONE),
+        ("EXITED", "", OrchestratorPhase.ENDED),
+        ("EXITED", "Bad exit code 3", OrchestratorPhase.NONE),
+        ("BACKOFF", "Exited too quickly (process log may…)", OrchestratorPhase.RETRYING),
+        ("FATAL", "Exited too quickly (process log may…)", OrchestratorPhase.NONE),
     ],
 )
 def test_supervisord_tells_who_is_done_and_whom_it_starts_again(
-    state: str, spawnerr: str, phase: Phase
+    state: str, spawnerr: str, phase: OrchestratorPhase
 ) -> None:
     info = {"statename": state, "start": 5, "stop": 9, "spawnerr": spawnerr}
-    look = look_from_supervisord(info)
+    look = state_from_supervisord(info)
     assert (look.phase, look.ended_ms) == (phase, 9_000)
 
 
@@ -128,12 +128,12 @@ LOG = """2026-12-22 02:47:25,619 INFO spawned: 'api' with pid 10
 def test_supervisords_log_tells_who_had_the_run_before_end(
     pid: int, by: Who | None, how: str
 ) -> None:
-    assert end_before(pid, "api", LOG) == (by, how)
+    assert previous_exit(pid, "api", LOG) == (by, how)
 
 
 def test_what_never_ran_has_no_start_and_what_supervisord_does_not_know_is_not_called_dead() -> (
     None
 ):
-    assert look_from_supervisord({"statename": "STOPPED"}).exit == "never started"
-    with pytest.raises(Unreadable, match="UNKNOWN"):
-        look_from_supervisord({"statename": "UNKNOWN"})
+    assert state_from_supervisord({"statename": "STOPPED"}).exit == "never started"
+    with pytest.raises(StateUnavailableError, match="UNKNOWN"):
+        state_from_supervisord({"statename": "UNKNOWN"})

@@ -2,9 +2,9 @@
 
 import pytest
 
-from engine.core.lifecycle import ON_DEMAND, Phase
-from engine.remediation.orchestrators.observed_state import Look
-from engine.remediation.orchestrators.systemd.state import look_from_systemd
+from engine.core.lifecycle import ON_DEMAND, OrchestratorPhase
+from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.remediation.orchestrators.systemd.state import state_from_systemd
 
 EXITED = {
     "Type": "notify",
@@ -22,8 +22,8 @@ EXITED = {
 }
 
 
-def look(down: tuple[str, ...] = (), **changes: str) -> Look:
-    return look_from_systemd("api", EXITED | changes, 1_000_000, down)
+def look(down: tuple[str, ...] = (), **changes: str) -> ObservedState:
+    return state_from_systemd("api", EXITED | changes, 1_000_000, down)
 
 
 @pytest.mark.parametrize(
@@ -39,24 +39,27 @@ def look(down: tuple[str, ...] = (), **changes: str) -> Look:
 )
 def test_a_unit_that_starts_on_demand_is_idle(changes: dict[str, str]) -> None:
     seen = look(**changes)
-    assert (seen.phase, seen.exit, seen.on_purpose) == (Phase.ENDED, ON_DEMAND, False)
+    assert (seen.phase, seen.exit, seen.on_purpose) == (OrchestratorPhase.ENDED, ON_DEMAND, False)
 
 
 def test_a_failed_unit_is_dead_although_it_has_a_socket() -> None:
     seen = look(
         TriggeredBy="api.socket", ActiveState="failed", Result="exit-code", ExecMainStatus="3"
     )
-    assert (seen.phase, seen.exit) == (Phase.NONE, "code 3")
+    assert (seen.phase, seen.exit) == (OrchestratorPhase.NONE, "code 3")
 
 
 def test_a_unit_whose_socket_is_down_is_not_idle() -> None:
-    assert look(("api.socket",), TriggeredBy="api.socket").phase is Phase.NONE
+    assert look(("api.socket",), TriggeredBy="api.socket").phase is OrchestratorPhase.NONE
 
 
 def test_a_unit_of_a_timer_has_done_its_work_whatever_its_type() -> None:
-    assert look(TriggeredBy="api.timer", Type="forking").phase is Phase.ENDED
+    assert look(TriggeredBy="api.timer", Type="forking").phase is OrchestratorPhase.ENDED
 
 
 @pytest.mark.parametrize("step", ["start-pre", "start"])
 def test_a_unit_without_a_main_process_yet_is_starting(step: str) -> None:
-    assert look(ActiveState="activating", SubState=step, ExecMainCode="0").phase is Phase.STARTING
+    assert (
+        look(ActiveState="activating", SubState=step, ExecMainCode="0").phase
+        is OrchestratorPhase.STARTING
+    )

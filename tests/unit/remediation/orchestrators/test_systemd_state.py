@@ -2,14 +2,14 @@
 
 import pytest
 
-from engine.core.lifecycle import Phase
-from engine.remediation.orchestrators.observed_state import Look, Unreadable
+from engine.core.lifecycle import OrchestratorPhase
+from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
 from engine.remediation.orchestrators.systemd.state import (
-    ENDED_WELL,
-    STOPPING,
+    DEACTIVATED_MESSAGE_ID,
+    STOPPING_MESSAGE_ID,
     ended_by_itself,
     last_exit_in,
-    look_from_systemd,
+    state_from_systemd,
     units_in,
 )
 
@@ -42,13 +42,13 @@ InvocationID=a
 """
 
 
-def look(shown: str) -> Look:
+def look(shown: str) -> ObservedState:
     (unit,) = units_in(shown)
-    return look_from_systemd("web", unit, BOOTED_MS)
+    return state_from_systemd("web", unit, BOOTED_MS)
 
 
 def test_a_run_is_named_by_its_invocation() -> None:
-    assert look(RUNS) == Look(
+    assert look(RUNS) == ObservedState(
         alive=True,
         run="953c571d57694316af07f110a76da229",
         pid=106,
@@ -93,18 +93,18 @@ def test_an_end_is_told_with_its_reason(
 @pytest.mark.parametrize(
     ("changes", "phase"),
     [
-        ({}, Phase.NONE),
-        ({"ActiveState=failed": "ActiveState=activating"}, Phase.RETRYING),
-        ({"Status=7": "Status=0", "exit-code": "success"}, Phase.ENDED),
+        ({}, OrchestratorPhase.NONE),
+        ({"ActiveState=failed": "ActiveState=activating"}, OrchestratorPhase.RETRYING),
+        ({"Status=7": "Status=0", "exit-code": "success"}, OrchestratorPhase.ENDED),
         # Who says when he is ready to serve has broken when he ends by himself.
         (
             {"Status=7": "Status=0", "exit-code": "success", "LoadState": "Type=notify\nLoadState"},
-            Phase.NONE,
+            OrchestratorPhase.NONE,
         ),
     ],
 )
 def test_systemd_tells_who_is_done_and_whom_it_starts_again(
-    changes: dict[str, str], phase: Phase
+    changes: dict[str, str], phase: OrchestratorPhase
 ) -> None:
     shown = FAILED
     for before, after in changes.items():
@@ -113,7 +113,9 @@ def test_systemd_tells_who_is_done_and_whom_it_starts_again(
 
 
 def test_the_journal_knows_whether_somebody_ordered_a_stop() -> None:
-    ended, ordered = (f'{{"MESSAGE_ID":"{it}"}}\n' for it in (ENDED_WELL, STOPPING))
+    ended, ordered = (
+        f'{{"MESSAGE_ID":"{it}"}}\n' for it in (DEACTIVATED_MESSAGE_ID, STOPPING_MESSAGE_ID)
+    )
     assert ended_by_itself(ended)
     assert not ended_by_itself(ordered + ended)
     assert not ended_by_itself("")
@@ -121,7 +123,7 @@ def test_the_journal_knows_whether_somebody_ordered_a_stop() -> None:
 
 @pytest.mark.parametrize("state", ["not-found", "masked", "bad-setting"])
 def test_a_unit_that_cannot_run_is_named_with_the_command_that_tells_more(state: str) -> None:
-    with pytest.raises(Unreadable, match=state) as caught:
+    with pytest.raises(StateUnavailableError, match=state) as caught:
         look(FAILED.replace("=loaded", f"={state}"))
     assert caught.value.mend == "systemctl status web"
 
@@ -131,7 +133,7 @@ def test_a_unit_that_cannot_run_is_named_with_the_command_that_tells_more(state:
     [
         ('{"EXIT_CODE":"killed","EXIT_STATUS":"9","UNIT":"web.service"}\n', "signal 9"),
         ('{"EXIT_CODE":"exited","EXIT_STATUS":"1"}\n', "code 1"),
-        (f'{{"MESSAGE_ID":"{ENDED_WELL}"}}\n', "code 0"),
+        (f'{{"MESSAGE_ID":"{DEACTIVATED_MESSAGE_ID}"}}\n', "code 0"),
         ("", ""),
         ("No journal files were opened due to insufficient permissions.\n", ""),
         ('{"EXIT_CODE":["killed"]}\n', ""),

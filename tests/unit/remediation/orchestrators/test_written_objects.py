@@ -2,14 +2,17 @@
 
 import pytest
 
-from engine.remediation.orchestrators.kubernetes.value_parsing import amount, can_be_read
+from engine.remediation.orchestrators.kubernetes.value_parsing import (
+    has_valid_syntax,
+    parse_quantity,
+)
 
 
 @pytest.mark.parametrize(
     ("text", "number"), [("500m", 0.5), ("2", 2.0), ("8Gi", 8.0 * 1_024**3), ("much", 0.0)]
 )
 def test_a_quantity_is_a_number(text: str, number: float) -> None:
-    assert amount(text) == number
+    assert parse_quantity(text) == number
 
 
 @pytest.mark.parametrize(
@@ -25,4 +28,4 @@ def test_a_quantity_is_a_number(text: str, number: float) -> None:
     ],
 )
 def test_a_file_is_what_its_name_says(name: str, text: str, is_good: bool) -> None:
-    assert can_be_read(name, text) is is_good
+    assert has_valid_syntax(name, text) is is_good

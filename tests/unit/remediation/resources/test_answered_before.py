@@ -2,40 +2,40 @@
 
 from pathlib import Path
 
-from engine.telemetry.healthy_once import MAX_ADDRESSES, AnsweredBefore
+from engine.telemetry.healthy_once import MAX_ADDRESSES, HealthyOnceUrls
 
 PAGE = "http://127.0.0.1/?key=hunter2"
 
 
 def test_what_answered_once_is_known_after_a_restart(tmp_path: Path) -> None:
     file = tmp_path / "answered"
-    AnsweredBefore(file).add(PAGE)
+    HealthyOnceUrls(file).add(PAGE)
 
-    assert PAGE in AnsweredBefore(file)
-    assert "http://127.0.0.1/other" not in AnsweredBefore(file)
+    assert PAGE in HealthyOnceUrls(file)
+    assert "http://127.0.0.1/other" not in HealthyOnceUrls(file)
     assert "hunter2" not in file.read_text()
 
 
 def test_no_more_are_kept_than_a_fleet_can_have(tmp_path: Path) -> None:
-    known = AnsweredBefore()
+    known = HealthyOnceUrls()
     for number in range(MAX_ADDRESSES + 1):
         known.add(f"http://h/{number}")
 
     assert "http://h/0" not in known
     assert f"http://h/{MAX_ADDRESSES}" in known
     (tmp_path / "answered").write_bytes(b"\xff\0")
-    assert PAGE not in AnsweredBefore(tmp_path / "answered")
+    assert PAGE not in HealthyOnceUrls(tmp_path / "answered")
 
 
 def test_what_the_disk_does_not_take_is_known_all_the_same_and_written_later(
     tmp_path: Path,
 ) -> None:
     file = tmp_path / "folder" / "answered"
-    known = AnsweredBefore(file)
+    known = HealthyOnceUrls(file)
     known.add(PAGE)
     assert PAGE in known
 
     file.parent.mkdir()
     known.add(PAGE)
 
-    assert PAGE in AnsweredBefore(file)
+    assert PAGE in HealthyOnceUrls(file)

@@ -6,12 +6,12 @@ import pytest
 from engine.core.codec import Malformed
 from engine.core.types import (
     Action,
-    Adjust,
-    Generation,
-    Knob,
+    InstanceId,
     RestartService,
     RollBack,
+    RuntimeParameterKind,
     ServiceName,
+    SetParameter,
 )
 from engine.remediation.resources.bindings import (
     Binding,
@@ -19,12 +19,12 @@ from engine.remediation.resources.bindings import (
     Docker,
     Kubernetes,
     Systemd,
-    action_by,
-    turned_by,
+    describe_action,
+    describe_adjustment,
 )
 from engine.remediation.resources.validation import read_resources
 
-NAME, RUN = ServiceName("orders"), Generation(1, 1, "1.1")
+NAME, RUN = ServiceName("orders"), InstanceId(1, 1, "1.1")
 RESTART, BACK = RestartService(NAME, RUN), RollBack(NAME, RUN, "1.0")
 UNIT = Systemd("orders.service", release_link="/srv/orders/current")
 CLUSTER = Kubernetes("prod", "shop", "orders")
@@ -60,7 +60,7 @@ SWAP = 'ln -sfn "$(dirname "$(readlink /srv/orders/current)")"/1.0 /srv/orders/c
     ],
 )
 def test_a_command_is_shown_as_it_is_typed(binding: Binding, action: Action, typed: str) -> None:
-    assert action_by(binding, action) == typed
+    assert describe_action(binding, action) == typed
 
 
 @pytest.mark.parametrize(
@@ -99,11 +99,15 @@ def test_settings_are_read_as_they_are_documented() -> None:
 
 
 def test_one_more_pod_is_shown_as_it_is_typed_and_only_where_its_owner_lets_it() -> None:
-    more = Adjust(NAME, Knob.REPLICAS, "2", "3", lapses_s=20)
+    more = SetParameter(NAME, RuntimeParameterKind.REPLICAS, "2", "3", lapses_s=20)
     growing = Kubernetes("prod", "shop", "orders", most_replicas=4)
     typed = "scale deployment/orders --current-replicas=2 --replicas=3"
-    assert turned_by(growing, more) == f"kubectl --context prod --namespace shop {typed}"
-    assert turned_by(CLUSTER, more) == turned_by(Compose("shop", "orders"), more) == ""
-    assert turned_by(Compose("shop", "orders", most_replicas=4), more) == (
+    assert describe_adjustment(growing, more) == f"kubectl --context prod --namespace shop {typed}"
+    assert (
+        describe_adjustment(CLUSTER, more)
+        == describe_adjustment(Compose("shop", "orders"), more)
+        == ""
+    )
+    assert describe_adjustment(Compose("shop", "orders", most_replicas=4), more) == (
         "docker compose -p shop up -d --no-recreate --scale orders=3 orders"
     )

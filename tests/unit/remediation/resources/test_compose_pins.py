@@ -6,11 +6,11 @@ import msgspec
 import pytest
 
 from engine.remediation.orchestrators.docker.pins import (
-    Definition,
+    ComposeServiceDefinition,
     Project,
     changed_services,
     command,
-    file_of,
+    encode_override_file,
     pin_to,
     pins_of,
 )
@@ -19,8 +19,8 @@ from engine.remediation.orchestrators.docker.state import (
     RELEASE,
     SERVICE,
     Config,
-    Container,
-    State,
+    DockerContainer,
+    DockerContainerState,
 )
 
 PINS = Path("/var/lib/pins/shop.json")
@@ -32,9 +32,11 @@ LABELS = {
 }
 
 
-def of_service(service: str, **labels: str) -> Container:
+def of_service(service: str, **labels: str) -> DockerContainer:
     config = Config("sha256:abc", {SERVICE: service, **labels})
-    return Container("a" * 64, f"/{service}", "sha256:abc", State("running", True), config=config)
+    return DockerContainer(
+        "a" * 64, f"/{service}", "sha256:abc", DockerContainerState("running", True), config=config
+    )
 
 
 def test_its_owners_files_are_used_as_he_used_them() -> None:
@@ -48,7 +50,7 @@ def test_its_owners_files_are_used_as_he_used_them() -> None:
 def test_what_was_rolled_back_stays_so_when_another_service_is() -> None:
     pins = pins_of([of_service("api", **{RELEASE: "1.0@abc"}), of_service("db")])
     assert pins == {"api": pin_to("sha256:abc", "1.0@abc")}
-    assert msgspec.json.decode(file_of(pins)) == {
+    assert msgspec.json.decode(encode_override_file(pins)) == {
         "services": {
             "api": {
                 "image": "sha256:abc",
@@ -79,4 +81,4 @@ def test_only_what_would_be_made_anew_besides_stands_against_it() -> None:
     ],
 )
 def test_what_two_containers_cannot_have_is_named(said: bytes, what: str) -> None:
-    assert msgspec.json.decode(said, type=Definition).is_alone == what
+    assert msgspec.json.decode(said, type=ComposeServiceDefinition).is_alone == what

@@ -2,19 +2,23 @@
 
 from msgspec.structs import replace
 
-from engine.core.lifecycle import Phase, Who
-from engine.remediation.orchestrators.observed_state import Look
-from engine.remediation.resources.crash_loops import Tries, counted, judge
+from engine.core.lifecycle import OrchestratorPhase, Who
+from engine.remediation.orchestrators.observed_state import ObservedState
+from engine.remediation.resources.crash_loops import (
+    CrashLoopState,
+    track_crash_loop,
+    with_restart_count,
+)
 
 
-def runs(number: int, at_ms: int, *, alive: bool = True, release: str = "1") -> Look:
+def runs(number: int, at_ms: int, *, alive: bool = True, release: str = "1") -> ObservedState:
     """The run after ``number`` restarts by the orchestrator."""
     how = "" if alive else "code 7"
-    return Look(alive, f"run {number}", 100 + number, at_ms, release, how, restarts=number)
+    return ObservedState(alive, f"run {number}", 100 + number, at_ms, release, how, restarts=number)
 
 
 def test_one_restart_is_another_run_and_more_are_a_loop_of_the_first() -> None:
-    tries: Tries | None = None
+    tries: CrashLoopState | None = None
     told = []
     for look, now_ms in [
         (runs(0, 0), 50_000),
@@ -22,7 +26,7 @@ def test_one_restart_is_another_run_and_more_are_a_loop_of_the_first() -> None:
         (runs(2, 52_000, alive=False), 52_500),
         (runs(3, 53_000), 53_500),
     ]:
-        tries, seen = judge(tries, look, now_ms)
+        tries, seen = track_crash_loop(tries, look, now_ms)
         told.append((seen.alive, seen.run, seen.exit))
 
     assert told == [
@@ -31,17 +35,17 @@ def test_one_restart_is_another_run_and_more_are_a_loop_of_the_first() -> None:
         (False, "run 1", "code 7, restarted 2 times"),
         (False, "run 1", "ended, restarted 3 times"),
     ]
-    _, steady = judge(tries, runs(3, 53_000), 63_000)
+    _, steady = track_crash_loop(tries, runs(3, 53_000), 63_000)
     assert (steady.alive, steady.run) == (True, "run 3")
 
 
 def test_a_restart_by_hand_and_another_release_end_a_loop() -> None:
-    tries, _ = judge(None, runs(0, 0), 1_000)
-    tries, looping = judge(tries, runs(4, 2_000), 2_500)
+    tries, _ = track_crash_loop(None, runs(0, 0), 1_000)
+    tries, looping = track_crash_loop(tries, runs(4, 2_000), 2_500)
     assert not looping.alive
 
     for other in (runs(0, 3_000), runs(5, 3_000, release="2")):
-        assert judge(tries, other, 3_500)[1] == other
+        assert track_crash_loop(tries, other, 3_500)[1] == other
 
 
 def test_a_loop_is_one_however_long_its_orchestrator_pauses() -> None:
@@ -50,7 +54,9 @@ def test_a_loop_is_one_however_long_its_orchestrator_pauses() -> None:
     for number, pause_s in enumerate((10, 20, 40, 80, 160, 300)):
         for second in range(pause_s):
             now_ms += 1_000
-            tries, seen = judge(tries, runs(number, now_ms - 1_000, alive=second < 1), now_ms)
+            tries, seen = track_crash_loop(
+                tries, runs(number, now_ms - 1_000, alive=second < 1), now_ms
+            )
             assert number < 2 or (seen.alive, seen.run) == (False, "run 1")
 
 
@@ -60,42 +66,49 @@ def test_a_try_that_lives_less_than_the_pause_before_it_is_not_steady() -> None:
     for number, pause_s in enumerate((0, 10, 20, 40, 80, 160, 300, 300)):
         started_ms = ended_ms + 1_000 * pause_s
         for now_ms in range(ended_ms, started_ms, 10_000):
-            tries, seen = judge(tries, runs(number - 1, started_ms, alive=False), now_ms)
+            tries, seen = track_crash_loop(tries, runs(number - 1, started_ms, alive=False), now_ms)
         look = replace(runs(number, started_ms), ended_ms=ended_ms)
         for now_ms in range(started_ms, started_ms + 60_000, 10_000):
-            tries, seen = judge(tries, look, now_ms)
+            tries, seen = track_crash_loop(tries, look, now_ms)
         ended_ms = started_ms + 60_000
     assert not seen.alive
 
 
 def test_who_ends_well_and_is_run_again_is_in_no_loop() -> None:
-    tries: Tries | None = None
+    tries: CrashLoopState | None = None
     for number in range(5):
         look = replace(runs(number, 1_000 * number), last_exit="code 0")
-        tries, seen = judge(tries, look, 1_000 * number + 500)
+        tries, seen = track_crash_loop(tries, look, 1_000 * number + 500)
         assert seen == look
 
 
 def test_what_supervisord_starts_again_is_counted_for_it() -> None:
-    before = counted(None, runs(0, 0))
+    before = with_restart_count(None, runs(0, 0))
     for number, by in enumerate((Who.ORCHESTRATOR, Who.ORCHESTRATOR, Who.PERSON)):
         look = replace(runs(0, 0), run=f"try {number}", replaced_by=by, last_exit="signal 9")
-        before = counted(before, look)
-        assert counted(before, replace(look, replaced_by=None, last_exit="")) == before
+        before = with_restart_count(before, look)
+        assert with_restart_count(before, replace(look, replaced_by=None, last_exit="")) == before
         assert before.restarts == (number + 1 if by is Who.ORCHESTRATOR else 0)
 
 
 def test_a_loop_has_ended_when_its_orchestrator_starts_nothing_more() -> None:
-    tries, _ = judge(None, runs(0, 0), 1_000)
-    tries, looping = judge(tries, runs(4, 2_000), 2_500)
+    tries, _ = track_crash_loop(None, runs(0, 0), 1_000)
+    tries, looping = track_crash_loop(tries, runs(4, 2_000), 2_500)
     ended = replace(runs(4, 2_000, alive=False), ended_ms=3_000)
 
-    phases = [looping.phase, *(judge(tries, ended, now_ms)[1].phase for now_ms in (4_000, 6_000))]
+    phases = [
+        looping.phase,
+        *(track_crash_loop(tries, ended, now_ms)[1].phase for now_ms in (4_000, 6_000)),
+    ]
 
-    assert phases == [Phase.RETRYING, Phase.RETRYING, Phase.NONE]
+    assert phases == [
+        OrchestratorPhase.RETRYING,
+        OrchestratorPhase.RETRYING,
+        OrchestratorPhase.NONE,
+    ]
 
 
 def test_restarts_that_are_far_apart_are_no_loop() -> None:
-    tries, _ = judge(None, runs(0, 0), 1_000)
-    tries, _ = judge(tries, runs(1, 100_000), 100_500)
-    assert judge(tries, runs(2, 200_000), 200_500)[1].alive
+    tries, _ = track_crash_loop(None, runs(0, 0), 1_000)
+    tries, _ = track_crash_loop(tries, runs(1, 100_000), 100_500)
+    assert track_crash_loop(tries, runs(2, 200_000), 200_500)[1].alive

@@ -9,13 +9,13 @@ import pytest
 
 from engine.core.clock import SystemClock
 from engine.core.interfaces import ActionKey
-from engine.core.lifecycle import Hold
+from engine.core.lifecycle import ActionHold
 from engine.core.types import OutcomeKind, RestartService, ServiceName
 from engine.remediation.actuator.local_executor import LocalExecutor
-from engine.remediation.resources.bindings import Command
-from engine.remediation.resources.executor_store import Memory
+from engine.remediation.resources.bindings import CommandBinding
+from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.package_upgrades import LINGER_MS, MAX_UPGRADE_MS, PackageUpgrades
-from engine.remediation.resources.reader import Reader
+from engine.remediation.resources.reader import ServiceStateReader
 
 
 @pytest.fixture
@@ -57,9 +57,11 @@ def test_a_lock_that_is_never_released_stops_counting(lock: Path) -> None:
 
 async def test_the_executor_refuses_when_an_upgrade_began_after_the_plan(lock: Path) -> None:
     restarted = lock.with_name("restarted")
-    bindings = {"db": Command(("/bin/true",), ("/usr/bin/touch", str(restarted)))}
-    with closing(Memory(lock.with_name("memory.sqlite"))) as memory:
-        reader = Reader(bindings, memory, SystemClock(), upgrades=PackageUpgrades([lock], []))
+    bindings = {"db": CommandBinding(("/bin/true",), ("/usr/bin/touch", str(restarted)))}
+    with closing(ExecutorStore(lock.with_name("memory.sqlite"))) as memory:
+        reader = ServiceStateReader(
+            bindings, memory, SystemClock(), upgrades=PackageUpgrades([lock], [])
+        )
         status = await reader.look("db")
         assert status is not None
         assert status.generation is not None
@@ -69,8 +71,8 @@ async def test_the_executor_refuses_when_an_upgrade_began_after_the_plan(lock: P
             executor = LocalExecutor(bindings, reader, memory, SystemClock())
             report = await executor.perform(ActionKey(bytes(32), 0), action)
 
-    assert (report.outcome, report.reason) == (OutcomeKind.NOT_DONE, Hold.UPGRADE)
+    assert (report.outcome, report.reason) == (OutcomeKind.NOT_DONE, ActionHold.UPGRADE)
     assert not restarted.exists()
     life = reader.status.services[0].life
     assert life is not None
-    assert life.hold is Hold.UPGRADE
+    assert life.hold is ActionHold.UPGRADE

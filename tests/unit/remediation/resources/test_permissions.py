@@ -13,7 +13,12 @@ from engine.remediation.resources.bindings import (
     Supervisord,
     Systemd,
 )
-from engine.remediation.resources.permissions import polkit_rule, rights_for, role, sudoers_line
+from engine.remediation.resources.permissions import (
+    polkit_rule,
+    required_permissions,
+    role,
+    sudoers_line,
+)
 
 
 def test_each_orchestrator_has_its_own_and_nothing_is_asked_for_what_is_not_bound() -> None:
@@ -24,7 +29,7 @@ def test_each_orchestrator_has_its_own_and_nothing_is_asked_for_what_is_not_boun
         "d": Kubernetes("test", "shop", "b"),
         "e": Compose("shop", "e"),
     }
-    places = [it.place for it in rights_for(resources, "ic")]
+    places = [it.place for it in required_permissions(resources, "ic")]
 
     assert places == [
         "/etc/polkit-1/rules.d/50-incident-commander.rules",
@@ -34,11 +39,11 @@ def test_each_orchestrator_has_its_own_and_nothing_is_asked_for_what_is_not_boun
         "kubectl --context prod --namespace shop apply -f -",
         "kubectl --context test --namespace shop apply -f -",
     ]
-    assert rights_for({"a": Systemd("a.service")}, "root") == []
-    assert rights_for({"a": Systemd("a.service", user=True)}, "ic") == []
-    (socket,) = rights_for({it: Supervisord("/run/s.sock", it) for it in "ab"}, "ic")
+    assert required_permissions({"a": Systemd("a.service")}, "root") == []
+    assert required_permissions({"a": Systemd("a.service", user=True)}, "ic") == []
+    (socket,) = required_permissions({it: Supervisord("/run/s.sock", it) for it in "ab"}, "ic")
     assert (socket.place, "chown=ic" in socket.text) == ("supervisord.conf", True)
-    assert len(rights_for({"a": Docker("a")}, "ic")) == 1
+    assert len(required_permissions({"a": Docker("a")}, "ic")) == 1
 
 
 def test_a_role_changes_named_deployments_only() -> None:
@@ -100,7 +105,7 @@ def test_one_account_looks_after_all_namespaces_by_one_file_that_can_be_applied(
         "invoices": Kubernetes("prod", "billing", "invoices"),
         "store": Kubernetes("prod", "books", "store"),
     }
-    (right,) = rights_for(resources, "ic")
+    (right,) = required_permissions(resources, "ic")
     assert right.place == "kubectl --context prod apply -f -"  # Of more than one namespace.
     assert right.what.endswith("of billing and books")
 

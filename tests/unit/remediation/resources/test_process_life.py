@@ -3,61 +3,67 @@
 import pytest
 
 from engine.core.lifecycle import (
-    Course,
-    Event,
-    Life,
-    Phase,
-    State,
-    View,
+    LifecycleTracking,
+    ObservedLifecycle,
+    OrchestratorPhase,
+    ProcessLifecycle,
+    ProcessLifecycleState,
+    ServiceLifecycleEvent,
     What,
     Who,
-    answered,
-    follow,
-    heard,
+    track_lifecycle,
+    with_healthy_response,
+    with_orchestrator_report,
 )
-from engine.remediation.orchestrators.observed_state import Look
+from engine.remediation.orchestrators.observed_state import ObservedState
 
 T = 1_000_000
-UP = Look(True, "1", 1, T, "1.0")
+UP = ObservedState(True, "1", 1, T, "1.0")
 
 
-def lives(*looks: Look, ours: bool = False) -> tuple[Course, list[Event]]:
+def lives(
+    *looks: ObservedState, ours: bool = False
+) -> tuple[LifecycleTracking, list[ServiceLifecycleEvent]]:
     """What is known after ``looks``, a second apart, and all that has happened; the last one may be ``ours``."""
     course, told = None, []
     for second, look in enumerate(looks):
         is_ours = ours and second == len(looks) - 1
-        course, events = follow("api", course, look, T + 500 + 1_000 * second, ours=is_ours)
+        course, events = track_lifecycle(
+            "api", course, look, T + 500 + 1_000 * second, ours=is_ours
+        )
         told += events
     assert course is not None
     return course, told
 
 
-def another(run: str = "2", **changes: object) -> Look:
-    return Look(**{"alive": True, "run": run, "started_ms": T + 900, "release": "1.0", **changes})
+def another(run: str = "2", **changes: object) -> ObservedState:
+    return ObservedState(
+        **{"alive": True, "run": run, "started_ms": T + 900, "release": "1.0", **changes}
+    )
 
 
-def gone(**changes: object) -> Look:
-    return Look(**{"alive": False, "ended_ms": T + 700, **changes})
+def gone(**changes: object) -> ObservedState:
+    return ObservedState(**{"alive": False, "ended_ms": T + 700, **changes})
 
 
 @pytest.mark.parametrize(
     ("look", "state", "by", "told"),
     [
-        (another(), State.RESTARTED, Who.PERSON, [What.RESTARTED]),
-        (another(release="2.0"), State.RESTARTED, Who.DEPLOYMENT, [What.RELEASED]),
-        (another(replaced_by=Who.UNKNOWN), State.RESTARTED, Who.UNKNOWN, [What.STARTED]),
-        (another(restarts=1, last_exit="signal 9"), State.STARTING, Who.ORCHESTRATOR, [What.CRASHED, What.RESTARTED]),
-        (another(replaced_by=Who.ORCHESTRATOR), State.STARTING, Who.ORCHESTRATOR, [What.CRASHED, What.RESTARTED]),
-        (another(restarts=1, last_exit="code 0"), State.STARTING, Who.ORCHESTRATOR, [What.RESTARTED]),
-        (another("1", phase=Phase.STOPPING), State.STOPPED, Who.PERSON, [What.STOPPED]),
-        (gone(on_purpose=True), State.STOPPED, Who.PERSON, [What.STOPPED]),
-        (gone(phase=Phase.ENDED), State.ENDED, Who.UNKNOWN, [What.ENDED]),
-        (gone(), State.DEAD, Who.UNKNOWN, [What.CRASHED]),
-        (gone(phase=Phase.RETRYING), State.DEAD, Who.UNKNOWN, [What.CRASHED]),
+        (another(), ProcessLifecycleState.RESTARTED, Who.PERSON, [What.RESTARTED]),
+        (another(release="2.0"), ProcessLifecycleState.RESTARTED, Who.DEPLOYMENT, [What.RELEASED]),
+        (another(replaced_by=Who.UNKNOWN), ProcessLifecycleState.RESTARTED, Who.UNKNOWN, [What.STARTED]),
+        (another(restarts=1, last_exit="signal 9"), ProcessLifecycleState.STARTING, Who.ORCHESTRATOR, [What.CRASHED, What.RESTARTED]),
+        (another(replaced_by=Who.ORCHESTRATOR), ProcessLifecycleState.STARTING, Who.ORCHESTRATOR, [What.CRASHED, What.RESTARTED]),
+        (another(restarts=1, last_exit="code 0"), ProcessLifecycleState.STARTING, Who.ORCHESTRATOR, [What.RESTARTED]),
+        (another("1", phase=OrchestratorPhase.STOPPING), ProcessLifecycleState.STOPPED, Who.PERSON, [What.STOPPED]),
+        (gone(on_purpose=True), ProcessLifecycleState.STOPPED, Who.PERSON, [What.STOPPED]),
+        (gone(phase=OrchestratorPhase.ENDED), ProcessLifecycleState.ENDED, Who.UNKNOWN, [What.ENDED]),
+        (gone(), ProcessLifecycleState.DEAD, Who.UNKNOWN, [What.CRASHED]),
+        (gone(phase=OrchestratorPhase.RETRYING), ProcessLifecycleState.DEAD, Who.UNKNOWN, [What.CRASHED]),
     ],
 )  # fmt: skip
 def test_an_orchestrators_word_tells_whose_doing_it_was(
-    look: Look, state: State, by: Who, told: list[What]
+    look: ObservedState, state: ProcessLifecycleState, by: Who, told: list[What]
 ) -> None:
     course, events = lives(UP, look)
 
@@ -69,7 +75,7 @@ def test_an_orchestrators_word_tells_whose_doing_it_was(
 def test_what_ends_while_the_swarm_acts_on_it_is_the_swarms_doing() -> None:
     for look in (gone(on_purpose=True), another()):
         course, events = lives(UP, look, ours=True)
-        assert (course.life.state, course.life.by) == (State.MENDED, Who.SWARM)
+        assert (course.life.state, course.life.by) == (ProcessLifecycleState.MENDED, Who.SWARM)
         assert [(it.what, it.by) for it in events] in ([], [(What.RESTARTED, Who.SWARM)])
 
 
@@ -80,7 +86,7 @@ def test_a_run_that_is_still_there_is_nobodys_new_one() -> None:
 
 def test_a_start_is_one_thing_that_happened_however_often_it_is_looked_at() -> None:
     course, events = lives(
-        UP, gone(on_purpose=True), another(phase=Phase.STARTING), another(), another()
+        UP, gone(on_purpose=True), another(phase=OrchestratorPhase.STARTING), another(), another()
     )
 
     assert [it.what for it in events] == [What.STOPPED, What.RESTARTED]
@@ -89,24 +95,28 @@ def test_a_start_is_one_thing_that_happened_however_often_it_is_looked_at() -> N
 
 def test_a_run_that_gets_its_name_later_is_the_same_start() -> None:
     """Between the pods of two releases there is nothing to name."""
-    gap = Look(False, "", phase=Phase.STARTING, release="1.0")
-    course, events = lives(UP, gap, another(phase=Phase.STARTING, may_take_ms=45_000), another())
+    gap = ObservedState(False, "", phase=OrchestratorPhase.STARTING, release="1.0")
+    course, events = lives(
+        UP, gap, another(phase=OrchestratorPhase.STARTING, may_take_ms=45_000), another()
+    )
 
     assert [it.what for it in events] == [What.RESTARTED]
-    assert (course.life.state, course.life.since_ms) == (State.RESTARTED, T + 900)
+    assert (course.life.state, course.life.since_ms) == (ProcessLifecycleState.RESTARTED, T + 900)
     assert course.life.ordered_ms == T + 1_500
 
 
 def test_what_is_on_its_way_at_the_first_look_gets_its_time_from_then_on() -> None:
-    course, _ = lives(Look(False, "", exit="there is no pod", phase=Phase.STARTING))
-    view = heard(None, course.life, T + 500, is_asked=True)
+    course, _ = lives(
+        ObservedState(False, "", exit="there is no pod", phase=OrchestratorPhase.STARTING)
+    )
+    view = with_orchestrator_report(None, course.life, T + 500, is_asked=True)
 
     assert view.is_coming(T + 100_000)
     assert not view.is_coming(T + 200_000)
 
 
 def test_more_runs_and_other_settings_are_told() -> None:
-    _, scaled = lives(Look(True, "1", replicas=2), Look(True, "1", replicas=3))
+    _, scaled = lives(ObservedState(True, "1", replicas=2), ObservedState(True, "1", replicas=3))
     _, configured = lives(another("1", made="a"), another("2", made="b"))
 
     assert [it.what for it in (*scaled, *configured)] == [What.SCALED, What.CONFIGURED]
@@ -115,20 +125,25 @@ def test_more_runs_and_other_settings_are_told() -> None:
 # --- who watches it ---------------------------------------------------------------------------------
 
 
-def restarted(longest_ms: int = 0) -> View:
-    life = Life(State.RESTARTED, T, Who.PERSON, up_ms=T)
-    return heard(
-        View(Life(State.STOPPED, 1), 1, longest_ms=longest_ms), life, T + 500, is_asked=True
+def restarted(longest_ms: int = 0) -> ObservedLifecycle:
+    life = ProcessLifecycle(ProcessLifecycleState.RESTARTED, T, Who.PERSON, up_ms=T)
+    return with_orchestrator_report(
+        ObservedLifecycle(
+            ProcessLifecycle(ProcessLifecycleState.STOPPED, 1), 1, longest_ms=longest_ms
+        ),
+        life,
+        T + 500,
+        is_asked=True,
     )
 
 
 def test_the_first_good_answer_ends_a_start_and_tells_how_long_it_took() -> None:
     view = restarted()
-    assert answered(view, T - 100, T + 600) == view  # The run before gave that answer.
+    assert with_healthy_response(view, T - 100, T + 600) == view  # The run before gave that answer.
 
-    view = answered(view, T + 39_900, T + 40_000)
+    view = with_healthy_response(view, T + 39_900, T + 40_000)
 
-    assert view.state(T + 40_000) is State.SERVING
+    assert view.state(T + 40_000) is ProcessLifecycleState.SERVING
     assert (view.longest_ms, view.may_take_ms) == (40_000, 80_000)
 
 
@@ -143,24 +158,32 @@ def test_a_start_may_take_as_long_as_starts_have_taken(longest_ms: int, may_take
 
 
 def test_a_start_may_take_as_long_as_its_orchestrator_allows() -> None:
-    view = View(Life(State.STARTING, T, may_take_ms=600_000), T, longest_ms=2_000)
+    view = ObservedLifecycle(
+        ProcessLifecycle(ProcessLifecycleState.STARTING, T, may_take_ms=600_000),
+        T,
+        longest_ms=2_000,
+    )
     assert view.is_starting(T + 599_000)
     assert not view.is_starting(T + 600_000)
 
 
 def test_whoever_is_asked_nothing_has_started_when_its_orchestrator_says_so() -> None:
-    life = Life(State.RESTARTED, T, Who.PERSON)
-    view = heard(None, life, T + 500, is_asked=False)
-    view = heard(view, life, T + 9_000, is_asked=False)
+    life = ProcessLifecycle(ProcessLifecycleState.RESTARTED, T, Who.PERSON)
+    view = with_orchestrator_report(None, life, T + 500, is_asked=False)
+    view = with_orchestrator_report(view, life, T + 9_000, is_asked=False)
     assert view.is_worked_on(T + 9_000)
 
-    up = Life(State.RESTARTED, T, Who.PERSON, up_ms=T + 9_500)
-    assert not heard(view, up, T + 10_000, is_asked=False).is_worked_on(T + 10_000)
+    up = ProcessLifecycle(ProcessLifecycleState.RESTARTED, T, Who.PERSON, up_ms=T + 9_500)
+    assert not with_orchestrator_report(view, up, T + 10_000, is_asked=False).is_worked_on(
+        T + 10_000
+    )
 
 
 def test_who_answers_before_its_orchestrator_calls_it_up_is_not_missed() -> None:
-    life = Life(State.RESTARTED, T, Who.PERSON)
-    view = answered(heard(None, life, T + 500, is_asked=True), T + 9_000, T + 9_100)
+    life = ProcessLifecycle(ProcessLifecycleState.RESTARTED, T, Who.PERSON)
+    view = with_healthy_response(
+        with_orchestrator_report(None, life, T + 500, is_asked=True), T + 9_000, T + 9_100
+    )
 
     assert not view.is_starting(T + 10_000)
     assert view.is_excused(T + 10_000)
@@ -168,15 +191,17 @@ def test_who_answers_before_its_orchestrator_calls_it_up_is_not_missed() -> None
 
 
 def test_who_broke_is_missed_although_it_is_starting_again() -> None:
-    life = Life(State.STARTING, T, Who.ORCHESTRATOR, again=True)
-    view = heard(None, life, T, is_asked=True)
+    life = ProcessLifecycle(ProcessLifecycleState.STARTING, T, Who.ORCHESTRATOR, again=True)
+    view = with_orchestrator_report(None, life, T, is_asked=True)
 
     assert view.is_starting(T + 5_000)
     assert not view.is_worked_on(T + 5_000)
 
 
 def test_who_was_stopped_is_never_missed_and_his_callers_not_for_ever() -> None:
-    view = heard(None, Life(State.STOPPED, T, Who.PERSON), T, is_asked=True)
+    view = with_orchestrator_report(
+        None, ProcessLifecycle(ProcessLifecycleState.STOPPED, T, Who.PERSON), T, is_asked=True
+    )
 
     assert view.is_excused(T + 3_600_000)
     assert not view.is_worked_on(T + 3_600_000)
@@ -188,8 +213,8 @@ def test_who_is_started_again_and_again_by_nobody_knows_whom_does_not_live(
 ) -> None:
     view = None
     for run in range(5):
-        life = Life(State.RESTARTED, T + 20_000 * run, by)
-        view = heard(view, life, T + 20_000 * run + 500, is_asked=True)
+        life = ProcessLifecycle(ProcessLifecycleState.RESTARTED, T + 20_000 * run, by)
+        view = with_orchestrator_report(view, life, T + 20_000 * run + 500, is_asked=True)
         assert view.is_worked_on(T + 20_000 * run + 500) or run > 2
     assert view is not None
     assert view.is_worked_on(T + 81_000) is is_work
@@ -201,18 +226,28 @@ def test_a_job_that_fails_each_time_is_nobodys_work_and_a_start_after_a_crash_is
 ) -> None:
     view, at_ms = None, T
     for _ in range(4):
-        view = heard(view, Life(State.RESTARTED, at_ms, Who.PERSON), at_ms, is_asked=True)
+        view = with_orchestrator_report(
+            view,
+            ProcessLifecycle(ProcessLifecycleState.RESTARTED, at_ms, Who.PERSON),
+            at_ms,
+            is_asked=True,
+        )
         was_work = view.is_worked_on(at_ms)
-        view = heard(view, Life(State.DEAD, at_ms + lasts_ms), at_ms + lasts_ms, is_asked=True)
+        view = with_orchestrator_report(
+            view,
+            ProcessLifecycle(ProcessLifecycleState.DEAD, at_ms + lasts_ms),
+            at_ms + lasts_ms,
+            is_asked=True,
+        )
         at_ms += lasts_ms + 17_000
 
     assert was_work is is_work
 
 
 def test_what_runs_again_after_a_good_end_is_on_its_way_and_nobodys_work() -> None:
-    ended = gone(phase=Phase.ENDED)
+    ended = gone(phase=OrchestratorPhase.ENDED)
     course, events = lives(UP, ended, another())
-    view = heard(None, course.life, T + 2_500, is_asked=True)
+    view = with_orchestrator_report(None, course.life, T + 2_500, is_asked=True)
 
     assert [it.what for it in events] == [What.ENDED, What.STARTED]
     assert view.is_excused(T + 2_500)

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from engine.core import signing
-from engine.core.io.files import PRIVATE, replace_file, whole_folder
+from engine.core.io.files import PRIVATE, atomic_directory, replace_file
 
 
 @pytest.mark.parametrize("data", ["né\n", "né\n".encode(), (b"n", "é\n".encode())])
@@ -73,7 +73,7 @@ def test_of_many_writers_at_once_one_wins_whole(tmp_path: Path) -> None:
 def test_a_folder_appears_when_all_that_belongs_in_it_is_there(tmp_path: Path) -> None:
     path = tmp_path / "above" / "folder"
 
-    with whole_folder(path) as scratch:
+    with atomic_directory(path) as scratch:
         (scratch / "file").write_text("all")
         assert not path.exists()
 
@@ -85,7 +85,7 @@ def test_a_folder_that_was_not_finished_leaves_nothing(tmp_path: Path) -> None:
     path = tmp_path / "folder"
 
     def fail() -> None:
-        with whole_folder(path) as scratch:
+        with atomic_directory(path) as scratch:
             (scratch / "file").write_text("half")
             raise ValueError("no more")
 

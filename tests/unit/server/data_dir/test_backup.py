@@ -10,11 +10,11 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from engine.consensus.effects import Renounced
+from engine.consensus.effects import MinViewRecord
 from engine.consensus.vote_log import VoteLog
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
-from engine.server.data_dir.archive import HEADING, Heading
+from engine.core.paths import DataPaths
+from engine.server.data_dir.archive import HEADER_FILE, BackupHeader
 from engine.server.data_dir.backup import back_up
 from engine.server.data_dir.restore import restore
 from tests.fleet.stored import FORMATS, unpacked
@@ -28,13 +28,13 @@ def silent(_done: int, _total: int) -> None:
 
 
 @pytest.fixture
-def run(tmp_path: Path) -> RunPaths:
+def run(tmp_path: Path) -> DataPaths:
     """A run that was killed with an incident open, its databases' last words in their logs."""
-    return RunPaths(unpacked(FORMATS[0], tmp_path) / "run")
+    return DataPaths(unpacked(FORMATS[0], tmp_path) / "run")
 
 
 @pytest.fixture
-def backup(run: RunPaths, tmp_path: Path) -> Path:
+def backup(run: DataPaths, tmp_path: Path) -> Path:
     file = tmp_path / "a.backup"
     back_up(run, file, MADE_MS, silent)
     return file
@@ -50,11 +50,11 @@ def count(path: Path) -> int:
 
 
 def test_what_comes_back_is_what_there_was_but_for_views_that_are_left(
-    run: RunPaths, backup: Path, tmp_path: Path
+    run: DataPaths, backup: Path, tmp_path: Path
 ) -> None:
     found = restore(backup, tmp_path / "new", LATER_MS, silent)
 
-    new = RunPaths(tmp_path / "new")
+    new = DataPaths(tmp_path / "new")
     assert (found.entries, found.open_incidents, found.lost_actions) == (6, 1, 0)
     assert count(new.engine_ledger) == count(run.engine_ledger) == 6
     for name in ("genesis.json", "secrets/operator.key", "keys/actuator.pub", "settings.toml"):
@@ -63,13 +63,13 @@ def test_what_comes_back_is_what_there_was_but_for_views_that_are_left(
     for agent in new.agents.iterdir():
         log = VoteLog(agent / "votes", may_begin=False)
         log.close()
-        assert log.records[-1] == Renounced(LATER_MS)
+        assert log.records[-1] == MinViewRecord(LATER_MS)
     assert not list(new.root.rglob("*.err"))
     assert new.secrets.stat().st_mode & 0o777 == 0o700
 
 
 def test_a_backup_is_for_its_owner_alone_and_replaces_an_older_one(
-    run: RunPaths, backup: Path
+    run: DataPaths, backup: Path
 ) -> None:
     before = backup.read_bytes()
 
@@ -79,7 +79,7 @@ def test_a_backup_is_for_its_owner_alone_and_replaces_an_older_one(
     assert backup.read_bytes() != before
 
 
-def test_what_is_interrupted_leaves_nothing(run: RunPaths, backup: Path, tmp_path: Path) -> None:
+def test_what_is_interrupted_leaves_nothing(run: DataPaths, backup: Path, tmp_path: Path) -> None:
     def interrupt(done: int, total: int) -> None:
         if done > total // 2:
             raise KeyboardInterrupt
@@ -93,7 +93,7 @@ def test_what_is_interrupted_leaves_nothing(run: RunPaths, backup: Path, tmp_pat
     assert sorted(tmp_path.iterdir()) == before
 
 
-def test_a_ledger_that_is_written_meanwhile_stays_as_it_was(run: RunPaths, tmp_path: Path) -> None:
+def test_a_ledger_that_is_written_meanwhile_stays_as_it_was(run: DataPaths, tmp_path: Path) -> None:
     writer = sqlite3.connect(run.engine_ledger, isolation_level=None)
 
     def write(_done: int, _total: int) -> None:
@@ -119,13 +119,13 @@ def test_a_ledger_that_is_written_meanwhile_stays_as_it_was(run: RunPaths, tmp_p
         ("mine.toml", "no backup"),
     ],
 )
-def test_no_other_place_is_written_over(run: RunPaths, target: str, why: str) -> None:
+def test_no_other_place_is_written_over(run: DataPaths, target: str, why: str) -> None:
     with pytest.raises(Malformed, match=why):
         back_up(run, run.root.parent / target, MADE_MS, silent)
 
 
 def test_a_full_disk_is_told_before_anything_is_written(
-    run: RunPaths, backup: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    run: DataPaths, backup: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     class Usage(msgspec.Struct):
         free: int = 1 << 20
@@ -139,7 +139,7 @@ def test_a_full_disk_is_told_before_anything_is_written(
 
 
 def test_a_run_is_restored_into_a_new_folder_only(
-    run: RunPaths, backup: Path, tmp_path: Path
+    run: DataPaths, backup: Path, tmp_path: Path
 ) -> None:
     (tmp_path / "empty").mkdir()
 
@@ -147,7 +147,7 @@ def test_a_run_is_restored_into_a_new_folder_only(
         restore(backup, run.root, LATER_MS, silent)
     restore(backup, tmp_path / "empty", LATER_MS, silent)
 
-    assert RunPaths(tmp_path / "empty").genesis.is_file()
+    assert DataPaths(tmp_path / "empty").genesis.is_file()
 
 
 def test_a_clock_that_is_behind_the_backup_is_refused(backup: Path, tmp_path: Path) -> None:
@@ -186,9 +186,9 @@ def test_a_damaged_backup_is_refused_whole(
 def archive(*members: tarfile.TarInfo, **changes: int) -> bytes:
     """A backup that says the right thing of itself, and holds these."""
     given = {"format": 1, "agents": 5, "made_ms": MADE_MS, "files": len(members), "size": 1}
-    heading = Heading(name="x", cluster="", run="/x", **(given | changes))
+    heading = BackupHeader(name="x", cluster="", run="/x", **(given | changes))
     data = msgspec.json.encode(heading)
-    first = tarfile.TarInfo(HEADING)
+    first = tarfile.TarInfo(HEADER_FILE)
     first.size = len(data)
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w") as it:
@@ -234,7 +234,7 @@ def test_what_is_no_backup_is_refused(tmp_path: Path, data: bytes, why: str) -> 
 
 
 def test_an_agent_whose_votes_or_ledger_are_damaged_keeps_nobody_from_a_restore(
-    run: RunPaths, tmp_path: Path
+    run: DataPaths, tmp_path: Path
 ) -> None:
     detection, diagnosis = run.agents / "detection-1", run.agents / "diagnosis-1"
     votes = bytearray((detection / "votes").read_bytes())

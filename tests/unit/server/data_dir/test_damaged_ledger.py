@@ -9,18 +9,18 @@ from pathlib import Path
 import pytest
 
 import main
-from engine.cli.component import run_named
+from engine.cli.component import find_instance
 from engine.cli.doctor_ledger import examine_ledger, ledger_faults
-from engine.cli.finding import Status
-from engine.cli.incident import newest_run
+from engine.cli.finding import DoctorStatus
+from engine.cli.incident import default_data_dir
 from engine.consensus.ledger.follower import LedgerFault
 from engine.consensus.ledger.gaps import Gap, find_gap
 from engine.consensus.ledger.sqlite import open_ledger
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.server.data_dir.backup import back_up
 from engine.server.data_dir.restore import restore
-from engine.stream.local_instances import Place, live_runs
+from engine.stream.local_instances import EngineLocator, live_instances
 from tests.disk_faults import FAULTS, Fault, faulty_disk
 from tests.fleet.stored import FORMATS, unpacked
 from tests.unit.server.data_dir.test_backup import LATER_MS, MADE_MS, silent
@@ -33,25 +33,25 @@ DAMAGES = {
 
 
 @pytest.fixture
-def run(tmp_path: Path) -> RunPaths:
-    return RunPaths(unpacked(FORMATS[0], tmp_path) / "run")
+def run(tmp_path: Path) -> DataPaths:
+    return DataPaths(unpacked(FORMATS[0], tmp_path) / "run")
 
 
 @pytest.fixture
-def backup(run: RunPaths, tmp_path: Path) -> Path:
+def backup(run: DataPaths, tmp_path: Path) -> Path:
     file = tmp_path / "backups" / "a.backup"
     file.parent.mkdir()
     back_up(run, file, MADE_MS, silent)
     return file
 
 
-def damage(run: RunPaths, statement: str) -> None:
+def damage(run: DataPaths, statement: str) -> None:
     with closing(sqlite3.connect(run.engine_ledger, isolation_level=None)) as database:
         database.execute(statement)
 
 
-def archive_oldest(run: RunPaths, monkeypatch: pytest.MonkeyPatch) -> Path:
-    monkeypatch.setattr("engine.consensus.ledger.archives.AT_ONCE", 2)
+def archive_oldest(run: DataPaths, monkeypatch: pytest.MonkeyPatch) -> Path:
+    monkeypatch.setattr("engine.consensus.ledger.archives.ENTRIES_PER_ARCHIVE", 2)
     with closing(open_ledger(run.engine_ledger)) as ledger:
         assert ledger.archive(2)
     return next(run.engine_ledger.with_suffix(".archive").iterdir())
@@ -59,7 +59,7 @@ def archive_oldest(run: RunPaths, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 @pytest.mark.parametrize(("statement", "why"), DAMAGES.items())
 def test_a_damaged_ledger_does_not_replace_the_last_good_backup(
-    run: RunPaths, backup: Path, statement: str, why: str
+    run: DataPaths, backup: Path, statement: str, why: str
 ) -> None:
     before = backup.read_bytes()
     damage(run, statement)
@@ -72,7 +72,7 @@ def test_a_damaged_ledger_does_not_replace_the_last_good_backup(
 
 
 def test_a_backup_needs_the_archives_of_the_ledger(
-    run: RunPaths, backup: Path, monkeypatch: pytest.MonkeyPatch
+    run: DataPaths, backup: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     archive = archive_oldest(run, monkeypatch)
     back_up(run, backup, MADE_MS, silent)
@@ -80,12 +80,12 @@ def test_a_backup_needs_the_archives_of_the_ledger(
 
     with pytest.raises(Malformed, match="entries 1 to 2"):
         back_up(run, backup, MADE_MS, silent)
-    assert [it.status for it in examine_ledger(run.root)] == [Status.MISSING]
+    assert [it.status for it in examine_ledger(run.root)] == [DoctorStatus.MISSING]
 
 
 @pytest.mark.parametrize("fault", FAULTS[:2], ids=str)
 def test_a_failed_write_leaves_a_backup_that_restores(
-    run: RunPaths, backup: Path, tmp_path: Path, fault: Fault
+    run: DataPaths, backup: Path, tmp_path: Path, fault: Fault
 ) -> None:
     good = backup.read_bytes()
     with faulty_disk() as disk:
@@ -102,7 +102,7 @@ def test_a_failed_write_leaves_a_backup_that_restores(
 
 
 def test_a_backup_with_a_gap_is_restored_only_by_force(
-    run: RunPaths,
+    run: DataPaths,
     backup: Path,
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
@@ -112,7 +112,7 @@ def test_a_backup_with_a_gap_is_restored_only_by_force(
     with monkeypatch.context() as earlier_release:
         earlier_release.setattr("engine.server.data_dir.backup.ledger_damage", lambda *_: "")
         back_up(run, backup, MADE_MS, silent)
-    new = RunPaths(tmp_path / "new")
+    new = DataPaths(tmp_path / "new")
 
     assert main.main(["restore", str(backup), str(new.root)]) == 1
     assert DAMAGES[GAP] in capsys.readouterr().err
@@ -126,10 +126,10 @@ def test_a_backup_with_a_gap_is_restored_only_by_force(
 
 
 def test_doctor_reports_a_gap_before_and_after_the_engine_has_found_it(
-    run: RunPaths, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    run: DataPaths, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr("engine.cli.doctor.examine", tuple)
-    monkeypatch.setattr("engine.cli.doctor_instance.examine_run", lambda _: ())
+    monkeypatch.setattr("engine.cli.doctor_instance.examine_instance", lambda _: ())
     monkeypatch.setattr("engine.cli.doctor_disk.examine_disk", lambda _: ())
     doctor = ["doctor", "--run-dir", str(run.root)]
     assert main.main(doctor) == 0
@@ -147,7 +147,7 @@ def test_doctor_reports_the_fault_of_a_running_engine() -> None:
 
     (finding,) = ledger_faults(["the SLO probe is silent", fault.notice])
 
-    assert (finding.status, finding.detail, finding.mend) == (Status.MISSING, *fault)
+    assert (finding.status, finding.detail, finding.mend) == (DoctorStatus.MISSING, *fault)
 
 
 def test_commands_find_the_instance_that_restore_says_to_start(
@@ -160,12 +160,12 @@ def test_commands_find_the_instance_that_restore_says_to_start(
 
     def while_running(engine: Coroutine[None, None, None], _runner: object) -> int:
         engine.close()
-        assert [it.pid for it in live_runs()] == [os.getpid()]
-        found.extend((Place().paths().root, run_named(None).root, newest_run()))
+        assert [it.pid for it in live_instances()] == [os.getpid()]
+        found.extend((EngineLocator().paths().root, find_instance(None).root, default_data_dir()))
         return 0
 
-    monkeypatch.setattr("engine.cli.engine.run_part", while_running)
+    monkeypatch.setattr("engine.cli.engine.run_component", while_running)
 
     assert main.main(["engine", "--run-dir", str(new)]) == 0
     assert found == [new] * 3
-    assert live_runs() == []
+    assert live_instances() == []

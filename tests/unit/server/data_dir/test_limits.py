@@ -11,11 +11,11 @@ import pytest
 from engine.core.codec import Malformed
 from engine.server.data_dir.archive import (
     FORMAT,
-    HEADING,
+    HEADER_FILE,
     SPARE_BYTES,
-    Heading,
-    reading,
-    writing,
+    BackupHeader,
+    open_backup_reader,
+    open_backup_writer,
 )
 from tests.parser_limits import assert_held_at_its_limit
 
@@ -24,8 +24,8 @@ ZEROS = gzip.compress(bytes(MIB))
 """A gzip file may consist of several: so a gigabyte is made in a moment."""
 
 
-def heading(files: int, size: int) -> Heading:
-    return Heading(FORMAT, "shop", "00", 5, 1, "/run", files, size)
+def heading(files: int, size: int) -> BackupHeader:
+    return BackupHeader(FORMAT, "shop", "00", 5, 1, "/run", files, size)
 
 
 def silent(_: int) -> None:
@@ -41,14 +41,14 @@ def member(name: str, size: int, kind: bytes = tarfile.REGTYPE) -> bytes:
 def bomb(folder: Path, *parts: bytes, announced: int = 0) -> Path:
     """A backup that announces one file of ``announced`` bytes, then ``parts`` and three gigabytes of zeros."""
     data = msgspec.json.encode(heading(1, announced))
-    start = member(HEADING, len(data)) + data + bytes(-len(data) % 512)
+    start = member(HEADER_FILE, len(data)) + data + bytes(-len(data) % 512)
     path = folder / "bomb.backup"
     path.write_bytes(gzip.compress(start + b"".join(parts)) + 3_072 * ZEROS)
     return path
 
 
 def unpack(path: Path, folder: Path) -> None:
-    with reading(path) as backup:
+    with open_backup_reader(path) as backup:
         backup.unpack(folder, silent)
 
 
@@ -89,7 +89,10 @@ def test_what_follows_the_last_file_is_not_read_for_ever(tmp_path: Path) -> None
 def test_a_run_of_many_files_takes_as_long_as_they_are_many(tmp_path: Path) -> None:
     def build(share: float) -> Path:
         path, count = tmp_path / f"{share}.backup", int(1_000 * share)
-        with path.open("wb") as file, writing(file, heading(count, 6 * count), silent) as archive:
+        with (
+            path.open("wb") as file,
+            open_backup_writer(file, heading(count, 6 * count), silent) as archive,
+        ):
             for number in range(count):
                 archive.add(f"agents/a/ledger.archive/{number}", b"entry\n")
         return path

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from engine.core.types import OutcomeKind
-from engine.remediation.actuator.authorization import Order
+from engine.remediation.actuator.authorization import ActionRequest
 from engine.server.data_dir.lost_actions import note_lost_actions
 from tests.court import AGENTS, restart, roll_back
 from tests.unit.remediation.actuator.hands import NOW_MS, Machine, certify, undo_order
@@ -23,7 +23,7 @@ def note(machine: Machine) -> int:
 
 
 async def test_what_was_certified_is_reported_as_unknown_and_not_done(machine: Machine) -> None:
-    order = Order(certify(machine.court, restart()))
+    order = ActionRequest(certify(machine.court, restart()))
 
     assert note(machine) == 1
     await machine.restart()
@@ -43,14 +43,14 @@ async def test_what_was_decided_and_is_certified_later_is_not_done(machine: Mach
     certificate = machine.court.attempt.certificate
     assert certificate is not None
     await machine.restart()
-    await machine.obey(Order(certificate))
+    await machine.obey(ActionRequest(certificate))
 
     assert machine.shop.effects == []
 
 
 async def test_what_the_journal_knows_is_told_again(machine: Machine) -> None:
     """The log may be older than the journal: it lacks the report then."""
-    await machine.obey(Order(certify(machine.court, restart())))
+    await machine.obey(ActionRequest(certify(machine.court, restart())))
     machine.council.said.clear()
 
     assert note(machine) == 1

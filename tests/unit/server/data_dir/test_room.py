@@ -6,13 +6,21 @@ from pathlib import Path
 import pytest
 
 from engine.cli.doctor_disk import examine_disk
-from engine.cli.finding import Finding, Status
-from engine.core.io.files import FULL_BYTES
-from engine.core.paths import RunPaths
-from engine.incidents.views.alarms import DISK_MS, LowDisk
-from engine.server.data_dir.contents import GIB, KINDS, MIB, kind_of, own_name, shares, uses
-from engine.server.data_dir.disk_space import Space, bound_of, trouble_in_words
-from engine.server.data_dir.logs import cut_off
+from engine.cli.finding import DoctorFinding, DoctorStatus
+from engine.core.io.files import MIN_FREE_BYTES
+from engine.core.paths import DataPaths
+from engine.incidents.views.alarms import DISK_ALARM_RESET_MS, LowDiskAlarm
+from engine.server.data_dir.contents import (
+    GIB,
+    KINDS,
+    MIB,
+    kind_of,
+    main_file_name,
+    usage_by_file,
+    usage_by_kind,
+)
+from engine.server.data_dir.disk_space import DiskCapacity, describe_low_disk, low_space_threshold
+from engine.server.data_dir.logs import rotate_logs
 from engine.server.data_dir.snapshot import files_below
 from engine.server.housekeeping import Housekeeping
 from tests.fleet.stored import FORMATS, unpacked
@@ -21,8 +29,8 @@ Usage = namedtuple("Usage", "total used free")
 
 
 @pytest.fixture
-def run(tmp_path: Path) -> RunPaths:
-    return RunPaths(unpacked(FORMATS[0], tmp_path) / "run")
+def run(tmp_path: Path) -> DataPaths:
+    return DataPaths(unpacked(FORMATS[0], tmp_path) / "run")
 
 
 # --- the table ------------------------------------------------------------------------------------
@@ -30,8 +38,8 @@ def run(tmp_path: Path) -> RunPaths:
 
 def test_every_path_that_the_program_knows_is_in_the_table() -> None:
     """But folders and sockets, which take nothing."""
-    paths, missing = RunPaths(Path("/run")), []
-    for name, member in vars(RunPaths).items():
+    paths, missing = DataPaths(Path("/run")), []
+    for name, member in vars(DataPaths).items():
         if isinstance(member, property):
             path = getattr(paths, name)
             if path.suffix and path.suffix != ".sock":
@@ -54,11 +62,13 @@ def test_a_file_belongs_to_one_kind(path: str, belongs_to: str, pattern: str) ->
     kind = kind_of(path)
 
     assert kind is not None
-    assert (own_name(path), kind.pattern) == (belongs_to, pattern)
+    assert (main_file_name(path), kind.pattern) == (belongs_to, pattern)
 
 
 def test_what_no_part_of_a_run_makes_is_told_with_its_own_name() -> None:
-    found = uses([("core.4711", 9), ("engine/tape.sqlite", 5), ("engine/tape.sqlite-wal", 5)])
+    found = usage_by_file(
+        [("core.4711", 9), ("engine/tape.sqlite", 5), ("engine/tape.sqlite-wal", 5)]
+    )
 
     assert [(it.name, it.size, it.kind is None) for it in found] == [
         ("engine/tape.sqlite", 10, False),
@@ -70,7 +80,7 @@ def test_what_has_more_than_it_may_is_told_of() -> None:
     most = {kind.pattern: kind.limit for kind in KINDS}["agents/*/spoken"]
     assert most is not None
 
-    found = shares(uses([("agents/a/spoken", 2 * most), ("agents/b/spoken", 1)]))
+    found = usage_by_kind(usage_by_file([("agents/a/spoken", 2 * most), ("agents/b/spoken", 1)]))
 
     assert [(it.name, it.files, it.is_over) for it in found] == [("agents/*/spoken", 2, True)]
 
@@ -82,18 +92,18 @@ def test_a_long_log_goes_on_in_the_same_file_with_an_older_one_beside_it(tmp_pat
     log = tmp_path / "fleet.err"
     with log.open("ab", buffering=0) as writer:
         writer.write(b"old\n" * 10)
-        assert cut_off(tmp_path, files_below(tmp_path), most=20) == ["fleet.err"]
+        assert rotate_logs(tmp_path, files_below(tmp_path), most=20) == ["fleet.err"]
         writer.write(b"new\n")
-        assert cut_off(tmp_path, files_below(tmp_path), most=20) == []
+        assert rotate_logs(tmp_path, files_below(tmp_path), most=20) == []
 
     assert log.read_bytes() == b"new\n"
     assert (tmp_path / "fleet.err.1").read_bytes() == b"old\n" * 10
 
 
-def test_nothing_but_logs_is_cut_off(run: RunPaths) -> None:
+def test_nothing_but_logs_is_cut_off(run: DataPaths) -> None:
     before = {path: path.read_bytes() for path in run.root.rglob("*") if path.is_file()}
 
-    cut = cut_off(run.root, files_below(run.root), most=0)
+    cut = rotate_logs(run.root, files_below(run.root), most=0)
 
     assert cut == ["bus/nats.err"]
     assert all(
@@ -117,25 +127,25 @@ def test_nothing_but_logs_is_cut_off(run: RunPaths) -> None:
     ],
 )
 def test_what_is_told_of_a_low_disk_changes_seldom(free: int, total: int, bound: int) -> None:
-    assert bound_of(Space(free, total)) == bound
+    assert low_space_threshold(DiskCapacity(free, total)) == bound
 
 
 def test_a_full_disk_is_told_as_what_it_means() -> None:
-    assert trouble_in_words(Space(50 * GIB, 100 * GIB), "/run") == ""
-    assert "2.0 GiB left" in trouble_in_words(Space(3 * GIB // 2, 100 * GIB), "/run")
-    assert "agents on this node vote on nothing" in trouble_in_words(
-        Space(FULL_BYTES - 1, GIB), "/run"
+    assert describe_low_disk(DiskCapacity(50 * GIB, 100 * GIB), "/run") == ""
+    assert "2.0 GiB left" in describe_low_disk(DiskCapacity(3 * GIB // 2, 100 * GIB), "/run")
+    assert "agents on this node vote on nothing" in describe_low_disk(
+        DiskCapacity(MIN_FREE_BYTES - 1, GIB), "/run"
     )
 
 
 def test_people_are_told_once_until_there_was_room_for_a_while() -> None:
-    alarms = LowDisk()
+    alarms = LowDiskAlarm()
 
     first = alarms.step(1_000, "low", "make room")
     worse = alarms.step(2_000, "lower", "make room")
     edge = [alarms.step(3_000, "", ""), alarms.step(4_000, "low", "make room")]
-    room = alarms.step(4_000 + DISK_MS, "", "")
-    again = alarms.step(5_000 + DISK_MS, "low", "make room")
+    room = alarms.step(4_000 + DISK_ALARM_RESET_MS, "", "")
+    again = alarms.step(5_000 + DISK_ALARM_RESET_MS, "low", "make room")
 
     assert first is not None
     assert (first.kind, first.why, first.remedy) == ("disk", "low", "make room")
@@ -147,7 +157,7 @@ def test_people_are_told_once_until_there_was_room_for_a_while() -> None:
 
 
 def test_the_engine_says_on_screens_what_is_low_what_is_largest_and_what_to_do(
-    run: RunPaths, monkeypatch: pytest.MonkeyPatch
+    run: DataPaths, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     usage = Usage(100 * GIB, 99 * GIB, GIB)
     monkeypatch.setattr("engine.server.housekeeping.shutil.disk_usage", lambda _: usage)
@@ -165,7 +175,7 @@ def test_the_engine_says_on_screens_what_is_low_what_is_largest_and_what_to_do(
 
 
 def test_the_doctor_shows_the_largest_first_beside_what_it_may_have(
-    run: RunPaths, monkeypatch: pytest.MonkeyPatch
+    run: DataPaths, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (run.root / "core.1").write_bytes(b"x")
     usage = Usage(100 * GIB, 50 * GIB, 50 * GIB)
@@ -173,13 +183,13 @@ def test_the_doctor_shows_the_largest_first_beside_what_it_may_have(
 
     disk, ledgers, trace, unknown, rest = examine_disk(run.root)
 
-    assert disk == Finding("run's disk", Status.OK, "50 GiB of 100 GiB free")
+    assert disk == DoctorFinding("run's disk", DoctorStatus.OK, "50 GiB of 100 GiB free")
     assert "agents/*/ledger.sqlite × 5: an agent's ledger, grows with the log" in ledgers.detail
     assert "64 MiB at most" in trace.detail
-    assert (unknown.status, unknown.detail.partition(":")[0]) == (Status.OPTIONAL, "core.1")
+    assert (unknown.status, unknown.detail.partition(":")[0]) == (DoctorStatus.OPTIONAL, "core.1")
     assert "small files" in rest.detail
 
     usage = Usage(100 * GIB, 100 * GIB, 0)
     low = next(iter(examine_disk(run.root)))
-    assert low.status is Status.MISSING
+    assert low.status is DoctorStatus.MISSING
     assert "du -xh" in low.mend

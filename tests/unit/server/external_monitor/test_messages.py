@@ -5,17 +5,17 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.consensus.cluster.policy import Handover
+from engine.consensus.cluster.policy import EscalationConfig
 from engine.core.codec import Malformed
-from engine.notify.engine_status import Stage
-from engine.notify.grouping import Board
-from engine.notify.message import Message
-from engine.notify.settings import Orders, Smtp, Tell
-from engine.server.external_monitor.connectivity import others_of
-from engine.server.external_monitor.messages import reason_in, situation_of
-from engine.server.external_monitor.notifier import names_anybody, read_ways
+from engine.notify.engine_status import NotificationStage
+from engine.notify.grouping import NotificationGrouper
+from engine.notify.message import NotificationMessage
+from engine.notify.settings import NotifierProcessConfig, NotifyConfig, SmtpConfig
+from engine.server.external_monitor.connectivity import connectivity_targets
+from engine.server.external_monitor.messages import short_failure_reason, situation_of
+from engine.server.external_monitor.notifier import has_channel, read_notify_settings
 from engine.server.external_monitor.outage import Outage
-from engine.server.external_monitor.target import Watched
+from engine.server.external_monitor.target import MonitorTarget
 
 NOW_MS = 1_790_000_000_000
 BEGAN = Outage(1, NOW_MS - 30_000)
@@ -24,9 +24,9 @@ SWARM = BEGAN.with_state(site=False, swarm=True, is_told=False, why="")
 BOTH = SWARM.with_state(site=True, swarm=True, is_told=False, why="no answer in time")
 
 
-def message_of(*outages: Outage) -> Message:
+def message_of(*outages: Outage) -> NotificationMessage:
     """The one that stands after ``outages`` came one after the other."""
-    board, messages = Board(), list[Message]()
+    board, messages = NotificationGrouper(), list[NotificationMessage]()
     for second, outage in enumerate(outages):
         now_ms = NOW_MS + 1_000 * second
         messages = board.step(situation_of(outage, "shop", "ab", now_ms), (), now_ms)
@@ -52,7 +52,7 @@ def test_headline_says_what_is_gone_and_where_to_look() -> None:
 def test_what_the_swarm_tells_people_itself_wakes_nobody_from_here() -> None:
     known = SITE.with_state(site=True, swarm=False, is_told=True, why="")
 
-    assert message_of(SITE, known).stage is Stage.MENDING
+    assert message_of(SITE, known).stage is NotificationStage.MENDING
 
 
 def test_outage_that_changes_and_ends_stays_one_message() -> None:
@@ -65,7 +65,7 @@ def test_outage_that_changes_and_ends_stays_one_message() -> None:
 
 
 def test_who_looks_after_the_swarm_is_called_again_once_the_site_is_gone_too() -> None:
-    board = Board()
+    board = NotificationGrouper()
     for outage, is_called in ((SWARM, True), (SWARM, False), (BOTH, True)):
         message = board.step(situation_of(outage, "shop", "ab", NOW_MS), (), NOW_MS)[0]
         assert message.is_open_page is is_called
@@ -81,41 +81,47 @@ def test_reason_is_short_and_has_no_address() -> None:
         (f"{host}:True [Connect call failed ('192.0.2.1', 443)]", "nobody takes the connection"),
         (f"{host}:True [SSLCertVerificationError: (1, '[SSL: X] {expired} (_ssl.c:1)')]", expired),
     ):
-        assert reason_in(f"{url}: {why}", url) == reason
+        assert short_failure_reason(f"{url}: {why}", url) == reason
 
 
 def test_services_that_tell_people_say_whether_the_watcher_is_cut_off() -> None:
-    tell = Tell(
+    tell = NotifyConfig(
         slack="#incidents",
         mail="ana@example.com",
         page=("pagerduty", "mail"),
-        smtp=Smtp("mail.example.com:587"),
+        smtp=SmtpConfig("mail.example.com:587"),
     )
-    site = Watched("shop", "checkout", "https://shop.example.com/", Path(), Orders(tell))
+    site = MonitorTarget(
+        "shop", "checkout", "https://shop.example.com/", Path(), NotifierProcessConfig(tell)
+    )
 
     def asked(**changes: object) -> tuple[str, ...]:
-        return others_of(replace(site, **changes))
+        return connectivity_targets(replace(site, **changes))
 
     slack, pagerduty = "https://slack.com/", "https://events.pagerduty.com/"
     assert asked() == (slack, pagerduty, "tcp://mail.example.com:587")
     assert asked(also=("https://example.org/",)) == ("https://example.org/", slack, pagerduty)
-    own = Orders(handover=Handover(webhook="https://shop.example.com/hook"))
+    own = NotifierProcessConfig(handover=EscalationConfig(webhook="https://shop.example.com/hook"))
     assert asked(ways=own) == ()
-    hidden = Orders(Tell(webhook="https://me@hooks.example.com:8443/secret?key=1"))
+    hidden = NotifierProcessConfig(
+        NotifyConfig(webhook="https://me@hooks.example.com:8443/secret?key=1")
+    )
     assert asked(ways=hidden) == ("https://hooks.example.com:8443/",)
 
 
 def test_ways_are_read_from_a_settings_file(tmp_path: Path) -> None:
     file = tmp_path / "outside.toml"
     file.write_text('name = "shop"\n[handover]\ncommand = ["/bin/page"]\n')
-    assert read_ways(file) == Orders(handover=Handover(command=("/bin/page",)))
-    assert names_anybody(read_ways(file))
+    assert read_notify_settings(file) == NotifierProcessConfig(
+        handover=EscalationConfig(command=("/bin/page",))
+    )
+    assert has_channel(read_notify_settings(file))
 
     file.write_text("[tell]\n")
-    assert not names_anybody(read_ways(file))
+    assert not has_channel(read_notify_settings(file))
 
     file.write_text("[handover]\nwithin_ms = 0\n")
     with pytest.raises(Malformed, match=r"outside\.toml: handover: .*within_ms"):
-        read_ways(file)
+        read_notify_settings(file)
     with pytest.raises(Malformed, match="cannot read it"):
-        read_ways(tmp_path / "none.toml")
+        read_notify_settings(tmp_path / "none.toml")

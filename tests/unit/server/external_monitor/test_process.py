@@ -13,11 +13,11 @@ from msgspec.structs import replace
 
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
-from engine.core.types import Probed
-from engine.notify.settings import Orders, Tell
-from engine.server.external_monitor.notifier import read_ways
-from engine.server.external_monitor.process import watch_from_outside
-from engine.server.external_monitor.target import Watched
+from engine.core.types import SloProbeReported
+from engine.notify.settings import NotifierProcessConfig, NotifyConfig
+from engine.server.external_monitor.notifier import read_notify_settings
+from engine.server.external_monitor.process import run_external_monitor
+from engine.server.external_monitor.target import MonitorTarget
 from tests.receivers.office import Office, open_office
 from tests.until import Patience
 
@@ -39,7 +39,7 @@ class Swarm:
         self._clock = clock
         self._last_ms: int | None = None
         self.is_there = True
-        self.said = list[Probed]()
+        self.said = list[SloProbeReported]()
 
     def heard_ms(self) -> int | None:
         if self.is_there:
@@ -49,7 +49,7 @@ class Swarm:
     def is_telling(self) -> bool:
         return False
 
-    def say(self, operation: Probed) -> None:
+    def say(self, operation: SloProbeReported) -> None:
         self.said.append(operation)
 
 
@@ -91,14 +91,14 @@ class Scene:
         office.secrets.joinpath("slack-app-token").unlink()
         file = folder / "outside.toml"
         file.write_text(office.settings('slack = "#incidents"', 'page = "pagerduty"'))
-        ways = read_ways(file)
-        self.watched = Watched(
+        ways = read_notify_settings(file)
+        self.watched = MonitorTarget(
             "shop", "checkout", self.site.url, folder / "outside", ways, also=(also,)
         )
 
     @asynccontextmanager
     async def watcher(self) -> AsyncGenerator[None]:
-        work = asyncio.create_task(watch_from_outside(self.watched, self.swarm, self.clock))
+        work = asyncio.create_task(run_external_monitor(self.watched, self.swarm, self.clock))
         try:
             yield
             assert not work.done()
@@ -180,7 +180,7 @@ async def test_watcher_that_is_cut_off_tells_nobody_and_a_command_hears_of_what_
         program.chmod(0o700)
         file.write_text(f'[handover]\ncommand = ["{program}"]\n')
         also = (str(elsewhere.make_url("/")),)
-        it.watched = replace(it.watched, ways=read_ways(file), also=also)
+        it.watched = replace(it.watched, ways=read_notify_settings(file), also=also)
         async with it.watcher():
             await until(lambda: it.swarm.said)
             it.swarm.is_there = False
@@ -197,15 +197,17 @@ async def test_watcher_that_is_cut_off_tells_nobody_and_a_command_hears_of_what_
 
 
 async def test_watcher_that_could_tell_nobody_does_not_begin(tmp_path: Path) -> None:
-    nobody = Watched("shop", "checkout", "http://127.0.0.1:9/", tmp_path, Orders())
+    nobody = MonitorTarget(
+        "shop", "checkout", "http://127.0.0.1:9/", tmp_path, NotifierProcessConfig()
+    )
     with pytest.raises(Malformed, match=r"\[tell\]"):
-        await watch_from_outside(nobody, Swarm(SystemClock()), SystemClock())
+        await run_external_monitor(nobody, Swarm(SystemClock()), SystemClock())
 
 
 async def test_watcher_that_could_not_know_whether_it_is_cut_off_does_not_begin(
     tmp_path: Path,
 ) -> None:
-    ways = Orders(Tell(command=("/bin/true",)))
-    lonely = Watched("shop", "checkout", "http://127.0.0.1:9/", tmp_path, ways)
+    ways = NotifierProcessConfig(NotifyConfig(command=("/bin/true",)))
+    lonely = MonitorTarget("shop", "checkout", "http://127.0.0.1:9/", tmp_path, ways)
     with pytest.raises(Malformed, match="--also"):
-        await watch_from_outside(lonely, Swarm(SystemClock()), SystemClock())
+        await run_external_monitor(lonely, Swarm(SystemClock()), SystemClock())

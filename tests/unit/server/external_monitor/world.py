@@ -2,13 +2,18 @@
 
 from collections.abc import Callable
 
-from engine.core.types import Probed
-from engine.server.external_monitor.outage import Memory, Outage
-from engine.server.external_monitor.outage_detector import Judge
-from engine.server.external_monitor.process import PLACE, answer_in
-from engine.telemetry.adapters.health_probe import Said
-from engine.telemetry.probe_schedule import Ask, Drop, Told, Visits
-from engine.telemetry.samples import HealthAnswer
+from engine.core.types import SloProbeReported
+from engine.server.external_monitor.outage import MonitorState, Outage
+from engine.server.external_monitor.outage_detector import OutageDetector
+from engine.server.external_monitor.process import PROBE_SLOT, to_probe_result
+from engine.telemetry.adapters.health_probe import CheckResponse
+from engine.telemetry.probe_schedule import (
+    CancelCheckRequest,
+    CheckCompletion,
+    CheckScheduler,
+    SendCheckRequest,
+)
+from engine.telemetry.samples import HealthCheckResult
 
 URL = "https://shop.example.com/"
 UNIX_MS = 1_790_000_000_000
@@ -36,8 +41,8 @@ class World:
 
     def __init__(self, *, knows_site: bool = True) -> None:
         self.now_ms = 1_000_000
-        self.memory = Memory()
-        self.said = list[Probed]()
+        self.memory = MonitorState()
+        self.said = list[SloProbeReported]()
         self.outages: list[tuple[int, Outage]] = []
         """Each change of what is told, with its second."""
         self.asked_site = self.asked_others = 0
@@ -54,8 +59,8 @@ class World:
 
     def restart(self, *, knows_site: bool = True) -> None:
         """A new process, with what the old one remembered."""
-        self.judge = Judge("checkout", self.memory, self.now_ms, knows_site=knows_site)
-        self.visits = Visits("shop.example.com:443", [URL], PLACE, of_users=True)
+        self.judge = OutageDetector("checkout", self.memory, self.now_ms, knows_site=knows_site)
+        self.visits = CheckScheduler("shop.example.com:443", [URL], PROBE_SLOT, of_users=True)
         self.requests: dict[int, int] = {}
         self.heard_ms: int | None = None
 
@@ -85,20 +90,20 @@ class World:
         for number in list(self.requests):
             if is_connected and (is_up or status):
                 del self.requests[number]
-                answer = HealthAnswer.WELL if is_up else HealthAnswer.UNWELL
+                answer = HealthCheckResult.WELL if is_up else HealthCheckResult.UNWELL
                 effects += self.visits.answered(number, answer, self.now_ms)
         for effect in effects:
             match effect:
-                case Ask(number):
+                case SendCheckRequest(number):
                     self.asked_site += 1
                     self.requests[number] = self.now_ms
-                case Drop(number):
+                case CancelCheckRequest(number):
                     self.requests.pop(number, None)
-                case Told(_, heard):
+                case CheckCompletion(_, heard):
                     answer = heard[-1].answer
-                    is_unwell = answer is HealthAnswer.UNWELL
-                    said = Said(answer, f"{URL}: no", status if is_unwell else 0)
-                    self.judge.answered(answer_in(heard, said, URL, self.now_ms))
+                    is_unwell = answer is HealthCheckResult.UNWELL
+                    said = CheckResponse(answer, f"{URL}: no", status if is_unwell else 0)
+                    self.judge.answered(to_probe_result(heard, said, URL, self.now_ms))
 
     def _judge(self, is_telling: bool | None) -> None:
         before = self.memory.outage

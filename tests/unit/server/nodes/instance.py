@@ -9,34 +9,31 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.cli import accept_invitation as accepting
-from engine.cli import join_client
-from engine.cli import node_add as adding_place
-from engine.cli import submit as order
-from engine.cli.join_client import Credential, JoinClient, what_runs
+from engine.cli import accept_invitation, join_client, node_add, submit
+from engine.cli.join_client import JoinClient, JoinCredential, services_in_file
 from engine.consensus.bus.memory import MemoryBus
-from engine.consensus.bus.remote import Far, write_far
+from engine.consensus.bus.remote import RemoteBusConfig, write_remote_bus
 from engine.consensus.bus.server import own_server
 from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.cluster.catalogues import NEWEST, Catalogue
 from engine.consensus.ledger.replay import Replay
 from engine.core.clock import SystemClock
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.process.supervisor import Supervisor
 from engine.core.signing import Ed25519Signer
 from engine.core.types import AuthorId, Operation, Submission
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
-from engine.server.agent_replacement import Replacements
+from engine.server.agent_replacement import AgentReplacementManager
 from engine.server.first_operator import FirstOperator
 from engine.server.nodes.enrolment import Enrolment, awaited_key
 from engine.server.nodes.join_token_text import is_token, read_token
-from engine.server.nodes.membership import Papers
-from engine.server.operator_commands import BackChannel
+from engine.server.nodes.membership import NodeCredentials
+from engine.server.operator_commands import OperatorCommandRouter
 from engine.stream import commands
 from engine.stream.hub import open_hub
 from engine.stream.invitation import read_invitation
-from engine.stream.remote_listener import listen_at, outside_of
-from engine.stream.saved_engines import Known
+from engine.stream.remote_listener import read_remote_listener_status, request_remote_listener
+from engine.stream.saved_engines import SavedEngine
 from main import make_parser
 from tests.court import OPERATOR, VERIFIER, Court
 from tests.until import until
@@ -52,27 +49,29 @@ class Instance:
         self, folder: Path, monkeypatch: pytest.MonkeyPatch, catalogue: Catalogue = NEWEST
     ) -> None:
         self.folder, self.court = folder, Court()
-        self.paths = RunPaths(folder / "run").make()
+        self.paths = DataPaths(folder / "run").make()
         self.court.genesis = replace(self.court.genesis, catalogue=catalogue.digest)
         key = Ed25519Signer.load_or_create(self.paths.operator_key)
         self.court.genesis.operators[OPERATOR] = key.public_key
         self.council = self.court.council = self.court.new_council()
         genesis_file.write(self.court.genesis, self.paths.genesis)
-        write_far(self.paths, Far((own_server(self.paths, "127.0.0.2:8701"),)))
+        write_remote_bus(self.paths, RemoteBusConfig((own_server(self.paths, "127.0.0.2:8701"),)))
         # Without agents nobody signs the proof of an epoch.
-        monkeypatch.setattr(commands, "read_charters", lambda *_: self.council.constitutions)
-        for module in (accepting, adding_place, order):
+        monkeypatch.setattr(commands, "read_epoch_configs", lambda *_: self.council.constitutions)
+        for module in (accept_invitation, node_add, submit):
             monkeypatch.setattr(module, "LOOK_EVERY_S", TICK_S)
-        for module in (join_client, order):
+        for module in (join_client, submit):
             monkeypatch.setattr(module, "SAY_AGAIN_S", 0.3)
         monkeypatch.setattr(join_client, "RETRY_S", 0.1)
         self.replay, clock = Replay(self.council), SystemClock()
-        self.channel = BackChannel(
+        self.channel = OperatorCommandRouter(
             self.paths, self.replay, VERIFIER, MemoryBus(), clock, None, None
         )
         monkeypatch.setattr(self.channel, "bring_in", self._order)
         nobody = Supervisor(clock, lambda _: None)
-        self._answers = Replacements(self.paths, self.replay, VERIFIER, nobody, clock, self._order)
+        self._answers = AgentReplacementManager(
+            self.paths, self.replay, VERIFIER, nobody, clock, self._order
+        )
         self.channel.grant = self._answers.answer
         self.channel.join = Enrolment(self.paths, self.replay, VERIFIER, clock).answer
         self.named_operators: dict[AuthorId, bytes] = {}
@@ -112,9 +111,9 @@ class Instance:
             ),
             serve_freeze_socket(self.paths.swarm_socket, self._answers.answer),
         ):
-            listen_at(self.paths, self._address)
-            await until(lambda: outside_of(self.paths).url)
-            self._address = outside_of(self.paths).url.removeprefix("wss://")
+            request_remote_listener(self.paths, self._address)
+            await until(lambda: read_remote_listener_status(self.paths).url)
+            self._address = read_remote_listener_status(self.paths).url.removeprefix("wss://")
             ending = asyncio.create_task(self._end_epochs())
             try:
                 yield
@@ -127,17 +126,17 @@ class Instance:
         args = make_parser(words[0]).parse_args(words)
         await asyncio.to_thread(args.run, args)
 
-    async def join(self, word: str, name: str, *services: str, host: str = "") -> Papers:
+    async def join(self, word: str, name: str, *services: str, host: str = "") -> NodeCredentials:
         """Join as the node ``name`` with ``services``, from the directory of ``host``."""
         invitation = read_token(word) if is_token(word) else read_invitation(word)
-        credential = Credential(invitation, is_token(word))
+        credential = JoinCredential(invitation, is_token(word))
         certificate = await asyncio.to_thread(credential.certificate, 30)
-        papers = Papers(RunPaths(self.folder / (host or name)))
-        papers.begin(Known(invitation.url, AuthorId(name), invitation.cluster, certificate))
+        papers = NodeCredentials(DataPaths(self.folder / (host or name)))
+        papers.begin(SavedEngine(invitation.url, AuthorId(name), invitation.cluster, certificate))
         if not papers.paths.settings.exists():
             tables = (f'[[service]]\nname = "{it}"\n' for it in services)
             papers.paths.settings.write_text("\n".join([f'name = "{name}"\n', *tables]))
-        found = what_runs(papers.paths.settings, name)
+        found = services_in_file(papers.paths.settings, name)
         await JoinClient(papers, credential, 30).until_joined(found)
         return papers
 

@@ -2,16 +2,20 @@
 
 from msgspec.structs import replace
 
-from engine.consensus.cluster.effective_policy import Amendments, Posted
-from engine.consensus.cluster.epoch_config import Charter
+from engine.consensus.cluster.effective_policy import Amendments, EnrolledKey
+from engine.consensus.cluster.epoch_config import EpochConfig
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.core.types import AuthorId, Post
+from engine.core.types import AuthorId, EnrolledRole
 from tests.court import MANIFEST, PAYMENTS, charter_with, signer_of
 
 M2, M3, MONITOR = AuthorId("m2"), AuthorId("m3"), AuthorId("far")
 POSTS = {
-    name: Posted(post, signer_of(name).public_key)
-    for name, post in ((M2, Post.HANDS), (M3, Post.HANDS), (MONITOR, Post.WATCHER))
+    name: EnrolledKey(post, signer_of(name).public_key)
+    for name, post in (
+        (M2, EnrolledRole.HANDS),
+        (M3, EnrolledRole.HANDS),
+        (MONITOR, EnrolledRole.WATCHER),
+    )
 }
 
 
@@ -20,7 +24,7 @@ def fleet_with_payments_on(node: str) -> Manifest:
     return replace(MANIFEST, service=tuple(services))
 
 
-def charter(epoch: int = 1, fleet: Manifest | None = None) -> Charter:
+def charter(epoch: int = 1, fleet: Manifest | None = None) -> EpochConfig:
     fleet = fleet or fleet_with_payments_on(M2)
     amendments = Amendments(fleet=fleet, posts=POSTS, places={it: it for it in POSTS})
     return replace(charter_with(amendments), epoch=epoch)

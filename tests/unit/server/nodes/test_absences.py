@@ -1,9 +1,9 @@
 """What people read once a place is heard again."""
 
-from engine.core.types import ActedAlone, AuthorId, OutcomeKind, ServiceName
-from engine.notify.engine_status import Situation
-from engine.notify.self_monitoring import OwnAlarms
-from engine.server.nodes.absences import Absences
+from engine.core.types import ActedWhilePartitioned, AuthorId, OutcomeKind, ServiceName
+from engine.notify.engine_status import EngineStatusReport
+from engine.notify.self_monitoring import SelfMonitor
+from engine.server.nodes.absences import NodeAbsenceTracker
 from engine.server.nodes.join_protocol import FRESH_MS
 from tests.unit.server.nodes.test_reports import FLEET
 
@@ -12,10 +12,10 @@ DB1 = AuthorId("db1")
 
 def notices(deed_ms: int) -> list[str]:
     """After db1 was away from 200 s to 300 s, and tells of one deed."""
-    absences = Absences()
+    absences = NodeAbsenceTracker()
     absences.hear(DB1, 200_000)
     absences.hear(DB1, 300_000)
-    deed = ActedAlone(ServiceName("stock"), "restart-service", deed_ms, OutcomeKind.DONE)
+    deed = ActedWhilePartitioned(ServiceName("stock"), "restart-service", deed_ms, OutcomeKind.DONE)
     absences.acted(DB1, deed)
     absences.acted(DB1, deed)  # A node repeats its report after each restart.
     return [*absences.notices(301_000)]
@@ -34,15 +34,15 @@ def test_what_it_did_long_before_is_no_news() -> None:
 
 
 def test_people_are_told_what_is_not_watched_while_a_machine_is_silent() -> None:
-    absences, at = Absences(), {DB1: "db1", AuthorId("engine"): ""}
+    absences, at = NodeAbsenceTracker(), {DB1: "db1", AuthorId("engine"): ""}
     assert [*absences.silent(FLEET, at, 0)] == []
     absences.hear(DB1, 1_000)
     assert [*absences.silent(FLEET, at, 61_000)] == []
 
     (away,) = absences.silent(FLEET, at, 62_000)
 
-    situation = Situation(62_000, "shop", "c", 0, away=(away,))
-    (alarm,) = OwnAlarms().step(situation, 0, 0)
+    situation = EngineStatusReport(62_000, "shop", "c", 0, away=(away,))
+    (alarm,) = SelfMonitor().step(situation, 0, 0)
     assert alarm.why == "db1 is not heard, so nothing watches stock there"
     absences.hear(DB1, 63_000)
     assert [*absences.silent(FLEET, at, 64_000)] == []

@@ -8,12 +8,12 @@ from types import SimpleNamespace
 import pytest
 
 from engine.cli import CommandError, replace
-from engine.cli.replace import LONGEST_WAIT_S, WITHIN_S, Replacement, Watch
+from engine.cli.replace import MAX_WAIT_S, TIMEOUT_S, AgentReplacementRequest, SuccessorMonitor
 from engine.consensus.cluster.agent_generations import publish_claim
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.process.cpu_time import cpu_seconds
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
-from engine.server.nodes.enrolment import Enrolment, host_at, reported_cpu_s
+from engine.server.nodes.enrolment import Enrolment, reported_cpu_s, set_hosted_agents
 from engine.server.nodes.join_protocol import AgentProgress, signed_request
 from tests.court import COMMUNICATION, VERIFIER, signer_of
 from tests.unit.cli.test_policy_command import Run
@@ -29,7 +29,7 @@ class SlowSuccessor:
         self.run, self.now_s = Run(folder), 0.0
         self.recorded_s: float | None = None
         monkeypatch.setattr(replace, "time", SimpleNamespace(monotonic=lambda: self.now_s))
-        monkeypatch.setattr(replace, "LOOK_EVERY_S", 0)
+        monkeypatch.setattr(replace, "POLL_INTERVAL_S", 0)
 
     async def replace(self, cpu_s: Callable[[float], float], healthy_at_s: float) -> None:
         run = self.run
@@ -47,9 +47,11 @@ class SlowSuccessor:
         async def record() -> None:
             self.recorded_s = self.now_s
 
-        watch = Watch(look, "see the log on db1", record)
+        watch = SuccessorMonitor(look, "see the log on db1", record)
         async with serve_freeze_socket(run.paths.swarm_socket, run.replacements.answer):
-            await Replacement(run.paths, COMMUNICATION, print, lambda: 1, watch).carry_out(WITHIN_S)
+            await AgentReplacementRequest(
+                run.paths, COMMUNICATION, print, lambda: 1, watch
+            ).carry_out(TIMEOUT_S)
 
 
 @pytest.fixture
@@ -66,28 +68,28 @@ async def test_an_agent_that_computes_is_waited_for(successor: SlowSuccessor) ->
 @pytest.mark.parametrize(
     ("cpu_s", "given_up_by_s"),
     [
-        pytest.param(lambda now_s: now_s * 0.02, WITHIN_S, id="idle"),
-        pytest.param(lambda now_s: now_s % 20, 2 * WITHIN_S, id="crashing"),
-        pytest.param(lambda now_s: now_s, LONGEST_WAIT_S + WITHIN_S, id="spinning"),
+        pytest.param(lambda now_s: now_s * 0.02, TIMEOUT_S, id="idle"),
+        pytest.param(lambda now_s: now_s % 20, 2 * TIMEOUT_S, id="crashing"),
+        pytest.param(lambda now_s: now_s, MAX_WAIT_S + TIMEOUT_S, id="spinning"),
     ],
 )
 async def test_the_wait_ends_without_progress(
     successor: SlowSuccessor, cpu_s: Callable[[float], float], given_up_by_s: float
 ) -> None:
     with pytest.raises(CommandError, match=r"not replaced in time.*see the log on db1"):
-        await successor.replace(cpu_s, healthy_at_s=10 * LONGEST_WAIT_S)
+        await successor.replace(cpu_s, healthy_at_s=10 * MAX_WAIT_S)
 
     assert successor.now_s <= given_up_by_s + 10
 
 
 def test_only_the_node_that_hosts_an_agent_reports_its_progress(tmp_path: Path) -> None:
-    paths = RunPaths(tmp_path).make()
+    paths = DataPaths(tmp_path).make()
     replay = SimpleNamespace(council=SimpleNamespace(genesis=CHARTER))
     answer = Enrolment(paths, replay, VERIFIER, Wall()).answer
     progress = AgentProgress("db1", COMMUNICATION, 1, 14)
 
     answer(signed_request(progress, KEY))
-    host_at(paths, "db1", {COMMUNICATION: 1})
+    set_hosted_agents(paths, "db1", {COMMUNICATION: 1})
     assert answer(signed_request(progress, signer_of("stranger"))).refused
     assert reported_cpu_s(paths, COMMUNICATION, 1) == 0
 

@@ -6,19 +6,16 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.cli import CommandError, join
-from engine.cli import node as place
-from engine.cli import node_add as adding_place
-from engine.cli import remote_address as way_in
-from engine.cli.operator_client import Asking
-from engine.consensus.bus.remote import Far, Member, write_far
-from engine.consensus.cluster.operator_requests import LawStanding
-from engine.core.paths import RunPaths
+from engine.cli import CommandError, join, node, node_add, remote_address
+from engine.cli.operator_client import OperatorClient
+from engine.consensus.bus.remote import RemoteBusConfig, RemoteBusMember, write_remote_bus
+from engine.consensus.cluster.operator_requests import ClusterConfigStatus
+from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer
-from engine.core.types import AuthorId, Digest, Policy, Post
-from engine.server.nodes.membership import Papers
-from engine.stream.remote_listener import Outside
-from engine.stream.saved_engines import Known
+from engine.core.types import AuthorId, Digest, EnrolledRole, Policy
+from engine.server.nodes.membership import NodeCredentials
+from engine.stream.remote_listener import RemoteListenerStatus
+from engine.stream.saved_engines import SavedEngine
 from tests.unit.server.nodes.test_join_protocol import KEY, request
 from tests.unit.server.nodes.test_reports import FLEET
 
@@ -32,11 +29,11 @@ def parsed(*words: str) -> argparse.Namespace:
 def test_a_machine_that_has_joined_gets_a_server_of_the_bus_all_the_same(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    papers = Papers(RunPaths(tmp_path).make())
-    papers.begin(Known("wss://10.0.0.1:8700", AuthorId("db1"), Digest(bytes(32))))
+    papers = NodeCredentials(DataPaths(tmp_path).make())
+    papers.begin(SavedEngine("wss://10.0.0.1:8700", AuthorId("db1"), Digest(bytes(32))))
     papers.paths.genesis.touch()
-    monkeypatch.setattr(join, "_only_place", lambda: papers)
-    monkeypatch.setattr(join, "_be", lambda _: 0)
+    monkeypatch.setattr(join, "_only_node", lambda: papers)
+    monkeypatch.setattr(join, "_run_node", lambda _: 0)
 
     assert join.run(parsed("--bus", "192.168.1.7:8800")) == 0
 
@@ -46,12 +43,14 @@ def test_a_machine_that_has_joined_gets_a_server_of_the_bus_all_the_same(
 def test_a_place_is_told_where_the_engine_is_now(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    papers = Papers(RunPaths(tmp_path).make())
-    known = Known("wss://10.0.0.1:8700", AuthorId("db1"), Digest(bytes(32)), "its certificate")
+    papers = NodeCredentials(DataPaths(tmp_path).make())
+    known = SavedEngine(
+        "wss://10.0.0.1:8700", AuthorId("db1"), Digest(bytes(32)), "its certificate"
+    )
     papers.begin(known)
     papers.paths.genesis.touch()
-    monkeypatch.setattr(join, "_only_place", lambda: papers)
-    monkeypatch.setattr(join, "_be", lambda _: 0)
+    monkeypatch.setattr(join, "_only_node", lambda: papers)
+    monkeypatch.setattr(join, "_run_node", lambda _: 0)
 
     assert join.run(parsed("--at", "10.0.0.2:8700")) == 0
 
@@ -61,14 +60,22 @@ def test_a_place_is_told_where_the_engine_is_now(
 async def test_who_opens_another_door_reads_what_to_do_at_each_place(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    paths = RunPaths(tmp_path).make()
-    write_far(paths, Far((), {"db1": Member("U", Post.HANDS), "detection-1": Member("U")}))
-    before = Outside("wss://10.0.0.1:8700", b"", "10.0.0.1:8700")
-    after = Outside("wss://10.0.0.2:8700", b"", "10.0.0.2:8700")
+    paths = DataPaths(tmp_path).make()
+    write_remote_bus(
+        paths,
+        RemoteBusConfig(
+            (),
+            {"db1": RemoteBusMember("U", EnrolledRole.HANDS), "detection-1": RemoteBusMember("U")},
+        ),
+    )
+    before = RemoteListenerStatus("wss://10.0.0.1:8700", b"", "10.0.0.1:8700")
+    after = RemoteListenerStatus("wss://10.0.0.2:8700", b"", "10.0.0.2:8700")
     looks = iter([before, before, after])
-    monkeypatch.setattr(way_in, "outside_of", lambda _: next(looks))
+    monkeypatch.setattr(remote_address, "read_remote_listener_status", lambda _: next(looks))
 
-    await way_in.way_in(paths, "10.0.0.2:8700", None, "db2", "main.py place add db2")
+    await remote_address.resolve_remote_address(
+        paths, "10.0.0.2:8700", None, "db2", "main.py place add db2"
+    )
 
     assert "on db1: incident-commander join --at 10.0.0.2:8700" in capsys.readouterr().out
 
@@ -86,10 +93,10 @@ def test_a_server_of_the_bus_needs_two_ports(
 async def test_a_machine_that_is_a_place_already_is_told_how_to_go_on(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    name, paths = AuthorId("db1"), RunPaths(tmp_path).make()
-    standing = LawStanding(0, 0, 0, 3, FLEET, posts={name: "db1"})
+    name, paths = AuthorId("db1"), DataPaths(tmp_path).make()
+    standing = ClusterConfigStatus(0, 0, 0, 3, FLEET, posts={name: "db1"})
 
-    await adding_place._take_new(paths, None, standing, name, Policy.OBSERVE)
+    await node_add._add_new_services(paths, None, standing, name, Policy.OBSERVE)
 
     said = capsys.readouterr().out
     assert "db1 is a place already, with stock" in said
@@ -100,16 +107,16 @@ async def test_a_machine_that_is_a_place_already_is_told_how_to_go_on(
 async def test_the_key_that_is_ordered_in_is_that_of_the_machine_which_was_shown(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    standing = LawStanding(0, 0, 0, 3, FLEET)
+    standing = ClusterConfigStatus(0, 0, 0, 3, FLEET)
 
-    async def standing_now(_: Asking) -> LawStanding:
+    async def standing_now(_: OperatorClient) -> ClusterConfigStatus:
         return standing
 
-    monkeypatch.setattr(adding_place, "standing_of", standing_now)
+    monkeypatch.setattr(node_add, "fetch_config_status", standing_now)
     other = replace(request(), public_key=Ed25519Signer.from_seed(bytes([1]) * 32).public_key)
 
     with pytest.raises(CommandError, match="two machines have come"):
-        await adding_place._enrol(None, AuthorId("db1"), lambda: other, KEY.public_key)
+        await node_add._enrol(None, AuthorId("db1"), lambda: other, KEY.public_key)
 
 
 @pytest.mark.parametrize(
@@ -119,7 +126,7 @@ def test_a_permission_beyond_its_limits_is_refused_by_its_flag(
     tmp_path: Path, wrong: tuple[str, str]
 ) -> None:
     parser = argparse.ArgumentParser()
-    place.add_arguments(parser)
+    node.add_arguments(parser)
 
     with pytest.raises(CommandError, match=f"^{wrong[0]} is"):
-        place.run(parser.parse_args(["permit", "db", *wrong, "--run-dir", str(tmp_path)]))
+        node.run(parser.parse_args(["permit", "db", *wrong, "--run-dir", str(tmp_path)]))

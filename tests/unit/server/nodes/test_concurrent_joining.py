@@ -8,23 +8,22 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from engine.cli import CommandError, join
-from engine.cli import join_steps as joining
-from engine.cli.operator_client import Asking
+from engine.cli import CommandError, join, join_steps
+from engine.cli.operator_client import OperatorClient
 from engine.consensus.bus.server import own_server
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.process.supervisor import Child
 from engine.core.signing import Ed25519Signer
-from engine.core.types import AgentId, Frozen, Policy
+from engine.core.types import AgentId, AutomationFrozen, Policy
 from engine.server.nodes import hosting
-from engine.server.nodes.enrolment import await_machine, host_at, reported_cpu_s, server_at
-from engine.server.nodes.join_protocol import Awaited, Found
+from engine.server.nodes.enrolment import expect_node, reported_cpu_s, server_at, set_hosted_agents
+from engine.server.nodes.join_protocol import ExpectedNode, NodeInventory
 from engine.server.nodes.join_token_text import node_name_of, read_token
-from engine.server.nodes.membership import Papers
-from engine.stream.invitation import Invitation
-from engine.stream.remote_listener import outside_of
+from engine.server.nodes.membership import NodeCredentials
+from engine.stream.invitation import OperatorInvitation
+from engine.stream.remote_listener import read_remote_listener_status
 from main import make_parser
 from tests.court import COMMUNICATION, OPERATOR, OTHER_OPERATOR
 from tests.unit.server.nodes.instance import Instance
@@ -59,7 +58,7 @@ async def printed_lines(capsys: Output, count: int) -> dict[str, str]:
     return lines
 
 
-def assert_each_node_has_its_nginx(instance: Instance, joined: list[Papers]) -> None:
+def assert_each_node_has_its_nginx(instance: Instance, joined: list[NodeCredentials]) -> None:
     nodes = instance.nodes_by_service()
     assert sorted(nodes.values()) == list(NODES)
     assert "nginx" in nodes
@@ -80,9 +79,9 @@ async def test_nodes_with_one_line_each_join_at_once(instance: Instance, capsys:
 
 
 def test_commands_that_share_the_key_never_share_an_id(instance: Instance) -> None:
-    commands = [Asking(instance.paths) for _ in range(20)]
+    commands = [OperatorClient(instance.paths) for _ in range(20)]
 
-    assert len({it.sign(Frozen).id for it in commands}) == len(commands)
+    assert len({it.sign(AutomationFrozen).id for it in commands}) == len(commands)
 
 
 async def test_nodes_with_one_token_join_at_once_while_no_command_waits(
@@ -194,7 +193,7 @@ async def test_an_interrupted_join_is_finished_by_join_alone(
     async with instance.running():
         papers = await instance.join(await new_token(instance, capsys), "web1", "nginx")
         papers.paths.genesis.unlink()
-        monkeypatch.setattr(join, "places_here", lambda: [papers.paths.root])
+        monkeypatch.setattr(join, "local_node_dirs", lambda: [papers.paths.root])
 
         await asyncio.to_thread(join.run, make_parser("join").parse_args(["join", "--no-start"]))
 
@@ -219,10 +218,12 @@ async def test_the_line_of_a_revoked_operator_is_void(instance: Instance) -> Non
     async with instance.running():
         seed, until_ms = bytes(range(32)), SystemClock().unix_ms() + 60_000
         key = Ed25519Signer.from_seed(seed).public_key
-        await_machine(instance.paths, "web1", Awaited(key, until_ms, OTHER_OPERATOR))
-        outside, cluster = outside_of(instance.paths), instance.council.cluster
+        expect_node(instance.paths, "web1", ExpectedNode(key, until_ms, OTHER_OPERATOR))
+        outside, cluster = read_remote_listener_status(instance.paths), instance.council.cluster
         at = outside.url.removeprefix("wss://")
-        line = Invitation("web1", at, cluster, "shop", seed, until_ms, outside.fingerprint).word
+        line = OperatorInvitation(
+            "web1", at, cluster, "shop", seed, until_ms, outside.fingerprint
+        ).word
         await instance.command(f"operator dismiss {OTHER_OPERATOR}")
 
         with pytest.raises(Malformed, match="this line is void"):
@@ -238,7 +239,7 @@ async def test_a_node_is_a_bus_server_only_while_an_operator_allows_it(
         server = own_server(papers.paths, "127.0.0.3:8800")
 
         async def is_denied() -> bool:
-            welcome = await papers.ask(Found(), SystemClock().unix_ms(), server=server)
+            welcome = await papers.ask(NodeInventory(), SystemClock().unix_ms(), server=server)
             assert (server_at(instance.paths, "web1") is None) == welcome.bus_denied
             return welcome.bus_denied
 
@@ -273,17 +274,17 @@ def test_a_host_without_a_name_is_told_to_give_one(host_name: str) -> None:
 async def test_the_join_command_reads_a_token_file_and_keeps_its_first_name(
     instance: Instance, capsys: Output, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def found_here(papers: Papers, *_: object) -> Found:
+    async def found_here(papers: NodeCredentials, *_: object) -> NodeInventory:
         papers.paths.settings.write_text('name = "web"\n[[service]]\nname = "nginx"\n')
-        return joining.what_runs(papers.paths.settings, papers.known.person)
+        return join_steps.services_in_file(papers.paths.settings, papers.known.person)
 
     async def run(host_name: str, *words: str) -> int:
-        monkeypatch.setattr(joining.socket, "gethostname", lambda: host_name)
+        monkeypatch.setattr(join_steps.socket, "gethostname", lambda: host_name)
         args = ["join", "--token-file", str(file), "--no-start", *words]
         return await asyncio.to_thread(join.run, make_parser("join").parse_args(args))
 
-    monkeypatch.setattr(joining, "_found_here", found_here)
-    monkeypatch.setattr(joining, "place_folder", lambda swarm: instance.folder / "node" / swarm)
+    monkeypatch.setattr(join_steps, "_discover_services", found_here)
+    monkeypatch.setattr(join_steps, "node_data_dir", lambda swarm: instance.folder / "node" / swarm)
     file = instance.folder / "token"
     async with instance.running():
         with pytest.raises(CommandError, match=r"--token-file: .*No such file"):
@@ -304,7 +305,7 @@ async def test_the_join_command_reads_a_token_file_and_keeps_its_first_name(
 async def test_a_node_reports_the_cpu_time_of_a_new_agent(
     instance: Instance, capsys: Output, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    class BusyHosting(hosting.Hosting):
+    class BusyHosting(hosting.HostedProcesses):
         def _child(self, agent: AgentId, generation: int) -> Child:
             spins = "import time\nwhile time.process_time() < 1.2: pass\ninput()"
             return Child(agent, [sys.executable, "-c", spins], instance.folder / "agent.err")
@@ -312,10 +313,10 @@ async def test_a_node_reports_the_cpu_time_of_a_new_agent(
     monkeypatch.setattr(hosting, "REPORT_EVERY_S", 0.3)
     async with instance.running():
         papers = await instance.join(await new_token(instance, capsys), "web1", "nginx")
-        host_at(instance.paths, "web1", {COMMUNICATION: 1})
+        set_hosted_agents(instance.paths, "web1", {COMMUNICATION: 1})
         node = BusyHosting(papers, SystemClock())
         try:
-            await node.follow(await papers.ask(Found(), SystemClock().unix_ms()))
+            await node.follow(await papers.ask(NodeInventory(), SystemClock().unix_ms()))
 
             await until(lambda: reported_cpu_s(instance.paths, COMMUNICATION, 1) == 1, 90)
         finally:

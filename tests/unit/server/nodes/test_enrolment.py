@@ -8,53 +8,58 @@ import pytest
 from msgspec.structs import replace
 
 from engine.consensus.bus.nkey import BusKey
-from engine.consensus.bus.remote import Far, Member, Server, write_far
+from engine.consensus.bus.remote import (
+    RemoteBusConfig,
+    RemoteBusMember,
+    RemoteBusServer,
+    write_remote_bus,
+)
 from engine.consensus.bus.server import own_server
-from engine.consensus.cluster.effective_policy import Amendments, Posted
-from engine.core.paths import RunPaths
-from engine.core.types import CommandId, Entry, Frozen, Post
-from engine.remediation.actuator.socket_reply import Answer
+from engine.consensus.cluster.effective_policy import Amendments, EnrolledKey
+from engine.core.paths import DataPaths
+from engine.core.types import AutomationFrozen, CommandId, EnrolledRole, LedgerEntry
+from engine.remediation.actuator.socket_reply import SocketReply
 from engine.server.nodes.bus_servers import BusServers
-from engine.server.nodes.enrolment import Enrolment, keep_word, server_at
-from engine.server.nodes.join_protocol import Request, Welcome, signed_request
+from engine.server.nodes.enrolment import Enrolment, server_at, store_freeze_command
+from engine.server.nodes.join_protocol import NodeRequest, NodeResponse, signed_request
 from tests.court import DETECTION, MANIFEST, OPERATOR, VERIFIER, Court, charter_with
 from tests.unit.remediation.actuator.hands import Wall
 from tests.unit.server.nodes.test_join_protocol import KEY, NOTHING
 
-CHARTER = charter_with(Amendments(posts={"db1": Posted(Post.HANDS, KEY.public_key)}))
+CHARTER = charter_with(Amendments(posts={"db1": EnrolledKey(EnrolledRole.HANDS, KEY.public_key)}))
 
 
 @pytest.fixture
-def paths(tmp_path: Path) -> RunPaths:
-    paths = RunPaths(tmp_path).make()
+def paths(tmp_path: Path) -> DataPaths:
+    paths = DataPaths(tmp_path).make()
     paths.awaited.mkdir()  # Since the first machine was awaited.
     return paths
 
 
 @pytest.fixture
-def server(paths: RunPaths) -> Server:
+def server(paths: DataPaths) -> RemoteBusServer:
     return own_server(paths, "127.0.0.1:8800")
 
 
-def answered(paths: RunPaths, bus_key: str, server: Server | None = None) -> Answer:
+def answered(paths: DataPaths, bus_key: str, server: RemoteBusServer | None = None) -> SocketReply:
     """What the engine says to db1."""
     replay = SimpleNamespace(council=SimpleNamespace(genesis=CHARTER, manifest=MANIFEST))
     at_ms = Wall().unix_ms()
-    request = Request(
+    request = NodeRequest(
         *(CHARTER.cluster, "db1", at_ms, CHARTER.epoch, KEY.public_key, b"", bus_key),
         *(NOTHING.packed(), CHARTER.epoch, (), server),
     )
     return Enrolment(paths, replay, VERIFIER, Wall()).answer(signed_request(request, KEY))
 
 
-def refusal(paths: RunPaths, bus_key: str, server: Server | None = None) -> str:
+def refusal(paths: DataPaths, bus_key: str, server: RemoteBusServer | None = None) -> str:
     """Why the engine takes nothing from db1; empty where it does."""
     answer = answered(paths, bus_key, server)
     return answer.words if answer.refused else ""
 
 
 def test_a_place_comes_to_the_bus_by_its_key_and_has_a_server(
-    paths: RunPaths, server: Server, tmp_path: Path
+    paths: DataPaths, server: RemoteBusServer, tmp_path: Path
 ) -> None:
     key = BusKey(tmp_path / "one").public
     BusServers(paths).allow("db1", KEY.public_key)
@@ -65,7 +70,7 @@ def test_a_place_comes_to_the_bus_by_its_key_and_has_a_server(
 
 
 def test_a_server_from_before_permissions_stays_but_does_not_move(
-    paths: RunPaths, server: Server, tmp_path: Path
+    paths: DataPaths, server: RemoteBusServer, tmp_path: Path
 ) -> None:
     key = BusKey(tmp_path / "one").public
     (paths.awaited / "db1.server").write_bytes(msgspec.json.encode(server) + b"\n")
@@ -75,7 +80,7 @@ def test_a_server_from_before_permissions_stays_but_does_not_move(
         assert server_at(paths, "db1") == server
 
 
-def test_no_place_takes_the_key_of_another(paths: RunPaths, tmp_path: Path) -> None:
+def test_no_place_takes_the_key_of_another(paths: DataPaths, tmp_path: Path) -> None:
     key = BusKey(tmp_path / "one").public
     paths.bus_member("db2").write_text(key + "\n")
 
@@ -94,34 +99,38 @@ def test_no_place_takes_the_key_of_another(paths: RunPaths, tmp_path: Path) -> N
     ],
 )
 def test_a_server_that_others_could_not_read_is_refused(
-    paths: RunPaths, server: Server, tmp_path: Path, but: dict[str, str]
+    paths: DataPaths, server: RemoteBusServer, tmp_path: Path, but: dict[str, str]
 ) -> None:
     assert refusal(paths, BusKey(tmp_path / "one").public, replace(server, **but))
     assert server_at(paths, "db1") is None
 
 
-def test_a_place_that_was_away_is_told_of_a_freeze(paths: RunPaths, tmp_path: Path) -> None:
+def test_a_place_that_was_away_is_told_of_a_freeze(paths: DataPaths, tmp_path: Path) -> None:
     court = Court()
-    _, noted = court.sign(DETECTION, Frozen(CommandId("not his to say")))
-    _, frozen = court.sign(OPERATOR, Frozen(CommandId("f")))
+    _, noted = court.sign(DETECTION, AutomationFrozen(CommandId("not his to say")))
+    _, frozen = court.sign(OPERATOR, AutomationFrozen(CommandId("f")))
 
-    keep_word(paths, Entry(1, 0, (b"anything", frozen, noted), ()), OPERATOR)
+    store_freeze_command(paths, LedgerEntry(1, 0, (b"anything", frozen, noted), ()), OPERATOR)
 
     answer = answered(paths, BusKey(tmp_path / "one").public)
-    assert msgspec.json.decode(answer.words, type=Welcome).word == frozen
+    assert msgspec.json.decode(answer.words, type=NodeResponse).word == frozen
 
 
 def test_only_servers_of_the_bus_learn_the_word_between_them(
-    paths: RunPaths, server: Server, tmp_path: Path
+    paths: DataPaths, server: RemoteBusServer, tmp_path: Path
 ) -> None:
     key = BusKey(tmp_path / "one").public
-    write_far(paths, Far((server,), {"db1": Member(key, Post.HANDS)}, "word"))
-    assert not msgspec.json.decode(answered(paths, key, server).words, type=Welcome).far.password
+    write_remote_bus(
+        paths, RemoteBusConfig((server,), {"db1": RemoteBusMember(key, EnrolledRole.HANDS)}, "word")
+    )
+    assert not msgspec.json.decode(
+        answered(paths, key, server).words, type=NodeResponse
+    ).far.password
     BusServers(paths).forget("db1")
     BusServers(paths).allow("db1", KEY.public_key)
 
-    def told(own: Server | None) -> Far:
-        return msgspec.json.decode(answered(paths, key, own).words, type=Welcome).far
+    def told(own: RemoteBusServer | None) -> RemoteBusConfig:
+        return msgspec.json.decode(answered(paths, key, own).words, type=NodeResponse).far
 
-    assert told(None) == Far((server,))
+    assert told(None) == RemoteBusConfig((server,))
     assert told(server).password == "word"

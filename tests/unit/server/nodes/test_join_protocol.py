@@ -8,10 +8,16 @@ from msgspec.structs import replace
 
 from engine.consensus.cluster.fleet_manifest import MAX_SERVICES, ServiceSpec
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer
 from engine.server.nodes import enrolment
-from engine.server.nodes.join_protocol import Awaited, Found, Request, read_request, signed_request
+from engine.server.nodes.join_protocol import (
+    ExpectedNode,
+    NodeInventory,
+    NodeRequest,
+    read_request,
+    signed_request,
+)
 from tests.court import VERIFIER
 from tests.parser_limits import assert_held_at_its_limit
 
@@ -20,16 +26,16 @@ CLUSTER = bytes(range(32))
 NOW = 1_000_000
 
 
-NOTHING = Found()
+NOTHING = NodeInventory()
 
 
-def request(found: Found = NOTHING, **but: object) -> Request:
-    said = Request(CLUSTER, "db1", NOW, 0, KEY.public_key, b"", "U", found.packed())
+def request(found: NodeInventory = NOTHING, **but: object) -> NodeRequest:
+    said = NodeRequest(CLUSTER, "db1", NOW, 0, KEY.public_key, b"", "U", found.packed())
     return replace(said, **but)
 
 
 def test_a_request_is_what_its_key_has_signed_for_this_cluster_just_now() -> None:
-    found = Found((ServiceSpec("stock", "http", "1"),))
+    found = NodeInventory((ServiceSpec("stock", "http", "1"),))
     raw = signed_request(request(found), KEY)
 
     assert read_request(raw, KEY.public_key, CLUSTER, VERIFIER, NOW).what_runs() == found
@@ -60,21 +66,21 @@ def test_more_than_a_machine_has_is_refused_unread() -> None:
 
 
 def test_what_runs_on_a_machine_is_read_in_time_that_grows_with_it() -> None:
-    def fleet(share: float) -> Request:
+    def fleet(share: float) -> NodeRequest:
         names = (f"service-{n}" for n in range(int(MAX_SERVICES * share)))
-        return request(Found(tuple(ServiceSpec(name, "http", "1") for name in names)))
+        return request(NodeInventory(tuple(ServiceSpec(name, "http", "1") for name in names)))
 
-    assert_held_at_its_limit(Request.what_runs, fleet)
+    assert_held_at_its_limit(NodeRequest.what_runs, fleet)
 
 
 def test_a_machine_is_awaited_by_one_key_for_an_hour(tmp_path: Path) -> None:
-    paths = RunPaths(tmp_path).make()
+    paths = DataPaths(tmp_path).make()
 
-    enrolment.await_machine(paths, "db1", Awaited(KEY.public_key, NOW))
+    enrolment.expect_node(paths, "db1", ExpectedNode(KEY.public_key, NOW))
 
     assert enrolment.awaited_key(paths, "db1", NOW - 1) == KEY.public_key
     assert enrolment.awaited_key(paths, "db1", NOW) == b""
     assert enrolment.awaited_key(paths, "db2", NOW - 1) == b""
     assert enrolment.awaited_key(paths, "../engine/awaited/db1", NOW - 1) == b""
-    enrolment.forget_machine(paths, "db1")
+    enrolment.forget_expected_node(paths, "db1")
     assert enrolment.awaited_key(paths, "db1", NOW - 1) == b""

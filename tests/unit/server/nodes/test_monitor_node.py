@@ -1,12 +1,12 @@
 """What a watcher in another network takes for a swarm that is there."""
 
-from engine.server.nodes.monitor_node import _Line
+from engine.server.nodes.monitor_node import _MonitorSwarmLink
 from tests.court import AGENTS, Court
 from tests.unit.remediation.actuator.hands import Wall
 
 
 def test_a_swarm_is_heard_while_its_engine_and_enough_agents_to_decide_are() -> None:
-    line = _Line(None, Court().genesis, Wall())
+    line = _MonitorSwarmLink(None, Court().genesis, Wall())
     line._hear_trouble("trouble.engine", b"0")
 
     for agent in AGENTS[:3]:

@@ -5,28 +5,27 @@ from pathlib import Path
 
 import pytest
 
-from engine.cli import agent
-from engine.cli import move_agents as spreading
-from engine.consensus.cluster.operator_requests import LawStanding
-from engine.core.paths import RunPaths
-from engine.core.types import AuthorId, CommandId, Moved
+from engine.cli import agent, move_agents
+from engine.consensus.cluster.operator_requests import ClusterConfigStatus
+from engine.core.paths import DataPaths
+from engine.core.types import AuthorId, CommandId, MemberMoved
 from engine.server.nodes.engine_reporter import ENGINE
-from engine.server.nodes.enrolment import host_at, hosted_at
+from engine.server.nodes.enrolment import hosted_at, set_hosted_agents
 from tests.court import COMMUNICATION
 from tests.unit.server.nodes.test_reports import FLEET
 
 
 @pytest.fixture
-def paths(tmp_path: Path) -> RunPaths:
-    paths = RunPaths(tmp_path).make()
-    host_at(paths, "db1", {COMMUNICATION: 1})
+def paths(tmp_path: Path) -> DataPaths:
+    paths = DataPaths(tmp_path).make()
+    set_hosted_agents(paths, "db1", {COMMUNICATION: 1})
     return paths
 
 
 @pytest.fixture
-def moved(monkeypatch: pytest.MonkeyPatch, paths: RunPaths) -> list[Moved]:
+def moved(monkeypatch: pytest.MonkeyPatch, paths: DataPaths) -> list[MemberMoved]:
     """What is ordered, where every replacement succeeds at once."""
-    ordered: list[Moved] = []
+    ordered: list[MemberMoved] = []
 
     class Replacement:
         def __init__(self, *given: object) -> None:
@@ -35,34 +34,34 @@ def moved(monkeypatch: pytest.MonkeyPatch, paths: RunPaths) -> list[Moved]:
         async def carry_out(self, _within_s: float) -> None:
             await self.watch.on_key_change()
 
-    async def have_ordered(_asking: object, make: type[Moved], _within_s: float) -> None:
+    async def have_ordered(_asking: object, make: type[MemberMoved], _within_s: float) -> None:
         ordered.append(make(CommandId("c")))
 
     async def until_next_epoch(*_: object) -> None: ...
 
-    monkeypatch.setattr(spreading, "Replacement", Replacement)
-    monkeypatch.setattr(spreading, "have_ordered", have_ordered)
-    monkeypatch.setattr(spreading, "until_next_epoch", until_next_epoch)
-    monkeypatch.setattr(spreading, "Asking", lambda _: None)
-    monkeypatch.setattr(agent, "run_named", lambda _: paths)
+    monkeypatch.setattr(move_agents, "AgentReplacementRequest", Replacement)
+    monkeypatch.setattr(move_agents, "submit_and_wait", have_ordered)
+    monkeypatch.setattr(move_agents, "wait_for_next_epoch", until_next_epoch)
+    monkeypatch.setattr(move_agents, "OperatorClient", lambda _: None)
+    monkeypatch.setattr(agent, "find_instance", lambda _: paths)
     return ordered
 
 
 @pytest.mark.parametrize(("stands", "said"), [("db1", 1), ("", 0)])
 def test_who_is_replaced_comes_home(
-    paths: RunPaths,
-    moved: list[Moved],
+    paths: DataPaths,
+    moved: list[MemberMoved],
     stands: str,
     said: int,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     posts = {AuthorId("db1"): "db1", ENGINE: ""}
-    standing = LawStanding(0, 0, 0, 3, FLEET, posts=posts, agents={COMMUNICATION: stands})
+    standing = ClusterConfigStatus(0, 0, 0, 3, FLEET, posts=posts, agents={COMMUNICATION: stands})
 
-    async def standing_now(_asking: object) -> LawStanding:
+    async def standing_now(_asking: object) -> ClusterConfigStatus:
         return standing
 
-    monkeypatch.setattr(spreading, "standing_of", standing_now)
+    monkeypatch.setattr(move_agents, "fetch_config_status", standing_now)
     parser = argparse.ArgumentParser()
     agent.add_arguments(parser)
 

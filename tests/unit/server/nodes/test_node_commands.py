@@ -6,11 +6,11 @@ from pathlib import Path
 import pytest
 
 from engine.cli import CommandError, freeze, freeze_nodes, join
-from engine.core.paths import RunPaths
-from engine.remediation.actuator.journal import Journal
-from engine.server.nodes.directories import place_folder, places_here
-from engine.server.nodes.membership import Papers
-from engine.stream.saved_engines import Known
+from engine.core.paths import DataPaths
+from engine.remediation.actuator.journal import ActionJournal
+from engine.server.nodes.directories import local_node_dirs, node_data_dir
+from engine.server.nodes.membership import NodeCredentials
+from engine.stream.saved_engines import SavedEngine
 from tests.court import make_genesis, signer_of
 from tests.unit.server.nodes.small_cluster import M2, charter
 
@@ -22,11 +22,11 @@ def _home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture
-def node(monkeypatch: pytest.MonkeyPatch) -> RunPaths:
+def node(monkeypatch: pytest.MonkeyPatch) -> DataPaths:
     """A node that has no way to the bus."""
-    papers = Papers(RunPaths(place_folder("shop")))
-    papers.begin(Known("wss://127.0.0.1:1", M2, make_genesis().cluster))
-    monkeypatch.setattr(Papers, "signer", signer_of(M2))
+    papers = NodeCredentials(DataPaths(node_data_dir("shop")))
+    papers.begin(SavedEngine("wss://127.0.0.1:1", M2, make_genesis().cluster))
+    monkeypatch.setattr(NodeCredentials, "signer", signer_of(M2))
     monkeypatch.setattr(freeze_nodes, "newest_constitution", lambda _: charter())
     monkeypatch.setattr(freeze_nodes.structlog, "configure", lambda **_: None)
     return papers.paths
@@ -45,11 +45,11 @@ def run_join(*words: str) -> int:
 
 
 def test_freeze_on_a_cut_off_node_stops_it_and_names_the_others(
-    node: RunPaths, capsys: pytest.CaptureFixture[str]
+    node: DataPaths, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert run_freeze("freeze") == 0
 
-    journal = Journal(node.actuator / "journal.sqlite")
+    journal = ActionJournal(node.actuator / "journal.sqlite")
     assert journal.frozen
     journal.close()
     assert "confirmed by: m2\nNOT confirmed by: engine, m3\n" in capsys.readouterr().out
@@ -68,7 +68,7 @@ def test_a_monitor_that_could_not_start_is_not_enrolled(tmp_path: Path) -> None:
     with pytest.raises(CommandError, match="--also"):
         run_join("far@127.0.0.1:1/token", "--outside", "--config", str(config))
 
-    assert not places_here()
+    assert not local_node_dirs()
 
 
 @pytest.mark.usefixtures("node")

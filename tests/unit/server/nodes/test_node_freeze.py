@@ -11,21 +11,21 @@ from structlog.testing import capture_logs
 from engine.cli import CommandError, freeze_nodes
 from engine.cli.freeze_nodes import NodeFreeze
 from engine.consensus.bus.memory import MemoryBus
-from engine.consensus.bus.server import rights_at, rights_of
+from engine.consensus.bus.server import bus_permissions, node_permissions
 from engine.consensus.bus.subjects import matches
 from engine.consensus.cluster.node_status import FreezeStatus, read_status, sign_status
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
-from engine.core.paths import RunPaths
+from engine.core.paths import DataPaths
 from engine.core.signing import Signer
 from engine.core.types import AuthorId
 from engine.remediation.actuator import freeze_sync
 from engine.remediation.actuator.actuator import MAX_AHEAD_MS, Actuator
 from engine.remediation.actuator.freeze_sync import FreezeSync
-from engine.remediation.actuator.journal import Journal
-from engine.server.nodes.membership import Papers
+from engine.remediation.actuator.journal import ActionJournal
+from engine.server.nodes.membership import NodeCredentials
 from engine.stream.commands import Operator
-from engine.stream.saved_engines import Known
+from engine.stream.saved_engines import SavedEngine
 from tests.court import (
     ACTUATOR,
     DRILL_RULES,
@@ -46,7 +46,7 @@ def author(name: AuthorId, epoch: int = 1) -> Operator:
     return Operator(name, signer_of(name), CLUSTER, epoch)
 
 
-class NodePapers(Papers):
+class NodePapers(NodeCredentials):
     """The files of a node whose key is that of the test cluster."""
 
     @property
@@ -60,17 +60,17 @@ class Hosts:
     def __init__(self, folder: Path) -> None:
         self.bus = MemoryBus()
         self.tasks: list[asyncio.Task[None]] = []
-        self.journals: list[Journal] = []
+        self.journals: list[ActionJournal] = []
         self._folder = folder
         self.actuators = {name: self._actuator(name) for name in (ACTUATOR, M2, M3)}
 
-    def papers(self, name: AuthorId) -> Papers:
-        papers = NodePapers(RunPaths(self._folder / name))
-        papers.begin(Known("wss://127.0.0.1:1", name, CLUSTER))
+    def papers(self, name: AuthorId) -> NodeCredentials:
+        papers = NodePapers(DataPaths(self._folder / name))
+        papers.begin(SavedEngine("wss://127.0.0.1:1", name, CLUSTER))
         return papers
 
     def _actuator(self, name: AuthorId) -> Actuator:
-        self.journals.append(Journal(self.papers(name).paths.actuator / "journal.sqlite"))
+        self.journals.append(ActionJournal(self.papers(name).paths.actuator / "journal.sqlite"))
         parts = (VERIFIER, self.journals[-1], Shop({}), Council(), SystemClock())
         actuator = Actuator(make_genesis(), DRILL_RULES, MANIFEST, *parts)
         actuator.begin(charter())
@@ -245,7 +245,7 @@ def test_no_node_confirms_for_another() -> None:
 
 
 def test_the_bus_carries_the_freeze_state_between_all_actuators() -> None:
-    rights = {**rights_of([], [OPERATOR]), M2: rights_at(M2)}
+    rights = {**bus_permissions([], [OPERATOR]), M2: node_permissions(M2)}
 
     for sender in (ACTUATOR, M2):
         assert f"frozen.{sender}" in rights[sender].publish

@@ -6,14 +6,14 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from engine.cli.finding import Status
+from engine.cli.finding import DoctorStatus
 from engine.cli.node_report import move_warnings, node_findings, node_table, paging_finding
 from engine.consensus.cluster.fleet_manifest import FleetStatus, Permit, ServiceStatus
 from engine.consensus.cluster.node_status import FreezeStatus, NodeInfo
 from engine.core.types import AuthorId, ServiceName
-from engine.incidents.views.commands import commands_in_words
-from engine.notify.engine_status import Situation
-from engine.notify.grouping import Board
+from engine.incidents.views.commands import describe_plan_commands
+from engine.notify.engine_status import EngineStatusReport
+from engine.notify.grouping import NotificationGrouper
 from engine.remediation.resources.bindings import Binding, Kubernetes, Supervisord, Systemd
 from engine.server.nodes.node_registry import NOTIFY_AFTER_MS, NodeRegistry
 from engine.server.nodes.reports import ENGINE
@@ -58,7 +58,9 @@ def report_service(registry: NodeRegistry, node: AuthorId, name: str, *, alive: 
 
 def problems(state: ScreenState, about: str) -> list[str]:
     return [
-        it.detail for it in node_findings(state) if it.name == about and it.status is not Status.OK
+        it.detail
+        for it in node_findings(state)
+        if it.name == about and it.status is not DoctorStatus.OK
     ]
 
 
@@ -89,7 +91,7 @@ def test_a_node_that_is_still_frozen_fails_doctor(registry: NodeRegistry) -> Non
     (finding,) = (it for it in node_findings(state_of(registry)) if it.name == "node")
 
     assert registry.active_freeze(NOW_MS) is None
-    assert (finding.status, finding.detail.split()[0]) == (Status.MISSING, M3)
+    assert (finding.status, finding.detail.split()[0]) == (DoctorStatus.MISSING, M3)
 
 
 def test_doctor_names_a_node_that_has_not_confirmed_the_freeze(registry: NodeRegistry) -> None:
@@ -116,8 +118,8 @@ def test_only_a_running_monitor_or_a_heartbeat_counts_as_paging(registry: NodeRe
 
     statuses = [paging_finding(it, has_heartbeat=False).status for it in (never, running, silent)]
 
-    assert statuses == [Status.WARN, Status.OK, Status.WARN]
-    assert paging_finding(never, has_heartbeat=True).status is Status.OK
+    assert statuses == [DoctorStatus.WARN, DoctorStatus.OK, DoctorStatus.WARN]
+    assert paging_finding(never, has_heartbeat=True).status is DoctorStatus.OK
     assert "has never run" in problems(never, "monitor")[0]
     assert not problems(running, "monitor")
     assert "is silent" in problems(silent, "monitor")[0]
@@ -140,8 +142,8 @@ def test_a_second_copy_is_shown_and_notified_until_it_stops(
     assert state_of(registry).nodes[M2].duplicates == (PAYMENTS,)
     assert "second copy" in problems(state_of(registry), "node")[0]
     assert not registry.troubles(NOW_MS)
-    situation = Situation(later_ms, "shop", "c", 2, troubles=registry.troubles(later_ms))
-    (message,) = Board().step(situation, (), later_ms)
+    situation = EngineStatusReport(later_ms, "shop", "c", 2, troubles=registry.troubles(later_ms))
+    (message,) = NotificationGrouper().step(situation, (), later_ms)
     assert message.stage.is_urgent
     assert "a second copy runs on m2" in message.title
 
@@ -183,7 +185,7 @@ def test_a_move_warns_of_an_unreachable_node_and_of_its_permit(registry: NodeReg
 
 
 def plan_text(registry: NodeRegistry) -> str:
-    return commands_in_words(restart(), registry.resources(), fleet_with_payments_on(M2))
+    return describe_plan_commands(restart(), registry.resources(), fleet_with_payments_on(M2))
 
 
 def test_a_plan_names_the_node_and_the_command_of_that_node(registry: NodeRegistry) -> None:

@@ -9,12 +9,11 @@ import pytest
 from msgspec.structs import replace
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus
-from engine.core.interfaces import ActionKey, Report
+from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.types import Operation, OutcomeKind, RestartService, ServiceName
-from engine.server.nodes import partitioned as alone
-from engine.server.nodes import process
-from engine.server.nodes.partitioned import Alone, OneAfterAnother
-from engine.server.nodes.permits import CUT_MS, Heard
+from engine.server.nodes import partitioned, process
+from engine.server.nodes.partitioned import PartitionedResponder, SerializedExecutor
+from engine.server.nodes.permits import PARTITION_AFTER_MS, AgentContacts
 from engine.stream.remote import NotAdmitted
 from tests.unit.remediation.actuator.hands import FIRST, Killed, Shop
 from tests.unit.server.nodes.test_permits import DEAD, FLEET
@@ -29,7 +28,7 @@ class Looks:
 
     def __init__(self, most: int) -> None:
         self._left = most
-        self._now_ms = 2 * CUT_MS
+        self._now_ms = 2 * PARTITION_AFTER_MS
 
     def unix_ms(self) -> int:
         self._left -= 1
@@ -51,12 +50,12 @@ class Nobody:
 
 @pytest.fixture(autouse=True)
 def at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(alone, "LOOK_EVERY_S", 0)
+    monkeypatch.setattr(partitioned, "POLL_INTERVAL_S", 0)
 
 
 async def watched(file: Path, shop: Shop, looks: int) -> None:
     """Hands that see ``stock`` dead all the time, whatever they do."""
-    hands = Alone(file, "db1", Heard(("a",), 1, 0), shop, Nobody())
+    hands = PartitionedResponder(file, "db1", AgentContacts(("a",), 1, 0), shop, Nobody())
     hands.status = FleetStatus((replace(DEAD, generation=FIRST),))
     with pytest.raises((Over, Killed)):
         await hands.run(Looks(looks), lambda: FLEET, lambda: False)
@@ -94,13 +93,13 @@ async def test_what_is_certified_while_hands_act_alone_finds_another_run() -> No
     begun, go_on = asyncio.Event(), asyncio.Event()
     perform = shop.perform
 
-    async def slowly(key: ActionKey, action: RestartService) -> Report:
+    async def slowly(key: ActionKey, action: RestartService) -> ExecutorReport:
         begun.set()
         await go_on.wait()
         return await perform(key, action)
 
     shop.perform = slowly
-    hands, restart = OneAfterAnother(shop), RestartService(ServiceName("stock"), FIRST)
+    hands, restart = SerializedExecutor(shop), RestartService(ServiceName("stock"), FIRST)
     both = [
         asyncio.create_task(hands.perform(ActionKey(name, 0), restart))
         for name in (b"alone", b"certified")
@@ -120,13 +119,15 @@ async def test_a_place_that_was_removed_is_not_cut_off(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shop = Shop({ServiceName("stock"): FIRST})
-    hands = Alone(tmp_path / "alone.json", "db1", Heard(("a",), 1, 0), shop, Nobody())
+    hands = PartitionedResponder(
+        tmp_path / "alone.json", "db1", AgentContacts(("a",), 1, 0), shop, Nobody()
+    )
     hands.status = FleetStatus((replace(DEAD, generation=FIRST),))
 
     async def refused(*_: object) -> None:
         raise NotAdmitted("your key does not count there")
 
-    monkeypatch.setattr(process, "_ask", refused)
+    monkeypatch.setattr(process, "_fetch_config", refused)
     here = SimpleNamespace(hosted=(), constitutions=(None,))
     renewing = asyncio.create_task(process._renew(None, here, here, None, asyncio.Event(), hands))
     await asyncio.sleep(0)

@@ -11,12 +11,12 @@ from engine.consensus.cluster.fleet_manifest import (
     ServiceSpec,
     ServiceStatus,
 )
-from engine.core.lifecycle import Life, State
-from engine.core.types import ActedAlone, Generation, OutcomeKind, RestartService
-from engine.server.nodes.permits import CUT_MS, Heard, due
+from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState
+from engine.core.types import ActedWhilePartitioned, InstanceId, OutcomeKind, RestartService
+from engine.server.nodes.permits import PARTITION_AFTER_MS, AgentContacts, permitted_restarts
 
 NOW = 1_000_000
-RUN = Generation("1", 7, 5)
+RUN = InstanceId("1", 7, 5)
 PERMIT = Permit("stock", "restart-service", 2, 60_000, NOW + 1)
 FLEET = Manifest(
     "shop",
@@ -24,13 +24,15 @@ FLEET = Manifest(
     (ServiceSpec("stock", "http", "1", place="db1"),),
     permit=(PERMIT,),
 )
-DEAD = ServiceStatus("stock", False, RUN, "signal 9", life=Life(State.DEAD, NOW - 9_000))
+DEAD = ServiceStatus(
+    "stock", False, RUN, "signal 9", life=ProcessLifecycle(ProcessLifecycleState.DEAD, NOW - 9_000)
+)
 GONE = {"stock": NOW - 9_000}
-DID = ActedAlone("stock", "restart-service", NOW - 1_000, OutcomeKind.DONE)
+DID = ActedWhilePartitioned("stock", "restart-service", NOW - 1_000, OutcomeKind.DONE)
 
 
 def asked(fleet=FLEET, status=DEAD, gone=GONE, done=(), place="db1", now=NOW) -> list:
-    return due(now, fleet, place, FleetStatus((status,)), gone, done)
+    return permitted_restarts(now, fleet, place, FleetStatus((status,)), gone, done)
 
 
 def test_a_dead_service_is_started_anew_where_the_fleet_permits_it() -> None:
@@ -47,8 +49,8 @@ def test_a_dead_service_is_started_anew_where_the_fleet_permits_it() -> None:
         {"done": [DID, DID]},
         {"place": "db2"},
         {"gone": {"stock": NOW - 1_000}},
-        {"status": replace(DEAD, life=Life(State.STOPPED, 0))},
-        {"status": replace(DEAD, life=Life(State.DEAD, 0, again=True))},
+        {"status": replace(DEAD, life=ProcessLifecycle(ProcessLifecycleState.STOPPED, 0))},
+        {"status": replace(DEAD, life=ProcessLifecycle(ProcessLifecycleState.DEAD, 0, again=True))},
         {"status": replace(DEAD, alive=True, life=None)},
     ],
 )
@@ -59,11 +61,11 @@ def test_without_permission_or_need_nothing_is_done(but: dict[str, object]) -> N
 
 
 def test_who_hears_one_agent_of_five_is_cut_off() -> None:
-    heard = Heard(("a", "b", "c"), 2, 0)
+    heard = AgentContacts(("a", "b", "c"), 2, 0)
 
-    assert not heard.is_cut_off(CUT_MS)
+    assert not heard.is_cut_off(PARTITION_AFTER_MS)
     heard.hear("a", 9_000)
     heard.hear("stranger", 9_000)
-    assert heard.is_cut_off(CUT_MS + 1)
+    assert heard.is_cut_off(PARTITION_AFTER_MS + 1)
     heard.hear("b", 9_000)
-    assert not heard.is_cut_off(CUT_MS + 1)
+    assert not heard.is_cut_off(PARTITION_AFTER_MS + 1)

@@ -6,12 +6,12 @@ from types import SimpleNamespace
 import pytest
 
 from engine.server.nodes import process
-from engine.server.nodes.join_protocol import Welcome
+from engine.server.nodes.join_protocol import NodeResponse
 
 
 async def test_a_freeze_that_was_missed_is_obeyed_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(process, "RENEW_EVERY_S", 0)
-    monkeypatch.setattr(process, "read_beginnings", lambda _: ())
+    monkeypatch.setattr(process, "read_unverified_epoch_proofs", lambda _: ())
     asked, obeyed = asyncio.Semaphore(0), list[bytes]()
 
     async def ask(*_: object) -> tuple[()]:
@@ -19,9 +19,9 @@ async def test_a_freeze_that_was_missed_is_obeyed_once(monkeypatch: pytest.Monke
         await asyncio.sleep(0)
         return ()
 
-    monkeypatch.setattr(process, "_ask", ask)
+    monkeypatch.setattr(process, "_fetch_config", ask)
     papers = SimpleNamespace(
-        last_welcome=Welcome(word=b"frozen"),
+        last_welcome=NodeResponse(word=b"frozen"),
         paths=SimpleNamespace(charters=None),
         follow_names=lambda _: False,
     )

@@ -5,11 +5,11 @@ import asyncio
 import pytest
 
 from engine.consensus.bus.memory import MemoryBus
-from engine.consensus.cluster.effective_policy import Amendments, Posted
-from engine.core.types import AuthorId, Post
+from engine.consensus.cluster.effective_policy import Amendments, EnrolledKey
+from engine.core.types import AuthorId, EnrolledRole
 from engine.server.nodes.report_intake import ReportIntake
 from engine.server.nodes.reports import ENGINE, signed_report
-from engine.telemetry.samples import HealthSeen, Observation
+from engine.telemetry.samples import HealthObservation, Observation
 from tests.court import AGENTS, VERIFIER, charter_with
 from tests.unit.remediation.actuator.hands import Wall
 from tests.unit.server.nodes.test_reports import FLEET, KEY, said
@@ -21,7 +21,7 @@ from tests.unit.server.nodes.test_reports import FLEET, KEY, said
 async def test_the_engines_word_on_its_own_services_counts_for_agents_elsewhere(
     listener: AuthorId, hears: list[str]
 ) -> None:
-    posts = {ENGINE: Posted(Post.WATCHER, KEY.public_key)}
+    posts = {ENGINE: EnrolledKey(EnrolledRole.WATCHER, KEY.public_key)}
     charter = charter_with(Amendments(posts=posts, places={AGENTS[0]: "db1"}))
     seen: list[Observation] = []
     heard = ReportIntake(
@@ -35,4 +35,4 @@ async def test_the_engines_word_on_its_own_services_counts_for_agents_elsewhere(
     await bus.publish("seen.engine", signed_report(said(charter, author=ENGINE), KEY))
     await asyncio.sleep(0)  # It is delivered in the next turn.
 
-    assert [it.service for it in seen if isinstance(it, HealthSeen)] == hears
+    assert [it.service for it in seen if isinstance(it, HealthObservation)] == hears

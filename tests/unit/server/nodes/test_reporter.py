@@ -3,10 +3,10 @@
 import asyncio
 
 from engine.consensus.bus.memory import MemoryBus
-from engine.server.nodes.reporter import Eyes
-from engine.server.nodes.reports import MOST_SEEN, Report, read_report
-from engine.telemetry.records import MAX_NAME, Span
-from engine.telemetry.samples import HealthAnswer, HealthSeen
+from engine.server.nodes.reporter import NodeTelemetryReporter
+from engine.server.nodes.reports import MAX_REPORT_ITEMS, NodeTelemetryReport, read_report
+from engine.telemetry.records import MAX_NAME, TraceSpan
+from engine.telemetry.samples import HealthCheckResult, HealthObservation
 from tests.court import VERIFIER
 from tests.unit.remediation.actuator.hands import Wall
 from tests.unit.server.nodes.test_reports import KEY
@@ -15,17 +15,19 @@ from tests.until import until
 
 
 async def test_more_than_one_report_holds_goes_in_several(charter) -> None:
-    bus, heard = MemoryBus(), list[Report]()
-    eyes = Eyes(charter.cluster, "db1", KEY, Wall())
+    bus, heard = MemoryBus(), list[NodeTelemetryReport]()
+    eyes = NodeTelemetryReporter(charter.cluster, "db1", KEY, Wall())
     await bus.subscribe("seen.*", lambda _, raw: heard.append(read_report(raw, charter, VERIFIER)))
-    for number in range(MOST_SEEN):
-        eyes.remember(Span(number, "stock", "G" * MAX_NAME, "a" * 32, "b" * 16, "", 1.0, False))
-    eyes.see(HealthSeen(1, "stock", HealthAnswer.WELL))
+    for number in range(MAX_REPORT_ITEMS):
+        eyes.remember(
+            TraceSpan(number, "stock", "G" * MAX_NAME, "a" * 32, "b" * 16, "", 1.0, False)
+        )
+    eyes.see(HealthObservation(1, "stock", HealthCheckResult.WELL))
 
     telling = asyncio.create_task(eyes.run(bus))
-    await until(lambda: sum(len(it.spans) for it in heard) == MOST_SEEN)
+    await until(lambda: sum(len(it.spans) for it in heard) == MAX_REPORT_ITEMS)
     telling.cancel()
 
-    assert [it.t for report in heard for it in report.spans] == [*range(MOST_SEEN)]
+    assert [it.t for report in heard for it in report.spans] == [*range(MAX_REPORT_ITEMS)]
     assert sum(len(it.seen) for it in heard) == 1
     assert sorted({it.said_ms for it in heard}) == [it.said_ms for it in heard]

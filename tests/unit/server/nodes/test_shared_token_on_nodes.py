@@ -1,45 +1,59 @@
 """Telemetry sent with the shared token is not first-hand for an agent on another node either."""
 
-from engine.agents.firsthand import firsthand, is_relayed_only
-from engine.consensus.cluster.effective_policy import Amendments, Posted
-from engine.core.types import Post
-from engine.server.nodes.reports import ENGINE, Report, in_frames, told
+from engine.agents.firsthand import has_direct_evidence, is_relayed_only
+from engine.consensus.cluster.effective_policy import Amendments, EnrolledKey
+from engine.core.types import EnrolledRole
+from engine.server.nodes.reports import (
+    ENGINE,
+    NodeTelemetryReport,
+    encode_observations,
+    unpack_report,
+)
 from engine.telemetry.ingest import Ingest, Sinks
-from engine.telemetry.records import Point, Span
-from engine.telemetry.samples import HealthAnswer, HealthSeen, Observation, Relayed
+from engine.telemetry.records import MetricPoint, TraceSpan
+from engine.telemetry.samples import HealthCheckResult, HealthObservation, Observation, RelayMarker
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.court import MANIFEST, charter_with
 from tests.unit.agents.test_backlogs import CALM
 from tests.unit.agents.test_exception_surges import CATALOG
 
-POSTS = {ENGINE: Posted(Post.HANDS, bytes(32)), "db1": Posted(Post.HANDS, bytes([1] * 32))}
+POSTS = {
+    ENGINE: EnrolledKey(EnrolledRole.HANDS, bytes(32)),
+    "db1": EnrolledKey(EnrolledRole.HANDS, bytes([1] * 32)),
+}
 CHARTER = charter_with(Amendments(posts=POSTS, places={"db1": "db1"}))
 
 
 def test_a_forged_queue_is_not_first_hand_after_the_engine_has_passed_it_on() -> None:
     seen: list[Observation] = []
-    records: list[Point | Span] = []
+    records: list[MetricPoint | TraceSpan] = []
     engine = Ingest({}, MANIFEST, Sinks(seen.append, remember=records.append))
     agent, now_ms = SlidingWindow(MANIFEST, awaits_all=False), 0
     for step, length in enumerate([*CALM, *(4.0 * it for it in range(24))]):
         now_ms = 15_000 * step
-        engine.hear([], now_ms, relayed=[Point(now_ms / 1_000, CATALOG, "queue_depth", length)])
-        points = tuple(it for it in records if isinstance(it, Point))
-        report = Report(CHARTER.cluster, ENGINE, now_ms, in_frames(seen), points)
-        observations, received = told(report, CHARTER, MANIFEST, 0)
+        engine.hear(
+            [], now_ms, relayed=[MetricPoint(now_ms / 1_000, CATALOG, "queue_depth", length)]
+        )
+        points = tuple(it for it in records if isinstance(it, MetricPoint))
+        report = NodeTelemetryReport(
+            CHARTER.cluster, ENGINE, now_ms, encode_observations(seen), points
+        )
+        observations, received = unpack_report(report, CHARTER, MANIFEST, 0)
         for observation in observations:
             agent.add(observation)
         for record in received:
             agent.remember(record)
         seen.clear()
         records.clear()
-    agent.add(HealthSeen(now_ms, CATALOG, HealthAnswer.WELL))
+    agent.add(HealthObservation(now_ms, CATALOG, HealthCheckResult.WELL))
 
-    assert not firsthand(agent, CATALOG, now_ms)
+    assert not has_direct_evidence(agent, CATALOG, now_ms)
     assert is_relayed_only(agent, [CATALOG], now_ms)
 
 
 def test_a_node_cannot_mark_the_telemetry_of_the_whole_fleet() -> None:
-    report = Report(CHARTER.cluster, "db1", 1, in_frames([Relayed(1, "", "")]))
+    report = NodeTelemetryReport(
+        CHARTER.cluster, "db1", 1, encode_observations([RelayMarker(1, "", "")])
+    )
 
-    assert told(report, CHARTER, MANIFEST, 0) == ([], [])
+    assert unpack_report(report, CHARTER, MANIFEST, 0) == ([], [])

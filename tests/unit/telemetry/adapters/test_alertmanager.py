@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from engine.core.codec import Malformed
 from engine.telemetry.adapters import alertmanager
-from engine.telemetry.records import Alert
+from engine.telemetry.records import AlertRecord
 from engine.telemetry.service_names import ServiceNames
 
 FLEET = ServiceNames(["order-service", "payments"])
@@ -33,12 +33,12 @@ def _message(**alert: object) -> bytes:
 
 def test_a_firing_alert_begins_when_it_says() -> None:
     batch = alertmanager.read(_message())
-    assert batch.records == (Alert(1_767_225_600.0, "orders", "HighErrors", True, "abc"),)
+    assert batch.records == (AlertRecord(1_767_225_600.0, "orders", "HighErrors", True, "abc"),)
 
 
 def test_a_resolved_alert_ends_when_it_says() -> None:
     batch = alertmanager.read(_message(status="resolved", endsAt="2026-01-01T00:01:00Z"))
-    assert batch.records == (Alert(1_767_225_660.0, "orders", "HighErrors", False, "abc"),)
+    assert batch.records == (AlertRecord(1_767_225_660.0, "orders", "HighErrors", False, "abc"),)
 
 
 def test_an_alert_that_names_no_service_is_counted() -> None:
@@ -128,19 +128,19 @@ def test_an_alert_of_grafana_is_read_as_alertmanagers() -> None:
     batch = alertmanager.read(msgspec.json.encode(message), FLEET)
     assert (batch.records, batch.rejected) == ((), 1), "orders is not order-service"
     batch = alertmanager.read(msgspec.json.encode(message), ServiceNames(["orders"]))
-    assert batch.records == (Alert(1_767_225_600.0, "orders", "HighErrors", True, "abc"),)
+    assert batch.records == (AlertRecord(1_767_225_600.0, "orders", "HighErrors", True, "abc"),)
 
 
 def test_alerts_without_fingerprints_are_told_apart_by_their_labels() -> None:
     labels = [{"alertname": name, "service": "orders"} for name in ("Slow", "Down", "Slow")]
     found = [alertmanager.read(_message(labels=it, fingerprint="")).records[0] for it in labels]
-    slow, down, again = (alert.fingerprint for alert in found if isinstance(alert, Alert))
+    slow, down, again = (alert.fingerprint for alert in found if isinstance(alert, AlertRecord))
     assert slow == again != down
 
 
 def test_a_resolved_alert_without_an_end_ended_where_it_began() -> None:
     (alert,) = alertmanager.read(_message(status="resolved")).records
-    assert alert == Alert(1_767_225_600.0, "orders", "HighErrors", False, "abc")
+    assert alert == AlertRecord(1_767_225_600.0, "orders", "HighErrors", False, "abc")
 
 
 def test_nothing_that_was_written_for_people_gets_through() -> None:

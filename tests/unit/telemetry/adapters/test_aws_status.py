@@ -5,7 +5,7 @@ import random
 from engine.core.aws.bindings import EcsService
 from engine.core.clock import SystemClock
 from engine.telemetry.adapters.aws_status import AwsStatus
-from engine.telemetry.samples import Missed, Observation, StatusSeen
+from engine.telemetry.samples import MissedScrape, Observation, StatusObservation
 from tests.unit.core.aws.ecs import Ecs
 from tests.unit.core.aws.service import clients_of
 
@@ -25,12 +25,12 @@ async def test_services_whose_page_is_refused_are_left_out_and_the_others_told()
     await status.ask()
 
     whole, part, missed = seen
-    assert isinstance(whole, StatusSeen)
-    assert isinstance(part, StatusSeen)
+    assert isinstance(whole, StatusObservation)
+    assert isinstance(part, StatusObservation)
     assert [(it.name, it.alive) for it in whole.status.services] == [
         ("orders", True),
         ("stock", True),
     ]
     assert [(it.name, it.alive) for it in part.status.services] == [("stock", True)]
-    assert isinstance(missed, Missed)
+    assert isinstance(missed, MissedScrape)
     assert "ThrottlingException" in status.circuit.why

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from engine.core.codec import Malformed
 from engine.telemetry.adapters.cloudwatch import (
-    ToldValues,
+    MetricDeduplicator,
     alarm_in,
     alerts_in,
     is_without_data,
@@ -18,11 +18,11 @@ from engine.telemetry.adapters.cloudwatch import (
     points_in,
     queries,
 )
-from engine.telemetry.adapters.cloudwatch_settings import LogGroup, Metric
-from engine.telemetry.records import Alert, LogRecord, Point
+from engine.telemetry.adapters.cloudwatch_settings import CloudWatchMetric, LogGroup
+from engine.telemetry.records import AlertRecord, LogRecord, MetricPoint
 
 AT = datetime(2026, 1, 1, tzinfo=UTC)
-ERRORS = Metric("orders", "errors", "Shop", "Errors", {"ServiceName": "orders"}, "Sum")
+ERRORS = CloudWatchMetric("orders", "errors", "Shop", "Errors", {"ServiceName": "orders"}, "Sum")
 
 
 def _message(**alarm: object) -> str:
@@ -38,7 +38,7 @@ def _message(**alarm: object) -> str:
 
 
 def test_an_alarm_names_its_service_by_dimension_or_by_the_settings() -> None:
-    fires = Alert(AT.timestamp(), "orders", "orders-errors", True, "orders-errors")
+    fires = AlertRecord(AT.timestamp(), "orders", "orders-errors", True, "orders-errors")
     assert alarm_in(_message(), {}, "ServiceName") == fires
     capitals = {"Dimensions": [{"Name": "ServiceName", "Value": "orders"}]}
     assert alarm_in(_message(Trigger=capitals), {}, "ServiceName") == fires
@@ -66,7 +66,7 @@ def test_an_alarm_on_an_expression_is_about_the_service_of_all_its_metrics() -> 
     assert name_in(two) == "orders-errors"
     state = {"AlarmName": "rate", "StateValue": "ALARM", "StateUpdatedTimestamp": AT}
     (found,) = alerts_in([state | _on_expression("orders")], {}, "ServiceName").records
-    assert found == Alert(AT.timestamp(), "orders", "rate", True, "rate")
+    assert found == AlertRecord(AT.timestamp(), "orders", "rate", True, "rate")
 
 
 def test_an_alarm_is_read_without_the_envelope_of_its_topic() -> None:
@@ -125,7 +125,7 @@ def test_the_states_of_all_alarms_are_alerts_too() -> None:
         "Dimensions": [{"Name": "ServiceName", "Value": "orders"}],
     }
     (found,) = alerts_in([alarm, {"AlarmName": "billing"}], {}, "ServiceName").records
-    assert found == Alert(AT.timestamp(), "orders", "orders-errors", False, "orders-errors")
+    assert found == AlertRecord(AT.timestamp(), "orders", "orders-errors", False, "orders-errors")
 
 
 def test_metric_data_is_told_apart_by_the_query_that_asked() -> None:
@@ -138,12 +138,12 @@ def test_metric_data_is_told_apart_by_the_query_that_asked() -> None:
         {"Id": "m7", "Timestamps": [AT], "Values": [1.0]},
     ]
     batch = points_in(results, [ERRORS])
-    assert batch.records == (Point(AT.timestamp(), "orders", "errors", 3.0),)
+    assert batch.records == (MetricPoint(AT.timestamp(), "orders", "errors", 3.0),)
     assert batch.rejected == 1
 
 
 def test_of_a_second_answer_only_late_and_corrected_values_are_news() -> None:
-    told, later = ToldValues(), AT + timedelta(minutes=1)
+    told, later = MetricDeduplicator(), AT + timedelta(minutes=1)
     first = {"Id": "m0", "Timestamps": [AT], "Values": [3.0]}
     second = {"Id": "m0", "Timestamps": [AT, later], "Values": [3.0, 1.0]}
     corrected = {"Id": "m0", "Timestamps": [AT, later], "Values": [3.0, 2.0]}

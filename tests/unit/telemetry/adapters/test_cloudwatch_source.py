@@ -8,14 +8,18 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from engine.telemetry.adapters.cloudwatch_settings import LogGroup, Metric, Settings
+from engine.telemetry.adapters.cloudwatch_settings import (
+    CloudWatchConfig,
+    CloudWatchMetric,
+    LogGroup,
+)
 from engine.telemetry.adapters.cloudwatch_source import CloudWatch
 from engine.telemetry.adapters.intake import Intake
-from engine.telemetry.records import Alert, LogRecord, Point
+from engine.telemetry.records import AlertRecord, LogRecord, MetricPoint
 from tests.unit.core.aws.service import Refused, clients_of
 
 AT_S = 1_800_000_000
-CPU = Metric("orders", "cpu", "AWS/ECS", "CPUUtilization", {"ServiceName": "orders"})
+CPU = CloudWatchMetric("orders", "cpu", "AWS/ECS", "CPUUtilization", {"ServiceName": "orders"})
 
 
 class Watch:
@@ -42,13 +46,15 @@ class Watch:
 async def test_values_that_are_there_minutes_later_are_told_once_each() -> None:
     watch, intake = Watch(late_s=420), Intake()
     clients = clients_of(cloudwatch=watch)
-    source = CloudWatch(Settings(metric=(CPU,)), clients, intake, watch, random.Random(1), "engine")
+    source = CloudWatch(
+        CloudWatchConfig(metric=(CPU,)), clients, intake, watch, random.Random(1), "engine"
+    )
     client = clients("cloudwatch")
     for _ in range(60):
         await source.metrics(client)
         watch.now_s += 20
 
-    times = [record.t for record in intake.take() if isinstance(record, Point)]
+    times = [record.t for record in intake.take() if isinstance(record, MetricPoint)]
     assert times == list(range(AT_S - 900, AT_S + 1_180 - 420 - 60 + 1, 60))
 
 
@@ -95,7 +101,7 @@ class Logs:
 
 
 def reader(logs: Logs, intake: Intake) -> tuple[CloudWatch, Any]:
-    settings = Settings(log=(LogGroup("orders", "/shop/orders"),))
+    settings = CloudWatchConfig(log=(LogGroup("orders", "/shop/orders"),))
     clients = clients_of(logs=logs)
     return CloudWatch(settings, clients, intake, logs, random.Random(1), "engine"), clients("logs")
 
@@ -153,12 +159,12 @@ class Alarms:
 async def test_composite_alarms_count_and_one_without_data_tells_nothing() -> None:
     watch, intake, clients = Watch(0), Intake(), clients_of(cloudwatch=Alarms())
     services = dict.fromkeys(("slow", "errors", "bad"), "orders")
-    settings = Settings(alarm_services=services)
+    settings = CloudWatchConfig(alarm_services=services)
     source = CloudWatch(settings, clients, intake, watch, random.Random(1), "engine")
 
     await source.states(clients("cloudwatch"))
 
-    alerts = [record for record in intake.take() if isinstance(record, Alert)]
+    alerts = [record for record in intake.take() if isinstance(record, AlertRecord)]
     assert [(alert.name, alert.firing) for alert in alerts] == [("slow", False), ("bad", True)]
 
 
@@ -192,7 +198,7 @@ async def test_an_alarm_that_went_to_a_reader_that_ended_is_there_again_soon() -
     watch, intake = Watch(0), Intake()
     queue = Queue(watch)
     clients = clients_of(sqs=queue)
-    settings = Settings(alarm_queue="queue-{process}", alarm_services={"errors": "orders"})
+    settings = CloudWatchConfig(alarm_queue="queue-{process}", alarm_services={"errors": "orders"})
     source = CloudWatch(settings, clients, intake, watch, random.Random(1), "engine")
 
     with pytest.raises(ClientError, match="RequestTimeout"):
@@ -200,5 +206,7 @@ async def test_an_alarm_that_went_to_a_reader_that_ended_is_there_again_soon() -
     watch.now_s += 10
     await source.alarms(clients("sqs"))
 
-    assert [record.service for record in intake.take() if isinstance(record, Alert)] == ["orders"]
+    assert [record.service for record in intake.take() if isinstance(record, AlertRecord)] == [
+        "orders"
+    ]
     assert queue.is_empty

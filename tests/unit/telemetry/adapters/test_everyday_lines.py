@@ -2,7 +2,7 @@
 
 import pytest
 
-from engine.telemetry.adapters.log_lines import Format, LogReader, read
+from engine.telemetry.adapters.log_lines import LogFormat, LogReader, read
 from engine.telemetry.logs import TemplateCounter
 
 LINES = r"""
@@ -405,7 +405,7 @@ warning - Failed to allocate directory watch: Too many open files
 def test_a_line_is_read_as_who_runs_its_program_reads_it(row: str) -> None:
     severity, cause, line = row.split(" ", 2)
 
-    record = read(line.encode(), Format.PLAIN, "orders", 1_766_387_521.0)
+    record = read(line.encode(), LogFormat.PLAIN, "orders", 1_766_387_521.0)
 
     assert record is not None
     counter = TemplateCounter()
@@ -435,7 +435,7 @@ START   : New Diagnostic Log file""",
 
 @pytest.mark.parametrize("program", HEADED)
 def test_a_level_on_a_line_of_its_own_is_that_of_the_next_ones(program: str) -> None:
-    reader = LogReader(Format.PLAIN, "orders")
+    reader = LogReader(LogFormat.PLAIN, "orders")
     records = [reader.read(line.encode(), 1.0) for line in HEADED[program].splitlines()]
 
     assert [it.severity for it in records if it is not None][-3:] == ["error", "error", "info"]

@@ -5,7 +5,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from engine.core.clock import SystemClock
-from engine.telemetry.adapters.health_checks import UNTIL_TOLD, HealthQuestions
+from engine.telemetry.adapters.health_checks import WARN_AFTER_FAILURES, HealthChecker
 from engine.telemetry.source_register import SourceRegister
 from tests.tls_sites import responds, site
 
@@ -15,9 +15,9 @@ async def test_a_health_check_that_never_passes_is_reported_without_its_secret(f
     register = SourceRegister()
     async with site(responds(401)) as port, aiohttp.ClientSession() as session:
         urls = {"web": "http://" + form.format("tiger", port)}
-        checks = HealthQuestions(urls, lambda _: None, SystemClock(), register=register)
+        checks = HealthChecker(urls, lambda _: None, SystemClock(), register=register)
         with capture_logs() as logged:
-            for _ in range(UNTIL_TOLD):
+            for _ in range(WARN_AFTER_FAILURES):
                 await checks.ask_all(session)
 
     for text in (str(logged), str(list(register.states(0)))):

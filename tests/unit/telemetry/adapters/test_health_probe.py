@@ -8,23 +8,29 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from engine.core.clock import SystemClock
-from engine.telemetry.adapters.health_probe import InTurn, Question, Said, answer_of, asked_about
-from engine.telemetry.probe_schedule import Heard, Place
-from engine.telemetry.samples import HealthAnswer
+from engine.telemetry.adapters.health_probe import (
+    CheckResponse,
+    CheckRunner,
+    UrlCheck,
+    run_health_check,
+    urls_under_investigation,
+)
+from engine.telemetry.probe_schedule import RequestOutcome, RotationSlot
+from engine.telemetry.samples import HealthCheckResult
 
 
 async def test_each_who_wants_to_know_hears_of_the_one_request_for_a_page() -> None:
-    asked, told = list[str](), asyncio.Queue[tuple[str, HealthAnswer, int]]()
+    asked, told = list[str](), asyncio.Queue[tuple[str, HealthCheckResult, int]]()
 
     async def answer(request: web.Request) -> web.Response:
         asked.append(request.path)
         return web.Response(status=302)
 
-    def question(name: str, url: str) -> Question:
-        def hear(heard: tuple[Heard, ...], said: Said) -> None:
+    def question(name: str, url: str) -> UrlCheck:
+        def hear(heard: tuple[RequestOutcome, ...], said: CheckResponse) -> None:
             told.put_nowait((name, heard[-1].answer, said.status))
 
-        return Question(url, {name}, hear)
+        return UrlCheck(url, {name}, hear)
 
     app = web.Application()
     app.router.add_get("/", answer)
@@ -32,26 +38,26 @@ async def test_each_who_wants_to_know_hears_of_the_one_request_for_a_page() -> N
         url = str(server.make_url("/"))
         port = f"tcp://127.0.0.1:{server.port}"
         questions = [question("port", port), question("users", url), question("front", url)]
-        asking = asyncio.create_task(InTurn(questions, Place(), SystemClock()).run())
+        asking = asyncio.create_task(CheckRunner(questions, RotationSlot(), SystemClock()).run())
         async with asyncio.timeout(20):
             heard = [await told.get() for _ in questions]
         asking.cancel()
 
-    well = HealthAnswer.WELL
+    well = HealthCheckResult.WELL
     assert heard == [("port", well, 0), ("users", well, 302), ("front", well, 302)]
     assert asked == ["/"]
 
 
 def test_the_page_of_users_keeps_nobody_from_asking_who_is_ill() -> None:
-    def question(url: str, service: str, promise: str = "") -> Question:
-        return Question(url, {service}, lambda *_: None, promise=promise)
+    def question(url: str, service: str, promise: str = "") -> UrlCheck:
+        return UrlCheck(url, {service}, lambda *_: None, promise=promise)
 
     at = {"/": [question("/", "front", "kept")], "/app": [question("/app", "app")]}
 
-    assert asked_about(at, {"store"}) == []
-    assert asked_about(at, {"store", "kept"}) == ["/"]
-    assert asked_about(at, {"app", "kept"}) == ["/app"]
-    assert asked_about(at, {"front", "app", "kept"}) == ["/", "/app"]
+    assert urls_under_investigation(at, {"store"}) == []
+    assert urls_under_investigation(at, {"store", "kept"}) == ["/"]
+    assert urls_under_investigation(at, {"app", "kept"}) == ["/app"]
+    assert urls_under_investigation(at, {"front", "app", "kept"}) == ["/", "/app"]
 
 
 async def test_a_page_is_asked_as_the_host_that_it_answers() -> None:
@@ -63,19 +69,21 @@ async def test_a_page_is_asked_as_the_host_that_it_answers() -> None:
     async with TestServer(app) as server, aiohttp.ClientSession() as session:
         url = str(server.make_url("/"))
 
-        assert (await answer_of(session, url)).status == 400
-        assert (await answer_of(session, url, "shop.invalid")).answer is HealthAnswer.WELL
+        assert (await run_health_check(session, url)).status == 400
+        assert (
+            await run_health_check(session, url, "shop.invalid")
+        ).answer is HealthCheckResult.WELL
 
 
 GREETINGS = {
     # MySQL's error packet, Redis, memcached, Postfix; and whoever has room, or waits to be spoken to.
-    b"\x17\x00\x00\x00\xff\x10\x04Too many connections": HealthAnswer.UNWELL,
-    b"-ERR max number of clients reached\r\n": HealthAnswer.UNWELL,
-    b"ERROR Too many open connections\r\n": HealthAnswer.UNWELL,
-    b"SFATAL\0C53300\0Msorry, too many clients already\0\0": HealthAnswer.UNWELL,
-    b"J\x00\x00\x00\x0a8.0.36\x00\x08\x00\x00\x00": HealthAnswer.WELL,
-    b"220 mail.shop.example ESMTP\r\n": HealthAnswer.WELL,
-    b"": HealthAnswer.WELL,
+    b"\x17\x00\x00\x00\xff\x10\x04Too many connections": HealthCheckResult.UNWELL,
+    b"-ERR max number of clients reached\r\n": HealthCheckResult.UNWELL,
+    b"ERROR Too many open connections\r\n": HealthCheckResult.UNWELL,
+    b"SFATAL\0C53300\0Msorry, too many clients already\0\0": HealthCheckResult.UNWELL,
+    b"J\x00\x00\x00\x0a8.0.36\x00\x08\x00\x00\x00": HealthCheckResult.WELL,
+    b"220 mail.shop.example ESMTP\r\n": HealthCheckResult.WELL,
+    b"": HealthCheckResult.WELL,
 }
 
 
@@ -91,6 +99,6 @@ async def test_a_port_that_greets_with_having_no_connection_left_is_not_well(
     async with await asyncio.start_server(greet, "127.0.0.1") as server:
         port = server.sockets[0].getsockname()[1]
         async with aiohttp.ClientSession() as session:
-            said = await answer_of(session, f"tcp://127.0.0.1:{port}")
+            said = await run_health_check(session, f"tcp://127.0.0.1:{port}")
 
     assert said.answer is GREETINGS[greeting]

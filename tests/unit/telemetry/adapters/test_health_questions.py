@@ -5,17 +5,17 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from engine.core.clock import SystemClock
-from engine.telemetry.adapters.health_checks import HealthQuestions
-from engine.telemetry.samples import HealthAnswer, HealthSeen, Missed, Observation
+from engine.telemetry.adapters.health_checks import HealthChecker
+from engine.telemetry.samples import HealthCheckResult, HealthObservation, MissedScrape, Observation
 
 
 async def test_an_answer_counts_once_there_was_a_good_one() -> None:
     status = {"/orders": 503, "/typo": 404}
-    seen: list[HealthSeen] = []
-    doubts: list[Missed] = []
+    seen: list[HealthObservation] = []
+    doubts: list[MissedScrape] = []
 
     def see(it: Observation) -> None:
-        (seen if isinstance(it, HealthSeen) else doubts).append(it)
+        (seen if isinstance(it, HealthObservation) else doubts).append(it)
 
     async def answer(request: web.Request) -> web.Response:
         return web.Response(status=status[request.path])
@@ -24,7 +24,7 @@ async def test_an_answer_counts_once_there_was_a_good_one() -> None:
     app.router.add_get("/{name}", answer)
     async with TestServer(app) as server, aiohttp.ClientSession() as session:
         urls = {name: str(server.make_url(f"/{name}")) for name in ("orders", "typo")}
-        questions = HealthQuestions(urls, see, SystemClock())
+        questions = HealthChecker(urls, see, SystemClock())
         await questions.ask_all(session)
         assert seen == [], "nothing was ever well: the settings may be wrong"
         assert len(doubts) == 1, "or it is down since before it was asked; a wrong address is not"
@@ -37,7 +37,7 @@ async def test_an_answer_counts_once_there_was_a_good_one() -> None:
 
     told = [(it.service, it.answer) for it in seen]
     assert told == [
-        ("orders", HealthAnswer.WELL),
-        ("orders", HealthAnswer.UNWELL),
-        ("orders", HealthAnswer.REFUSED),
+        ("orders", HealthCheckResult.WELL),
+        ("orders", HealthCheckResult.UNWELL),
+        ("orders", HealthCheckResult.REFUSED),
     ]

@@ -26,11 +26,11 @@ from structlog.testing import capture_logs
 
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
-from engine.core.net.access import Listen
+from engine.core.net.access import ListenConfig
 from engine.telemetry.adapters import listener, otlp
 from engine.telemetry.adapters.intake import Intake
-from engine.telemetry.adapters.listener import Listener, open_doors
-from engine.telemetry.records import Batch, LogRecord, Point, Span
+from engine.telemetry.adapters.listener import IngestServer, serve_ingest
+from engine.telemetry.records import Batch, LogRecord, MetricPoint, TraceSpan
 from engine.telemetry.service_names import ServiceNames
 from tests.until import until
 
@@ -44,7 +44,7 @@ ME = Resource.create({"service.name": "orders"})
 class Open:
     """Doors on a free port, and what a client needs to knock."""
 
-    def __init__(self, intake: Intake, doors: Listener, port: int) -> None:
+    def __init__(self, intake: Intake, doors: IngestServer, port: int) -> None:
         self.intake = intake
         self.doors = doors
         self.port = port
@@ -64,7 +64,7 @@ class Open:
 @pytest_asyncio.fixture
 async def opened() -> AsyncGenerator[Open]:
     intake = Intake(limit=100)
-    async with open_doors(intake, TOKEN, Listen(), SystemClock()) as (doors, port):
+    async with serve_ingest(intake, TOKEN, ListenConfig(), SystemClock()) as (doors, port):
         yield Open(intake, doors, port)
 
 
@@ -84,7 +84,7 @@ async def test_spans_of_the_real_sdk_arrive(opened: Open, compression: Compressi
         provider.shutdown()
 
     await asyncio.to_thread(work)
-    inner, outer = (record for record in opened.intake.take() if isinstance(record, Span))
+    inner, outer = (record for record in opened.intake.take() if isinstance(record, TraceSpan))
     assert (inner.name, outer.name, inner.service) == ("inner", "outer", "orders")
     assert (inner.trace_id, inner.parent_id) == (outer.trace_id, outer.span_id)
     assert outer.duration_ms >= inner.duration_ms > 0
@@ -101,7 +101,7 @@ async def test_metrics_of_the_real_sdk_arrive(opened: Open) -> None:
         provider.shutdown()
 
     await asyncio.to_thread(work)
-    found = {p.metric: p.value for p in opened.intake.take() if isinstance(p, Point)}
+    found = {p.metric: p.value for p in opened.intake.take() if isinstance(p, MetricPoint)}
     assert found['orders{route="/checkout"}'] == 3
     assert found["latency_count"] == 1
     assert found['latency_bucket{le="+Inf"}'] == 1
@@ -132,7 +132,7 @@ async def test_logs_of_the_real_sdk_arrive(opened: Open) -> None:
 async def test_a_full_intake_sends_the_sender_away_and_nothing_is_counted_twice(
     opened: Open,
 ) -> None:
-    opened.intake.offer(Batch(tuple(Point(1.0, "a", "m", 1.0) for _ in range(100))))
+    opened.intake.offer(Batch(tuple(MetricPoint(1.0, "a", "m", 1.0) for _ in range(100))))
     body = b'{"resourceMetrics":[{"resource":{"attributes":[{"key":"service.name","value":{"stringValue":"a"}}]},"scopeMetrics":[{"metrics":[{"name":"m","gauge":{"dataPoints":[{"timeUnixNano":"1700000000000000000","asInt":"1"}]}}]}]}]}'
     status, _ = await opened.post("/v1/metrics", body)
     assert (status, opened.intake.refused, len(opened.intake)) == (503, 1, 100)
@@ -179,7 +179,7 @@ async def test_a_refusal_comes_in_the_form_of_the_request(opened: Open) -> None:
 
 @pytest.mark.parametrize("why", ["", "no", "n" * 127, "n" * 128, "für" * 9_000])
 def test_a_refusal_is_a_status_of_any_length(why: str) -> None:
-    assert status_pb2.Status.FromString(otlp.refusal(why)).message == why
+    assert status_pb2.Status.FromString(otlp.encode_error(why)).message == why
 
 
 @pytest.mark.usefixtures("hurried")
@@ -232,7 +232,7 @@ async def test_one_connection_too_many_is_closed_and_counted(opened: Open) -> No
 
 async def test_no_door_opens_to_a_network_without_tls() -> None:
     with pytest.raises(Malformed, match="beyond loopback"):
-        async with open_doors(Intake(), TOKEN, Listen(host="0.0.0.0"), SystemClock()):
+        async with serve_ingest(Intake(), TOKEN, ListenConfig(host="0.0.0.0"), SystemClock()):
             pass
 
 
@@ -244,7 +244,7 @@ async def test_a_sender_is_told_of_what_names_no_service_of_the_manifest() -> No
     lines = (
         b'{"resourceLogs":[{"resource":' + who + b',"scopeLogs":[{"logRecords":[' + row + b"]}]}]}"
     )
-    async with open_doors(intake, TOKEN, Listen(), SystemClock(), names) as (doors, port):
+    async with serve_ingest(intake, TOKEN, ListenConfig(), SystemClock(), names) as (doors, port):
         opened = Open(intake, doors, port)
         with capture_logs() as logged:
             answers = [

@@ -21,9 +21,9 @@ from opentelemetry.proto.resource.v1.resource_pb2 import Resource
 
 from engine.core.codec import Malformed
 from engine.telemetry.adapters import otlp
-from engine.telemetry.adapters.otlp import Signal
+from engine.telemetry.adapters.otlp import OtlpSignal
 from engine.telemetry.logs import TemplateCounter
-from engine.telemetry.records import Batch, Kind, LogRecord, Point, Span
+from engine.telemetry.records import Batch, LogRecord, MetricKind, MetricPoint, TraceSpan
 from engine.telemetry.source_register import SourceRegister
 
 AT_NS = 1_700_000_000_000_000_000
@@ -60,23 +60,23 @@ def test_a_gauge_is_a_point_and_its_attributes_are_part_of_its_name() -> None:
     metric = Metric(name="queue.length")
     row = metric.gauge.data_points.add(time_unix_nano=AT_NS, as_int=7)
     row.attributes.add(key="queue").value.string_value = 'mail "out"'
-    batch = otlp.read(Signal.METRICS, _metrics(metric), json=False)
-    assert batch == Batch((Point(AT, "orders", "queue.length{queue=\"mail 'out'\"}", 7.0),))
+    batch = otlp.read(OtlpSignal.METRICS, _metrics(metric), json=False)
+    assert batch == Batch((MetricPoint(AT, "orders", "queue.length{queue=\"mail 'out'\"}", 7.0),))
 
 
 @pytest.mark.parametrize(
     ("temporality", "monotonic", "kind"),
-    [(2, True, Kind.COUNTER), (1, True, Kind.DELTA), (2, False, Kind.GAUGE)],
+    [(2, True, MetricKind.COUNTER), (1, True, MetricKind.DELTA), (2, False, MetricKind.GAUGE)],
 )
 def test_a_sum_is_counted_as_its_temporality_says(
-    temporality: int, monotonic: bool, kind: Kind
+    temporality: int, monotonic: bool, kind: MetricKind
 ) -> None:
     metric = Metric(name="requests")
     metric.sum.aggregation_temporality = temporality  # type: ignore[assignment]
     metric.sum.is_monotonic = monotonic
     metric.sum.data_points.add(time_unix_nano=AT_NS, as_double=3.0)
-    batch = otlp.read(Signal.METRICS, _metrics(metric), json=False)
-    assert batch.records == (Point(AT, "orders", "requests", 3.0, kind),)
+    batch = otlp.read(OtlpSignal.METRICS, _metrics(metric), json=False)
+    assert batch.records == (MetricPoint(AT, "orders", "requests", 3.0, kind),)
 
 
 def test_a_histogram_is_what_prometheus_makes_of_it() -> None:
@@ -85,8 +85,8 @@ def test_a_histogram_is_what_prometheus_makes_of_it() -> None:
     metric.histogram.data_points.add(
         time_unix_nano=AT_NS, count=6, sum=9.5, bucket_counts=[1, 2, 3], explicit_bounds=[0.5, 1]
     )
-    batch = otlp.read(Signal.METRICS, _metrics(metric), json=False)
-    found = {p.metric: p.value for p in batch.records if isinstance(p, Point)}
+    batch = otlp.read(OtlpSignal.METRICS, _metrics(metric), json=False)
+    found = {p.metric: p.value for p in batch.records if isinstance(p, MetricPoint)}
     assert found == {
         "latency_count": 6.0,
         "latency_sum": 9.5,
@@ -102,46 +102,48 @@ def test_a_log_record_keeps_severity_exception_and_trace() -> None:
     row = scope.log_records.add(time_unix_nano=AT_NS, severity_number=17, trace_id=TRACE)
     row.body.string_value = "payment failed"
     row.attributes.add(key="exception.type").value.string_value = "TimeoutError"
-    batch = otlp.read(Signal.LOGS, request.SerializeToString(), json=False)
+    batch = otlp.read(OtlpSignal.LOGS, request.SerializeToString(), json=False)
     wanted = LogRecord(AT, "orders", "error", "payment failed [TimeoutError]", TRACE.hex())
     assert batch.records == (wanted,)
 
 
 def test_a_span_is_the_same_in_both_forms_with_hexadecimal_ids_in_json() -> None:
     request = _spans()
-    by_protobuf = otlp.read(Signal.TRACES, request.SerializeToString(), json=False)
+    by_protobuf = otlp.read(OtlpSignal.TRACES, request.SerializeToString(), json=False)
     text = json_format.MessageToJson(request)
     for identity in (TRACE, SPAN):
         text = text.replace(base64.b64encode(identity).decode(), identity.hex().upper())
-    assert otlp.read(Signal.TRACES, text.encode(), json=True) == by_protobuf
-    wanted = Span(AT, "orders", "POST /orders", TRACE.hex(), SPAN.hex(), "", 12.5, True)
+    assert otlp.read(OtlpSignal.TRACES, text.encode(), json=True) == by_protobuf
+    wanted = TraceSpan(AT, "orders", "POST /orders", TRACE.hex(), SPAN.hex(), "", 12.5, True)
     assert by_protobuf.records == (wanted,)
 
 
 def test_json_from_the_future_is_read_as_far_as_it_is_known() -> None:
     body = b'{"resourceSpans": [], "resourceThoughts": [{"traceId": "00"}]}'
-    assert otlp.read(Signal.TRACES, body, json=True) == Batch(())
+    assert otlp.read(OtlpSignal.TRACES, body, json=True) == Batch(())
 
 
 def test_what_cannot_be_used_is_counted_and_told_to_its_sender() -> None:
     request = _spans("orders", 2)
     request.resource_spans[0].scope_spans[0].spans[0].trace_id = b"short"
-    batch = otlp.read(Signal.TRACES, request.SerializeToString(), json=False)
+    batch = otlp.read(OtlpSignal.TRACES, request.SerializeToString(), json=False)
     assert (len(batch.records), batch.rejected) == (1, 1)
-    told = ExportTraceServiceResponse.FromString(otlp.answer(Signal.TRACES, batch, json=False))
+    told = ExportTraceServiceResponse.FromString(
+        otlp.encode_response(OtlpSignal.TRACES, batch, json=False)
+    )
     assert told.partial_success.rejected_spans == 1
     assert "16 bytes" in told.partial_success.error_message
 
 
 def test_a_full_success_says_nothing_more() -> None:
-    body = otlp.answer(Signal.METRICS, Batch(()), json=False)
+    body = otlp.encode_response(OtlpSignal.METRICS, Batch(()), json=False)
     assert not ExportMetricsServiceResponse.FromString(body).HasField("partial_success")
-    assert msgspec.json.decode(otlp.answer(Signal.LOGS, Batch(()), json=True)) == {}
+    assert msgspec.json.decode(otlp.encode_response(OtlpSignal.LOGS, Batch(()), json=True)) == {}
 
 
 @pytest.mark.parametrize("service", ["", "unknown_service:python", "x" * 300])
 def test_a_resource_without_a_name_is_nobodys(service: str) -> None:
-    batch = otlp.read(Signal.TRACES, _spans(service).SerializeToString(), json=False)
+    batch = otlp.read(OtlpSignal.TRACES, _spans(service).SerializeToString(), json=False)
     assert (batch.records, batch.rejected) == ((), 1)
 
 
@@ -158,18 +160,18 @@ def test_a_resource_without_a_name_is_nobodys(service: str) -> None:
 )
 def test_a_damaged_json_request_is_one_error(body: bytes) -> None:
     with pytest.raises(Malformed, match="OTLP"):
-        otlp.read(Signal.TRACES, body, json=True)
+        otlp.read(OtlpSignal.TRACES, body, json=True)
 
 
 def test_an_id_that_is_not_hexadecimal_is_named() -> None:
     body = b'{"resourceSpans": [{"scopeSpans": [{"spans": [{"traceId": "not hex"}]}]}]}'
     with pytest.raises(Malformed, match="'not hex' is not hexadecimal"):
-        otlp.read(Signal.TRACES, body, json=True)
+        otlp.read(OtlpSignal.TRACES, body, json=True)
 
 
-@given(body=st.binary(max_size=200), signal=st.sampled_from(Signal), json=st.booleans())
+@given(body=st.binary(max_size=200), signal=st.sampled_from(OtlpSignal), json=st.booleans())
 def test_whatever_the_bytes_are_they_are_read_or_refused(
-    body: bytes, signal: Signal, json: bool
+    body: bytes, signal: OtlpSignal, json: bool
 ) -> None:
     try:
         batch = otlp.read(signal, body, json=json)
@@ -183,7 +185,7 @@ def test_a_request_that_was_damaged_on_the_way_is_read_or_refused(cut: int, flip
     body = bytearray(_spans(count=5).SerializeToString())
     body[cut % len(body)] ^= 1 << flip
     try:
-        otlp.read(Signal.TRACES, bytes(body), json=False)
+        otlp.read(OtlpSignal.TRACES, bytes(body), json=False)
     except Malformed as error:
         assert "OTLP traces" in str(error)  # noqa: PT017 - either outcome is right
 
@@ -204,7 +206,7 @@ def test_a_bucket_of_an_http_client_is_taken_with_all_its_attributes() -> None:
     for key, value in attributes.items():
         row.attributes.add(key=key).value.string_value = value
 
-    batch = otlp.read(Signal.METRICS, _metrics(metric), json=False)
+    batch = otlp.read(OtlpSignal.METRICS, _metrics(metric), json=False)
 
     assert (len(batch.records), batch.rejected) == (4, 0)
 
@@ -213,7 +215,7 @@ def test_a_histogram_without_a_value_is_a_gap_and_no_0() -> None:
     metric = Metric(name="latency")
     metric.histogram.aggregation_temporality = 2  # type: ignore[assignment]
     metric.histogram.data_points.add(time_unix_nano=AT_NS, flags=1)
-    batch = otlp.read(Signal.METRICS, _metrics(metric), json=False)
+    batch = otlp.read(OtlpSignal.METRICS, _metrics(metric), json=False)
     assert (batch.records, batch.rejected) == ((), 0)
 
 
@@ -225,8 +227,8 @@ def test_replicas_are_told_apart_by_their_resources() -> None:
         metric = Metric(name="queue")
         metric.gauge.data_points.add(time_unix_nano=AT_NS, as_int=1)
         request.resource_metrics.add(resource=resource).scope_metrics.add(metrics=[metric])
-    points = otlp.read(Signal.METRICS, request.SerializeToString(), json=False).records
-    one, two, same = (point.source for point in points if isinstance(point, Point))
+    points = otlp.read(OtlpSignal.METRICS, request.SerializeToString(), json=False).records
+    one, two, same = (point.source for point in points if isinstance(point, MetricPoint))
     assert one != two == same
 
 
@@ -242,7 +244,7 @@ def test_a_log_record_says_its_level_and_words_in_any_of_their_places() -> None:
     listed.values.add(string_value="disk")
     listed.values.add(string_value="is full")
     rows.add(time_unix_nano=AT_NS, severity_number=17, event_name="disk is full")
-    batch = otlp.read(Signal.LOGS, request.SerializeToString(), json=False)
+    batch = otlp.read(OtlpSignal.LOGS, request.SerializeToString(), json=False)
     assert batch.records == (LogRecord(AT, "orders", "error", "disk is full"),) * 4
 
 
@@ -334,7 +336,7 @@ def _logged(row: dict, attributes: dict) -> tuple[LogRecord, ...]:
     row["attributes"] = [{"key": k, "value": _any(it)} for k, it in attributes.items()]
     name = {"attributes": [{"key": "service.name", "value": _any("orders")}]}
     sent = {"resourceLogs": [{"resource": name, "scopeLogs": [{"logRecords": [row]}]}]}
-    records = otlp.read(Signal.LOGS, msgspec.json.encode(sent), json=True).records
+    records = otlp.read(OtlpSignal.LOGS, msgspec.json.encode(sent), json=True).records
     return tuple(it for it in records if isinstance(it, LogRecord))
 
 
@@ -343,7 +345,7 @@ def test_log_records_without_any_level_are_told_of_with_what_would_help() -> Non
     rows = request.resource_logs.add(resource=_resource("orders")).scope_logs.add().log_records
     for said in ("order 7 taken", "order 8 taken", "order 9 taken", "ERROR disk is full"):
         rows.add(time_unix_nano=AT_NS).body.string_value = said
-    batch = otlp.read(Signal.LOGS, request.SerializeToString(), json=False)
+    batch = otlp.read(OtlpSignal.LOGS, request.SerializeToString(), json=False)
     source = SourceRegister().add("door /v1/logs")
 
     source.took(batch, 1_000)

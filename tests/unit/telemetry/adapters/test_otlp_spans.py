@@ -10,7 +10,7 @@ from opentelemetry.trace import SpanKind as SdkKind
 from opentelemetry.trace import StatusCode
 
 from engine.telemetry.adapters import otlp
-from engine.telemetry.records import Span, SpanKind
+from engine.telemetry.records import SpanKind, TraceSpan
 
 Attributes = dict[str, str | int]
 
@@ -21,7 +21,7 @@ def sent(
     *,
     error: bool = False,
     thrown: str | None = None,
-) -> Span:
+) -> TraceSpan:
     """A span with ``attributes``, made and encoded by the SDK and read by our door."""
     exporter = InMemorySpanExporter()
     provider = TracerProvider(resource=Resource({"service.name": "orders"}))
@@ -31,8 +31,8 @@ def sent(
         if error:
             span.set_status(StatusCode.ERROR, thrown)
     body = encode_spans(exporter.get_finished_spans()).SerializeToString()
-    (record,) = otlp.read(otlp.Signal.TRACES, body, json=False).records
-    assert isinstance(record, Span)
+    (record,) = otlp.read(otlp.OtlpSignal.TRACES, body, json=False).records
+    assert isinstance(record, TraceSpan)
     return record
 
 

@@ -9,20 +9,20 @@ import pytest
 from aiohttp import web
 
 from engine.cli.doctor_probe import examine_probe
-from engine.cli.finding import Status
-from engine.config.loader import Promise
+from engine.cli.finding import DoctorStatus
+from engine.config.loader import ProbeConfig
 from engine.core.clock import SystemClock
 from engine.telemetry import probe_failures as reasons
-from engine.telemetry.adapters.health_probe import answer_of, probe
+from engine.telemetry.adapters.health_probe import probe, run_health_check
 from engine.telemetry.adapters.health_tls import DATES_ONLY, SYSTEM, Trust
-from engine.telemetry.adapters.synthetic_probe import Asked, PromiseKept
-from engine.telemetry.healthy_once import AnsweredBefore
-from engine.telemetry.redirects import Target, redirect_target
-from engine.telemetry.samples import HealthAnswer, LinkSeen, Observation
+from engine.telemetry.adapters.synthetic_probe import ProbeSource, SyntheticProbe
+from engine.telemetry.healthy_once import HealthyOnceUrls
+from engine.telemetry.redirects import RequestTarget, redirect_target
+from engine.telemetry.samples import HealthCheckResult, LinkObservation, Observation
 from engine.telemetry.source_register import SourceRegister
 from tests.tls_sites import NAME, Application, Authority, redirects_to_https, responds, site
 
-WELL, UNWELL, REFUSED = HealthAnswer.WELL, HealthAnswer.UNWELL, HealthAnswer.REFUSED
+WELL, UNWELL, REFUSED = HealthCheckResult.WELL, HealthCheckResult.UNWELL, HealthCheckResult.REFUSED
 JSON = "application/json"
 
 LOGIN = "user:made-up"
@@ -67,17 +67,17 @@ async def test_a_health_check_is_judged_by_its_status_and_its_report(
     session: aiohttp.ClientSession, status: int, kind: str, body: str, reason: str
 ) -> None:
     async with site(responds(status, body, kind)) as port:
-        said = await answer_of(session, f"http://127.0.0.1:{port}/health")
+        said = await run_health_check(session, f"http://127.0.0.1:{port}/health")
 
     assert (said.answer, said.reason) == (UNWELL if reason else WELL, reason)
 
 
 @pytest.mark.parametrize(("size", "answer"), [(20_000, WELL), (600_000, UNWELL)])
 async def test_a_long_header_is_no_refused_connection(
-    session: aiohttp.ClientSession, size: int, answer: HealthAnswer
+    session: aiohttp.ClientSession, size: int, answer: HealthCheckResult
 ) -> None:
     async with site(responds(Content_Security_Policy="a" * size)) as port:
-        assert (await answer_of(session, f"http://127.0.0.1:{port}/")).answer is answer
+        assert (await run_health_check(session, f"http://127.0.0.1:{port}/")).answer is answer
 
 
 async def test_a_closed_port_and_a_hang_up_have_different_reasons(
@@ -90,9 +90,9 @@ async def test_a_closed_port_and_a_hang_up_have_different_reasons(
 
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
-        refused = await answer_of(session, f"http://127.0.0.1:{closed.getsockname()[1]}/")
+        refused = await run_health_check(session, f"http://127.0.0.1:{closed.getsockname()[1]}/")
     async with site(hang_up) as port:
-        hung_up = await answer_of(session, f"http://127.0.0.1:{port}/")
+        hung_up = await run_health_check(session, f"http://127.0.0.1:{port}/")
 
     assert (refused.answer, refused.reason) == (REFUSED, reasons.REFUSED)
     assert (hung_up.answer, hung_up.reason) == (REFUSED, reasons.CLOSED)
@@ -179,7 +179,7 @@ async def test_a_redirect_loop_fails_unless_a_cookie_ends_it(
 async def test_old_settings_that_only_reach_a_redirect_report_no_result_and_a_warning(
     session: aiohttp.ClientSession, tmp_path: Path
 ) -> None:
-    seen, register, before = list[Observation](), SourceRegister(), AnsweredBefore()
+    seen, register, before = list[Observation](), SourceRegister(), HealthyOnceUrls()
     async with (
         site(Application().handle, Authority(tmp_path).context) as secure,
         site(redirects_to_https(secure)) as plain,
@@ -187,43 +187,51 @@ async def test_old_settings_that_only_reach_a_redirect_report_no_result_and_a_wa
         url = f"http://127.0.0.1:{plain}/"
         before.add(url)  # As an earlier release recorded the 301.
         arguments = (("nginx", 1_000), seen.append, SystemClock(), 0, register, before)
-        await PromiseKept(Asked(url), *arguments).ask(session)
-        finding = await examine_probe(Promise(url))
+        await SyntheticProbe(ProbeSource(url), *arguments).ask(session)
+        finding = await examine_probe(ProbeConfig(url))
 
-    assert not any(isinstance(it, LinkSeen) for it in seen)
+    assert not any(isinstance(it, LinkObservation) for it in seen)
     assert "not monitored" in next(register.states(0)).why
-    assert finding.status is Status.WARN
+    assert finding.status is DoctorStatus.WARN
 
 
 @pytest.mark.parametrize(
     ("target", "location", "following"),
     [
         (
-            Target("http://127.0.0.1:80/", "a.test"),
+            RequestTarget("http://127.0.0.1:80/", "a.test"),
             "https://a.test/",
-            Target("https://127.0.0.1/", "a.test"),
+            RequestTarget("https://127.0.0.1/", "a.test"),
         ),
         (
-            Target("http://[::1]:8080/", "a.test"),
+            RequestTarget("http://[::1]:8080/", "a.test"),
             "http://a.test/x?y",
-            Target("http://[::1]:8080/x?y", "a.test"),
+            RequestTarget("http://[::1]:8080/x?y", "a.test"),
         ),
-        (Target("http://[::1]:8080/"), "/login", Target("http://[::1]:8080/login")),
+        (RequestTarget("http://[::1]:8080/"), "/login", RequestTarget("http://[::1]:8080/login")),
         (
-            Target("https://10.0.0.1/", "a.test"),
+            RequestTarget("https://10.0.0.1/", "a.test"),
             "//www.a.test",
-            Target("https://10.0.0.1/", "www.a.test"),
+            RequestTarget("https://10.0.0.1/", "www.a.test"),
         ),
-        (Target("https://a.test/"), "https://www.a.test/", Target("https://www.a.test/")),
-        (Target(f"https://{LOGIN}@a.test/"), "/x", Target(f"https://{LOGIN}@a.test/x")),
-        (Target("https://a.test/"), "https://a.test.b.test/", None),
-        (Target("https://a.test/"), "https://a.test@b.test/", None),
-        (Target("https://a.test/"), "ftp://a.test/", None),
-        (Target("https://a.test/"), "https://a.test:port/", None),
+        (
+            RequestTarget("https://a.test/"),
+            "https://www.a.test/",
+            RequestTarget("https://www.a.test/"),
+        ),
+        (
+            RequestTarget(f"https://{LOGIN}@a.test/"),
+            "/x",
+            RequestTarget(f"https://{LOGIN}@a.test/x"),
+        ),
+        (RequestTarget("https://a.test/"), "https://a.test.b.test/", None),
+        (RequestTarget("https://a.test/"), "https://a.test@b.test/", None),
+        (RequestTarget("https://a.test/"), "ftp://a.test/", None),
+        (RequestTarget("https://a.test/"), "https://a.test:port/", None),
     ],
 )
 def test_a_redirect_stays_within_the_site_and_at_its_address(
-    target: Target, location: str, following: Target | None
+    target: RequestTarget, location: str, following: RequestTarget | None
 ) -> None:
     assert redirect_target(target, location) == following
 

@@ -3,9 +3,9 @@
 import msgspec
 
 from engine.telemetry.adapters.prometheus_api import Query, read
-from engine.telemetry.records import Kind, Point
+from engine.telemetry.records import MetricKind, MetricPoint
 
-QUERY = Query("queue", '{service!=""}', kind=Kind.COUNTER)
+QUERY = Query("queue", '{service!=""}', kind=MetricKind.COUNTER)
 
 
 def answer(*rows: dict[str, object]) -> bytes:
@@ -22,7 +22,7 @@ def test_a_native_histogram_is_left_out_and_counted_and_the_others_are_read() ->
 
     batch = read(answer(native, plain), QUERY)
 
-    assert batch.records == (Point(1.0, "orders", "queue", 7.0, Kind.COUNTER),)
+    assert batch.records == (MetricPoint(1.0, "orders", "queue", 7.0, MetricKind.COUNTER),)
     assert (batch.rejected, "native histogram" in batch.why) == (1, True)
 
 
@@ -36,7 +36,7 @@ def test_a_total_is_a_counter_unless_the_query_says_otherwise() -> None:
     kinds = [
         Query("http_requests_total", "x").values_are,
         Query("queue_length", "x").values_are,
-        Query("seats_total", "x", kind=Kind.GAUGE).values_are,
+        Query("seats_total", "x", kind=MetricKind.GAUGE).values_are,
     ]
 
-    assert kinds == [Kind.COUNTER, Kind.GAUGE, Kind.GAUGE]
+    assert kinds == [MetricKind.COUNTER, MetricKind.GAUGE, MetricKind.GAUGE]

@@ -5,10 +5,14 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from engine.core.clock import SystemClock
-from engine.telemetry.adapters.prometheus_api import Server
-from engine.telemetry.adapters.synthetic_probe import OF_A_QUERY, Asked, PromiseKept
-from engine.telemetry.healthy_once import AnsweredBefore
-from engine.telemetry.samples import LinkSeen, Observation
+from engine.telemetry.adapters.prometheus_api import PrometheusConfig
+from engine.telemetry.adapters.synthetic_probe import (
+    REQUESTS_PER_QUERY,
+    ProbeSource,
+    SyntheticProbe,
+)
+from engine.telemetry.healthy_once import HealthyOnceUrls
+from engine.telemetry.samples import LinkObservation, Observation
 from engine.telemetry.sliding_window import USERS
 from engine.telemetry.source_register import SourceRegister
 
@@ -17,7 +21,7 @@ NOW_MS = 1 << 60
 
 async def told_by(
     asked_for: str, answers: list[tuple[int, str]], *, begins: int = 0
-) -> tuple[list[LinkSeen], str]:
+) -> tuple[list[LinkObservation], str]:
     """What is told of a page or query with these answers, and why it is silent at the end.
 
     Another process begins after so many, and goes on with what the one before has kept.
@@ -32,18 +36,22 @@ async def told_by(
     app.router.add_route("*", "/{tail:.*}", answer)
     async with TestServer(app) as server, aiohttp.ClientSession() as session:
         url = str(server.make_url("/"))
-        asked = Asked(query="q", server=Server(url, ())) if asked_for == "query" else Asked(url)
+        asked = (
+            ProbeSource(query="q", server=PrometheusConfig(url, ()))
+            if asked_for == "query"
+            else ProbeSource(url)
+        )
         promised = ("front", 1_000)
-        before = AnsweredBefore()
+        before = HealthyOnceUrls()
         for place in range(len(answers)):
             if place in (0, begins):
                 seen.clear()
-                promise = PromiseKept(
+                promise = SyntheticProbe(
                     *(asked, promised, seen.append, SystemClock(), 0, register, before)
                 )
             await promise.ask(session)
     (state,) = register.states(NOW_MS)
-    return [it for it in seen if isinstance(it, LinkSeen)], state.why
+    return [it for it in seen if isinstance(it, LinkObservation)], state.why
 
 
 async def test_a_page_counts_from_its_first_good_answer_on() -> None:
@@ -76,5 +84,8 @@ async def test_a_query_gives_the_share_of_requests_that_fail() -> None:
     seen, why = await told_by("query", answers)
 
     told = [(it.requests, it.errors) for it in seen]
-    assert told == [(OF_A_QUERY, OF_A_QUERY // 4), (2 * OF_A_QUERY, OF_A_QUERY // 4)]
+    assert told == [
+        (REQUESTS_PER_QUERY, REQUESTS_PER_QUERY // 4),
+        (2 * REQUESTS_PER_QUERY, REQUESTS_PER_QUERY // 4),
+    ]
     assert why == "q: parse error: unexpected <eof>"

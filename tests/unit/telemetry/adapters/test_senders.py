@@ -6,7 +6,7 @@ from opentelemetry.proto.collector.logs.v1.logs_service_pb2 import ExportLogsSer
 
 from engine.telemetry.adapters import alertmanager, otlp
 from engine.telemetry.adapters.series import series_name
-from engine.telemetry.records import MAX_SERIES, Alert, LogRecord
+from engine.telemetry.records import MAX_SERIES, AlertRecord, LogRecord
 from engine.telemetry.service_names import ServiceNames
 
 NAMES = ServiceNames(["orders", "payments", "order-history"])
@@ -32,7 +32,7 @@ def test_an_alert_of_an_exporter_is_about_whom_a_label_names(labels: dict[str, o
 
     (found,) = alertmanager.read(body, NAMES).records
 
-    assert isinstance(found, Alert)
+    assert isinstance(found, AlertRecord)
     assert (found.service, found.firing, bool(found.fingerprint)) == ("orders", True, True)
 
 
@@ -68,7 +68,7 @@ def test_a_line_that_a_collector_read_from_a_file_is_read_as_from_that_file() ->
     row = resource.scope_logs.add().log_records.add(time_unix_nano=1_700_000_000_000_000_000)
     row.body.string_value = '{"level":"error","msg":"disk is full"}'
 
-    (line,) = otlp.read(otlp.Signal.LOGS, request.SerializeToString(), json=False).records
+    (line,) = otlp.read(otlp.OtlpSignal.LOGS, request.SerializeToString(), json=False).records
 
     assert isinstance(line, LogRecord)
     assert (line.service, line.severity, line.body) == ("orders", "error", "disk is full")

@@ -5,7 +5,7 @@ The forms are those of the samples in lnav's log formats, and of logs in public 
 
 import pytest
 
-from engine.telemetry.adapters.log_lines import Format, LogReader, read
+from engine.telemetry.adapters.log_lines import LogFormat, LogReader, read
 
 LINES = {
     # Servers and tools that have a form of their own.
@@ -65,7 +65,7 @@ LINES = {
 
 @pytest.mark.parametrize("line", LINES)
 def test_the_level_of_a_logger_that_nobody_thought_of_is_found(line: str) -> None:
-    record = read(line.encode(), Format.PLAIN, "orders", 1.0)
+    record = read(line.encode(), LogFormat.PLAIN, "orders", 1.0)
 
     assert record is not None
     assert record.severity == LINES[line]
@@ -95,7 +95,7 @@ script_filename = /srv/index.php
 
 @pytest.mark.parametrize("runtime", DUMPS)
 def test_a_dump_that_somebody_asked_for_is_no_error(runtime: str) -> None:
-    reader = LogReader(Format.PLAIN, "orders")
+    reader = LogReader(LogFormat.PLAIN, "orders")
     records = [reader.read(line.encode(), 1.0) for line in DUMPS[runtime].splitlines()]
 
     assert {it.severity for it in records if it is not None} == {"info"}
@@ -104,10 +104,10 @@ def test_a_dump_that_somebody_asked_for_is_no_error(runtime: str) -> None:
 def test_a_time_without_a_zone_is_that_of_the_line_that_was_just_written() -> None:
     now_s = 1_766_232_002.0  # 12:00:02 UTC
     for written in ("2025-12-20 13:00:00", "2025-12-20 17:45:00 +0545", "2025-12-20 06:30:00"):
-        record = read(f"{written} ERROR no".encode(), Format.PLAIN, "orders", now_s)
+        record = read(f"{written} ERROR no".encode(), LogFormat.PLAIN, "orders", now_s)
         assert record is not None
         assert record.t == now_s - 2.0
 
-    old = read(b"2025-12-20 11:52:00 ERROR no", Format.PLAIN, "orders", now_s)
+    old = read(b"2025-12-20 11:52:00 ERROR no", LogFormat.PLAIN, "orders", now_s)
     assert old is not None
     assert old.t == now_s - 482.0

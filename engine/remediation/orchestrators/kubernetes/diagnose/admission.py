@@ -3,36 +3,47 @@
 import re
 from collections.abc import Iterator
 
-from engine.consensus.cluster.findings import ComplaintKind
-from engine.remediation.orchestrators.kubernetes.diagnose.cluster import Cluster
-from engine.remediation.orchestrators.kubernetes.diagnose.messages import LABEL, Found, named_in
-from engine.remediation.orchestrators.kubernetes.diagnose.objects import Thing
-from engine.remediation.orchestrators.kubernetes.diagnose.pods import Pods
+from engine.consensus.cluster.findings import OrchestratorFindingKind
+from engine.remediation.orchestrators.kubernetes.diagnose.cluster import NamespaceSnapshot
+from engine.remediation.orchestrators.kubernetes.diagnose.messages import (
+    LABEL,
+    ObjectFault,
+    parse_object_fault,
+)
+from engine.remediation.orchestrators.kubernetes.diagnose.objects import KubernetesObject
+from engine.remediation.orchestrators.kubernetes.diagnose.pods import PodDiagnoser
 from engine.remediation.orchestrators.kubernetes.state import unix_ms
 
-_NOT_MADE = ("FailedCreate", "ReplicaSetCreateError", "FailedDaemonPod", "FailedNeedsStart")
+_CREATE_FAILED_REASONS = (
+    "FailedCreate",
+    "ReplicaSetCreateError",
+    "FailedDaemonPod",
+    "FailedNeedsStart",
+)
 _GAVE_UP = ("BackoffLimitExceeded", "DeadlineExceeded", "PodFailurePolicy")
 """The reasons with which a Job gives up. Its pods may be gone by then."""
 _LIMITED = re.compile(r"\b(?:maximum|minimum|request ratio)\b.{0,60} per \w{1,30} is (\w*)")
 _NO_POLICY = re.compile(r"against any (?:pod security policy|security context constraint)")
-_OF_HOST = re.compile(r"violates PodSecurity [^:]+:[^:]+: (?:host|privileged)")
+_HOST_ACCESS_VIOLATION = re.compile(r"violates PodSecurity [^:]+:[^:]+: (?:host|privileged)")
 """Matches a denial of host access. A workload that manages nodes cannot avoid needing it."""
-_ASKED = re.compile(
+_WEBHOOK_FAILURE = re.compile(
     r'failed calling (?:admission )?webhook(?: "([a-z0-9.-]{1,253})")?'
     rf"(?:.{{1,300}}?//({LABEL})\.{LABEL}\.svc)?|request did not complete within"
 )
 """Matches a failed webhook call, and captures the webhook and its Service."""
 
 
-class Refusals:
+class AdmissionDiagnoser:
     """Diagnoses why pods are not created in a snapshot of a namespace."""
 
-    def __init__(self, cluster: Cluster, pods: Pods) -> None:
+    def __init__(self, cluster: NamespaceSnapshot, pods: PodDiagnoser) -> None:
         """Use ``pods`` to diagnose the pods behind a webhook's Service."""
         self._cluster = cluster
         self._pods = pods
 
-    def of(self, workload: Thing, newest: Thing) -> Iterator[tuple[Found, int]]:
+    def of(
+        self, workload: KubernetesObject, newest: KubernetesObject
+    ) -> Iterator[tuple[ObjectFault, int]]:
         """Yield why a workload's pods are not created, and since when.
 
         Events from before the newest pod was created are ignored.
@@ -47,44 +58,56 @@ class Refusals:
             said += [(it.reason, it.text, it.first_ms) for it in events if it.last_ms >= made_ms]
             for reason, message, at_ms in said:
                 since_ms = at_ms or maker.made_ms
-                if reason in _NOT_MADE:
+                if reason in _CREATE_FAILED_REASONS:
                     yield self._why(message or "", newest, since_ms), since_ms
                 elif reason in _GAVE_UP:
-                    yield Found(ComplaintKind.ENDS), since_ms
+                    yield ObjectFault(OrchestratorFindingKind.ENDS), since_ms
 
-    def _why(self, message: str, maker: Thing, at_ms: int) -> Found:
-        if asked := _ASKED.search(message):
+    def _why(self, message: str, maker: KubernetesObject, at_ms: int) -> ObjectFault:
+        if asked := _WEBHOOK_FAILURE.search(message):
             return self._asked(asked[1] or "", asked[2] or "", message, maker)
-        found = named_in(message)
+        found = parse_object_fault(message)
         if found and not self._cluster.is_there(found, at_ms):
             return found
         if limit := _LIMITED.search(message):
             there = self._cluster.kinds["LimitRange"]
             own = [it for it in there if f"'{limit[1]}'" in str(it.spec)] or there
-            return Found(ComplaintKind.NOT_ALLOWED, own[0].title if own else "")
+            return ObjectFault(OrchestratorFindingKind.NOT_ALLOWED, own[0].title if own else "")
         for it in self._cluster.kinds["MutatingWebhookConfiguration"]:
             if any(f'"{one.get("name")}"' in message for one in it.webhooks):
-                return Found(ComplaintKind.REFUSED, it.title)
-        if _OF_HOST.search(message):
-            return Found(ComplaintKind.REFUSED, f"Namespace {maker.metadata.namespace}")
+                return ObjectFault(OrchestratorFindingKind.REFUSED, it.title)
+        if _HOST_ACCESS_VIOLATION.search(message):
+            return ObjectFault(
+                OrchestratorFindingKind.REFUSED, f"Namespace {maker.metadata.namespace}"
+            )
         if _NO_POLICY.search(message):
             account = maker.pattern.spec.service_account_name or "default"
-            return Found(ComplaintKind.NO_RIGHT, f"ServiceAccount {account}")
-        return Found(ComplaintKind.REFUSED)
+            return ObjectFault(OrchestratorFindingKind.NO_RIGHT, f"ServiceAccount {account}")
+        return ObjectFault(OrchestratorFindingKind.REFUSED)
 
-    def _asked(self, named: str, service: str, message: str, maker: Thing) -> Found:
+    def _asked(
+        self, named: str, service: str, message: str, maker: KubernetesObject
+    ) -> ObjectFault:
         """Return the finding for a failed webhook: a fault in its pods, or else its configuration."""
         asked = self._cluster.named.get(f"Service {service}")
         behind = self._cluster.found_by(asked) if asked else ()
         ill = next(((it, why) for it in behind if (why := self._pods.why(it))), None)
         if behind and "certificate has expired" in message:
-            return Found(ComplaintKind.NO_ANSWER, self._cluster.maker(behind[0].metadata, "Pod"))
+            return ObjectFault(
+                OrchestratorFindingKind.NO_ANSWER, self._cluster.maker(behind[0].metadata, "Pod")
+            )
         # A DaemonSet that makes nodes ready must not depend on a webhook that needs a ready node.
-        if ill and not (maker.kind == "DaemonSet" and ill[1].kind is ComplaintKind.NODE):
+        if ill and not (maker.kind == "DaemonSet" and ill[1].kind is OrchestratorFindingKind.NODE):
             own_title = self._cluster.maker(ill[0].metadata, "Pod")
-            return ill[1] if ill[1].thing else Found(ComplaintKind.NO_ANSWER, own_title)
+            return (
+                ill[1]
+                if ill[1].thing
+                else ObjectFault(OrchestratorFindingKind.NO_ANSWER, own_title)
+            )
         kinds = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
         hooks = [it for kind in kinds for it in self._cluster.kinds[kind]]
         own = (it.title for it in hooks if any(one.get("name") == named for one in it.webhooks))
         title = next(own, f"Service {service}" if service else "")
-        return Found(ComplaintKind.NO_ANSWER if title else ComplaintKind.REFUSED, title)
+        return ObjectFault(
+            OrchestratorFindingKind.NO_ANSWER if title else OrchestratorFindingKind.REFUSED, title
+        )

@@ -4,24 +4,36 @@ from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
-from engine.consensus.cluster.findings import MAX_COMPLAINTS, Complaint, ComplaintKind
-from engine.remediation.orchestrators.kubernetes.diagnose.cluster import NOT_READY, Cluster
-from engine.remediation.orchestrators.kubernetes.diagnose.dependencies import named_by, used_by
-from engine.remediation.orchestrators.kubernetes.diagnose.objects import Thing
-from engine.remediation.orchestrators.kubernetes.diagnose.routes import Routes
-from engine.remediation.orchestrators.kubernetes.value_parsing import can_be_read
+from engine.consensus.cluster.findings import (
+    MAX_FINDINGS,
+    OrchestratorFinding,
+    OrchestratorFindingKind,
+)
+from engine.remediation.orchestrators.kubernetes.diagnose.cluster import (
+    NOT_READY,
+    NamespaceSnapshot,
+)
+from engine.remediation.orchestrators.kubernetes.diagnose.dependencies import (
+    mentioned_config_maps,
+    referenced_objects,
+)
+from engine.remediation.orchestrators.kubernetes.diagnose.objects import KubernetesObject
+from engine.remediation.orchestrators.kubernetes.diagnose.routes import RouteDiagnoser
+from engine.remediation.orchestrators.kubernetes.value_parsing import has_valid_syntax
 
-JUST_BEFORE_MS = 600_000
+CHANGE_WINDOW_MS = 600_000
 """A change that was made longer before a failure is rarely its cause."""
 SLACK_MS = 60_000
 """Tolerance for timestamps. Objects of one deployment are not created at once, and failures are reported late."""
-_Told = tuple[Complaint, ...]
+_Findings = tuple[OrchestratorFinding, ...]
 
 
-class Causes:
+class CauseAnalyzer:
     """Finds causes across the workloads of a namespace, after each was diagnosed on its own."""
 
-    def __init__(self, cluster: Cluster, routes: Routes, told: Mapping[str, _Told]) -> None:
+    def __init__(
+        self, cluster: NamespaceSnapshot, routes: RouteDiagnoser, told: Mapping[str, _Findings]
+    ) -> None:
         """Take the findings of each workload, by title, from ``told``."""
         self._cluster = cluster
         self._routes = routes
@@ -29,53 +41,55 @@ class Causes:
         self._used: dict[str, set[str]] = {}
         for title in told:
             pods = (cluster.named[title].pattern, *cluster.pods[title])
-            self._used[title] = {thing for it in pods for thing in used_by(it)}
+            self._used[title] = {thing for it in pods for thing in referenced_objects(it)}
         ill = [it for title, it in told.items() if it and title.startswith("DaemonSet ")]
         self._nodes_lack = any(not it[0].serves and it[0].detail != NOT_READY for it in ill)
         """Whether a DaemonSet that nodes may need in order to be ready is failing everywhere."""
-        self._called_and_ill = any(routes.leading[it] for it in told if _suffers(told[it]))
+        self._called_and_ill = any(routes.leading[it] for it in told if _is_only_symptom(told[it]))
 
-    def explained(self, title: str) -> _Told:
+    def explained(self, title: str) -> _Findings:
         """Return a workload's findings, preceded by their root cause if one is found."""
         told = self._told[title]
         if told and told[0].detail == NOT_READY and self._nodes_lack:
             return (replace(told[0], suffers=True), *told[1:])
-        if not _suffers(told):
+        if not _is_only_symptom(told):
             return told
         for kind, thing in self._causes(self._cluster.named[title], told[0]):
-            is_told = kind is ComplaintKind.NEEDED and bool(self._told.get(thing))
+            is_told = kind is OrchestratorFindingKind.NEEDED and bool(self._told.get(thing))
             cause = replace(told[0], kind=kind, thing=thing, detail="", suffers=is_told)
-            return (cause, *(it for it in told if it.thing != thing))[:MAX_COMPLAINTS]
+            return (cause, *(it for it in told if it.thing != thing))[:MAX_FINDINGS]
         # A workload without a Service cannot cause others to fail, but may be affected by one that
         # has one.
         is_above = self._called_and_ill and not self._routes.leading[title]
         return (replace(told[0], suffers=is_above), *told[1:])
 
-    def _causes(self, maker: Thing, first: Complaint) -> Iterator[tuple[ComplaintKind, str]]:
+    def _causes(
+        self, maker: KubernetesObject, first: OrchestratorFinding
+    ) -> Iterator[tuple[OrchestratorFindingKind, str]]:
         """Yield the possible causes of a workload's failure, most certain first."""
         for thing in self._needed(maker):
-            yield ComplaintKind.NEEDED, thing
+            yield OrchestratorFindingKind.NEEDED, thing
         if not first.is_new_release:
             for thing in self._changed(maker, first):
-                yield ComplaintKind.CHANGED, thing
+                yield OrchestratorFindingKind.CHANGED, thing
         if policy := self._routes.cutting_off(maker, self._cluster.pods[maker.title]):
-            yield ComplaintKind.CUTS_OFF, policy
+            yield OrchestratorFindingKind.CUTS_OFF, policy
         for thing in self._rights(maker):
-            yield ComplaintKind.NO_RIGHT, thing
+            yield OrchestratorFindingKind.NO_RIGHT, thing
         for thing in self._left_over(maker, first):
-            yield ComplaintKind.OUTDATED, thing
-        if first.kind is ComplaintKind.ENDS:
-            yield from ((ComplaintKind.UNREADABLE, it) for it in self._unreadable(maker))
-        for thing in sorted(self._used[maker.title] | named_by(maker.pattern)):
+            yield OrchestratorFindingKind.OUTDATED, thing
+        if first.kind is OrchestratorFindingKind.ENDS:
+            yield from ((OrchestratorFindingKind.UNREADABLE, it) for it in self._unreadable(maker))
+        for thing in sorted(self._used[maker.title] | mentioned_config_maps(maker.pattern)):
             if self._cluster.lacks(thing):
-                yield ComplaintKind.MISSING, thing
+                yield OrchestratorFindingKind.MISSING, thing
         pods = self._cluster.pods[maker.title] if maker.kind == "DaemonSet" else ()
         well = {it.spec.node_name for it in pods if self._cluster.works(it)}
         ill = {it.spec.node_name for it in pods} - well
         if well and len(ill) == 1:
-            yield ComplaintKind.NODE, f"Node {ill.pop()}"
+            yield OrchestratorFindingKind.NODE, f"Node {ill.pop()}"
 
-    def _needed(self, maker: Thing) -> Iterator[str]:
+    def _needed(self, maker: KubernetesObject) -> Iterator[str]:
         """Yield the backends of the Services that a workload calls, if they are down or flapping."""
         for name in self._routes.calls[maker.title]:
             behind = self._routes.behind.get(name, [])
@@ -88,7 +102,7 @@ class Causes:
                 if any(map(self._cluster.wavers, self._cluster.pods[it.title])):
                     yield it.title
 
-    def _changed(self, maker: Thing, first: Complaint) -> list[str]:
+    def _changed(self, maker: KubernetesObject, first: OrchestratorFinding) -> list[str]:
         """Return the objects that a workload uses and that changed just before it failed, newest first."""
         own = {f"{kind} {maker.metadata.name}" for kind in ("ConfigMap", "Secret")}
         own = own.difference(*self._used.values())
@@ -99,26 +113,26 @@ class Causes:
             it = self._cluster.named[title]
             changed_ms = max(it.made_ms, it.metadata.changed_ms)
             is_change = max(changed_ms - it.made_ms, it.made_ms - released_ms) > SLACK_MS
-            if is_change and -SLACK_MS <= first.since_ms - changed_ms <= JUST_BEFORE_MS:
+            if is_change and -SLACK_MS <= first.since_ms - changed_ms <= CHANGE_WINDOW_MS:
                 found.append((-changed_ms, title))
         return [title for _, title in sorted(found)]
 
-    def _unreadable(self, maker: Thing) -> Iterator[str]:
+    def _unreadable(self, maker: KubernetesObject) -> Iterator[str]:
         """Yield ConfigMaps with files that do not parse in their format, or with a DNS forwarding loop."""
         own = f"ConfigMap {maker.metadata.name}"
         for title in sorted((self._used[maker.title] | {own}) & self._cluster.named.keys()):
             files = self._cluster.named[title].data or {}
             is_loop = title == own and " . /etc/resolv.conf" in str(files)
-            if is_loop or not all(can_be_read(*it) for it in files.items()):
+            if is_loop or not all(has_valid_syntax(*it) for it in files.items()):
                 yield title
 
-    def _rights(self, maker: Thing) -> Iterator[str]:
+    def _rights(self, maker: KubernetesObject) -> Iterator[str]:
         """Yield bindings with a missing role or the wrong account, and roles with list but no watch."""
         kinds, named = self._cluster.kinds, self._cluster.named
         pods = (maker.pattern, *self._cluster.pods[maker.title])
         account = next(filter(None, (it.spec.service_account_name for it in pods)), "default")
         bindings = [*kinds["RoleBinding"], *kinds["ClusterRoleBinding"]]
-        own = [it for it in bindings if _is_about(it, maker.metadata.namespace, account)]
+        own = [it for it in bindings if _binds_account(it, maker.metadata.namespace, account)]
         for it in own if account != "default" else ():
             kind, name = it.role_ref.get("kind"), it.role_ref.get("name")
             role = named.get(f"{kind} {name}")
@@ -131,24 +145,24 @@ class Causes:
         if not own:
             yield from (it.title for it in bindings if it.metadata.name == account)
 
-    def _left_over(self, maker: Thing, first: Complaint) -> Iterator[str]:
+    def _left_over(self, maker: KubernetesObject, first: OrchestratorFinding) -> Iterator[str]:
         """For a new installation, yield leftover volume claims whose data has the old passwords."""
         own = self._used[maker.title]
         secrets = {it for it in own if it.startswith("Secret ")}
         own = own.union(*(it for it in self._used.values() if secrets & it))
         there = [self._cluster.named[it] for it in sorted(own & self._cluster.named.keys())]
         old = [it for it in there if maker.made_ms - it.made_ms > SLACK_MS]
-        is_first = first.since_ms - maker.made_ms <= JUST_BEFORE_MS
+        is_first = first.since_ms - maker.made_ms <= CHANGE_WINDOW_MS
         if is_first and not any(it.kind == "Secret" for it in old):
             yield from (it.title for it in old if it.kind == "PersistentVolumeClaim")
 
 
-def _is_about(binding: Thing, namespace: str, account: str) -> bool:
+def _binds_account(binding: KubernetesObject, namespace: str, account: str) -> bool:
     """Check whether a role binding names the account. A ClusterRoleBinding has no default namespace."""
     own = "" if binding.kind == "ClusterRoleBinding" else namespace
     named = ((it.get("name"), it.get("namespace") or own) for it in binding.subjects or ())
     return (account, namespace) in named
 
 
-def _suffers(told: _Told) -> bool:
+def _is_only_symptom(told: _Findings) -> bool:
     return bool(told) and told[0].meaning.is_symptom and told[0].meaning.keeps_from_work

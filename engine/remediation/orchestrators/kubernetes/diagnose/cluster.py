@@ -5,45 +5,51 @@ from collections import defaultdict
 from collections.abc import Sequence
 from functools import cached_property
 
-from engine.consensus.cluster.findings import ComplaintKind
-from engine.remediation.orchestrators.kubernetes.diagnose.messages import Found
-from engine.remediation.orchestrators.kubernetes.diagnose.objects import Event, Thing, Things
+from engine.consensus.cluster.findings import OrchestratorFindingKind
+from engine.remediation.orchestrators.kubernetes.diagnose.messages import ObjectFault
+from engine.remediation.orchestrators.kubernetes.diagnose.objects import (
+    KubernetesEvent,
+    KubernetesObject,
+    NamespaceObjects,
+)
 from engine.remediation.orchestrators.kubernetes.state import Metadata, Pod, unix_ms
 
-OF_LATE_MS = 600_000
+RECENT_MS = 600_000
 """Older events of working pods are ignored."""
-LASTING_MS = 120_000
+EVENT_REPEAT_MS = 120_000
 """Within this time a controller retries and repeats the event if the problem persists."""
-STARTS_MS = 60_000
+POD_STARTUP_MS = 60_000
 """Time that a pod may take from its start until it is ready."""
 NOT_READY = "not ready"
 MAX_OWNERS = 4
 """Maximum length of the owner chain from a pod to its top-level workload."""
-_SAYS_NOTHING = re.compile(
+_IGNORED_EVENTS = re.compile(
     r"FailedToUpdateEndpoint|PolicyViolation|DNSConfigForming|MissingClusterDNS|CheckLimits|InvalidDisk"
     r'|.*(?:object "\S{1,320}" not registered$|failed to sync \w{1,20} cache)'
 )
 """Events that also occur for healthy objects, or that the kubelet retries immediately."""
-_ILL = ("Pressure", "Unavailable", "OutOfDisk", "Deadlock", "ReadonlyFilesystem")
+_UNHEALTHY_CONDITIONS = ("Pressure", "Unavailable", "OutOfDisk", "Deadlock", "ReadonlyFilesystem")
 """Suffixes of the conditions that a healthy node does not have."""
-_ILL_EVENT = re.compile(r"OOM|Evict|NotReady|(?<!No)(?:Disk|Memory|PID)Pressure|Shutdown")
-_CONTROL = {"node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master"}
+_UNHEALTHY_NODE_EVENT = re.compile(
+    r"OOM|Evict|NotReady|(?<!No)(?:Disk|Memory|PID)Pressure|Shutdown"
+)
+_CONTROL_PLANE_LABELS = {"node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master"}
 
 
-class Cluster:
+class NamespaceSnapshot:
     """The objects, pods and events of a namespace at one moment."""
 
-    def __init__(self, things: Things, now_ms: int) -> None:
+    def __init__(self, things: NamespaceObjects, now_ms: int) -> None:
         """Index the objects and events."""
         self.things = things
         self.now_ms = now_ms
         self.named = {it.title: it for it in things.others}
-        self.kinds: defaultdict[str, list[Thing]] = defaultdict(list)
+        self.kinds: defaultdict[str, list[KubernetesObject]] = defaultdict(list)
         for it in things.others:
             self.kinds[it.kind].append(it)
         self.nodes = {it.metadata.name: it for it in self.kinds["Node"]}
         self._by_uid = {it.metadata.uid: it for it in things.workloads}
-        self.parts: defaultdict[str, list[Thing]] = defaultdict(list)
+        self.parts: defaultdict[str, list[KubernetesObject]] = defaultdict(list)
         """The ReplicaSets and Jobs of each top-level workload, by its title."""
         for it in things.workloads:
             self.parts[self.maker(it.metadata, it.title)].append(it)
@@ -54,9 +60,9 @@ class Cluster:
             for label in pod.metadata.labels.items():
                 self._labelled[label].append(pod)
             self.pods[self.maker(pod.metadata, f"Pod {pod.metadata.name}")].append(pod)
-        self._events: defaultdict[str, list[Event]] = defaultdict(list)
+        self._events: defaultdict[str, list[KubernetesEvent]] = defaultdict(list)
         for event in things.events:
-            if event.type != "Normal" and not _SAYS_NOTHING.match(f"{event.reason} {event.text}"):
+            if event.type != "Normal" and not _IGNORED_EVENTS.match(f"{event.reason} {event.text}"):
                 self._events[event.about].append(event)
 
     def maker(self, metadata: Metadata, title: str) -> str:
@@ -70,20 +76,20 @@ class Cluster:
             metadata = made.metadata if made else Metadata()
         return title
 
-    def said(self, title: str) -> Sequence[Event]:
+    def said(self, title: str) -> Sequence[KubernetesEvent]:
         """Return an object's latest warning events, newest first."""
         told = self._events.get(title, ())
         newest_ms = max((it.last_ms for it in told), default=0)
-        lasting = [it for it in told if newest_ms - it.until_ms <= LASTING_MS]
+        lasting = [it for it in told if newest_ms - it.until_ms <= EVENT_REPEAT_MS]
         return sorted(lasting, key=lambda it: (-it.last_ms, -(it.count or 1)))
 
-    def said_of_late(self, title: str) -> Sequence[Event]:
+    def said_of_late(self, title: str) -> Sequence[KubernetesEvent]:
         """Return an object's latest warning events that are recent enough to still matter."""
         return [it for it in self.said(title) if self.is_late(it.until_ms)]
 
     def is_late(self, at_ms: int) -> bool:
         """Check whether ``at_ms`` is recent."""
-        return self.now_ms - at_ms <= OF_LATE_MS
+        return self.now_ms - at_ms <= RECENT_MS
 
     def lacks(self, title: str) -> bool:
         """Check whether an object is missing although objects of its kind could be read."""
@@ -91,13 +97,13 @@ class Cluster:
         is_read = bool(self.kinds.get(kind)) or (kind == "ConfigMap" and self.things.is_whole)
         return is_read and title not in self.named
 
-    def is_there(self, found: Found, said_ms: int = 0) -> bool:
+    def is_there(self, found: ObjectFault, said_ms: int = 0) -> bool:
         """Check whether an object that was reported missing has been created since ``said_ms``."""
         it = self.named.get(found.thing)
-        is_absent = found.kind is ComplaintKind.MISSING and not found.detail
+        is_absent = found.kind is OrchestratorFindingKind.MISSING and not found.detail
         return is_absent and it is not None and it.made_ms > said_ms
 
-    def found_by(self, selecting: Thing) -> Sequence[Pod]:
+    def found_by(self, selecting: KubernetesObject) -> Sequence[Pod]:
         """Return the pods that a Service, network policy or disruption budget selects."""
         wanted = selecting.selector.items()
         if not wanted and selecting.kind == "Service":
@@ -137,12 +143,12 @@ class Cluster:
     @cached_property
     def ill_nodes(self) -> dict[str, str]:
         """The unhealthy or unreachable nodes, each with its problem."""
-        return {name: found for name, it in self.nodes.items() if (found := _ails(it))}
+        return {name: found for name, it in self.nodes.items() if (found := _node_problem(it))}
 
     def ails(self, node: str) -> str:
         """Return a node's problem from its conditions or events, or an empty string."""
         told = (it.reason or "" for it in self.said_of_late(f"Node {node}"))
-        return self.ill_nodes.get(node) or next(filter(_ILL_EVENT.search, told), "")
+        return self.ill_nodes.get(node) or next(filter(_UNHEALTHY_NODE_EVENT.search, told), "")
 
     def lacking_on(self, node: str, text: str, maker: str) -> str:
         """Return a DaemonSet that has no pod on ``node``, preferring one that ``text`` mentions."""
@@ -163,7 +169,7 @@ class Cluster:
         waiting = [
             since_ms
             for title, since_ms in self.things.unheeded.items()
-            if self.now_ms - since_ms >= STARTS_MS and not self._events[title]
+            if self.now_ms - since_ms >= POD_STARTUP_MS and not self._events[title]
         ]
         since_ms = min(waiting, default=0)
         made = (it.metadata for it in self.things.pods if it.metadata.owner_references)
@@ -171,10 +177,10 @@ class Cluster:
         return 0 if newest_ms > since_ms else since_ms
 
     @cached_property
-    def workers(self) -> Sequence[Thing]:
+    def workers(self) -> Sequence[KubernetesObject]:
         """The worker nodes, or all nodes if none is known to be a worker."""
         there = [*self.nodes.values()]
-        return [it for it in there if _CONTROL.isdisjoint(it.metadata.labels)] or there
+        return [it for it in there if _CONTROL_PLANE_LABELS.isdisjoint(it.metadata.labels)] or there
 
 
 def is_ready(pod: Pod) -> bool:
@@ -183,8 +189,8 @@ def is_ready(pod: Pod) -> bool:
     return ready is not None and ready.status == "True"
 
 
-def _ails(node: Thing) -> str:
+def _node_problem(node: KubernetesObject) -> str:
     if any(it.type == "Ready" and it.status != "True" for it in node.conditions):
         return NOT_READY
     said = (it.type for it in node.conditions if it.status == "True")
-    return next((it for it in said if it.endswith(_ILL)), "")
+    return next((it for it in said if it.endswith(_UNHEALTHY_CONDITIONS)), "")

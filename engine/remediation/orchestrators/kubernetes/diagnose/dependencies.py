@@ -6,14 +6,16 @@ from typing import Any
 
 from engine.remediation.orchestrators.kubernetes.state import Pod
 
-MAX_WORDS = 65_536
+MAX_SCANNED_CHARS = 65_536
 """Number of characters of a pod's environment and commands that are searched for Services."""
 _SCHEME = re.compile(r"[a-z][a-z0-9+.-]{0,20}://(?:[^/@\s]{0,200}@)?")
 _HOST = re.compile(
     r"(?<![^\s,;=\"'(])([a-z][a-z0-9-]{0,62}(?:\.[a-z0-9-]{1,63}){0,6})(?::(\d{2,5})(?!\d))?(?![\w.-])"
 )
 """Matches a possible host name, alone or followed by a port, a path or another name."""
-_BY_ITSELF = re.compile(r"(?:\bCONFIG_\w+_NAME|configmaps?)=(?:\S+/)?([a-z0-9][a-z0-9.-]*)")
+_CONFIG_MAP_REFERENCE = re.compile(
+    r"(?:\bCONFIG_\w+_NAME|configmaps?)=(?:\S+/)?([a-z0-9][a-z0-9.-]*)"
+)
 """Matches a variable or argument that names a ConfigMap."""
 _SOURCES = {
     "secret": ("Secret", "secretName"),
@@ -56,7 +58,7 @@ def _variables(pod: Pod) -> list[Mapping[str, Any]]:
     return [it for one in containers(pod) for it in one.get("env") or ()]
 
 
-def used_by(pod: Pod) -> set[str]:
+def referenced_objects(pod: Pod) -> set[str]:
     """Return the objects that a pod mounts or takes its environment from."""
     parts = [it.get("valueFrom") or {} for it in _variables(pod)]
     parts += [it for one in containers(pod) for it in one.get("envFrom") or ()]
@@ -64,14 +66,17 @@ def used_by(pod: Pod) -> set[str]:
     return found.union(*map(_sources_of, parts)) - {""}
 
 
-def named_by(pod: Pod) -> set[str]:
+def mentioned_config_maps(pod: Pod) -> set[str]:
     """Return the ConfigMaps that a pod reads itself, according to its variables and arguments."""
     words = [f"{it.get('name')}={it.get('value')}" for it in _variables(pod)]
     words += [str(word) for it in containers(pod) for word in it.get("args") or ()]
-    return {f"ConfigMap {name}" for name in _BY_ITSELF.findall(" ".join(words)[:MAX_WORDS])}
+    return {
+        f"ConfigMap {name}"
+        for name in _CONFIG_MAP_REFERENCE.findall(" ".join(words)[:MAX_SCANNED_CHARS])
+    }
 
 
-def called_by(pod: Pod) -> dict[str, int]:
+def called_services(pod: Pod) -> dict[str, int]:
     """Return the possible Service names in a pod's environment and commands, with port or 0.
 
     Only names in the pod's own namespace are included.
@@ -79,7 +84,7 @@ def called_by(pod: Pod) -> dict[str, int]:
     words = [str(it.get("value") or "") for it in _variables(pod)]
     for it in containers(pod):
         words += map(str, (*(it.get("command") or ()), *(it.get("args") or ())))
-    found = _HOST.findall(_SCHEME.sub(" ", " ".join(words)[:MAX_WORDS]))
+    found = _HOST.findall(_SCHEME.sub(" ", " ".join(words)[:MAX_SCANNED_CHARS]))
     ports = {_service_in(host, pod.metadata.namespace): int(port or 0) for host, port in found}
     return {name: port for name, port in sorted(ports.items()) if name not in ("", "localhost")}
 

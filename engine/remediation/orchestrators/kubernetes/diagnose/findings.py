@@ -2,54 +2,64 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from engine.consensus.cluster.findings import MAX_COMPLAINTS, MEANINGS, Complaint, ComplaintKind
-from engine.remediation.orchestrators.kubernetes.diagnose.admission import Refusals
-from engine.remediation.orchestrators.kubernetes.diagnose.causes import Causes
-from engine.remediation.orchestrators.kubernetes.diagnose.cluster import Cluster
-from engine.remediation.orchestrators.kubernetes.diagnose.messages import NAMED, Found
-from engine.remediation.orchestrators.kubernetes.diagnose.objects import Thing, Things
-from engine.remediation.orchestrators.kubernetes.diagnose.pods import Pods
-from engine.remediation.orchestrators.kubernetes.diagnose.routes import Routes
+from engine.consensus.cluster.findings import (
+    FINDING_EXPLANATIONS,
+    MAX_FINDINGS,
+    OrchestratorFinding,
+    OrchestratorFindingKind,
+)
+from engine.remediation.orchestrators.kubernetes.diagnose.admission import AdmissionDiagnoser
+from engine.remediation.orchestrators.kubernetes.diagnose.causes import CauseAnalyzer
+from engine.remediation.orchestrators.kubernetes.diagnose.cluster import NamespaceSnapshot
+from engine.remediation.orchestrators.kubernetes.diagnose.messages import OBJECT_TITLE, ObjectFault
+from engine.remediation.orchestrators.kubernetes.diagnose.objects import (
+    KubernetesObject,
+    NamespaceObjects,
+)
+from engine.remediation.orchestrators.kubernetes.diagnose.pods import PodDiagnoser
+from engine.remediation.orchestrators.kubernetes.diagnose.routes import RouteDiagnoser
 from engine.remediation.orchestrators.kubernetes.state import Pod
 
 
-def complaints_in(
-    things: Things, services: Mapping[str, str], now_ms: int
-) -> dict[str, tuple[Complaint, ...]]:
+def diagnose_namespace(
+    things: NamespaceObjects, services: Mapping[str, str], now_ms: int
+) -> dict[str, tuple[OrchestratorFinding, ...]]:
     """Return, for each service, why its pods do not work, strongest finding first.
 
     ``services`` maps workload titles such as ``Deployment orders`` to service names. Other
     workloads are left out.
     """
-    judge = _Judge(Cluster(things, now_ms))
+    judge = _NamespaceDiagnoser(NamespaceSnapshot(things, now_ms))
     told = {service: judge.explained(title) for title, service in services.items()}
     return {service: it for service, it in told.items() if it}
 
 
-class _Judge:
+class _NamespaceDiagnoser:
     """Diagnoses each top-level workload in a snapshot of a namespace."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: NamespaceSnapshot) -> None:
         self._cluster = cluster
-        self._pods = Pods(cluster)
-        self._refusals = Refusals(cluster, self._pods)
+        self._pods = PodDiagnoser(cluster)
+        self._refusals = AdmissionDiagnoser(cluster, self._pods)
         there = cluster.things.workloads
         makers = [it for it in there if cluster.maker(it.metadata, it.title) == it.title]
-        self._routes = Routes(cluster, makers)
+        self._routes = RouteDiagnoser(cluster, makers)
         self._told = {it.title: self._of(it) for it in makers}
-        self._causes = Causes(cluster, self._routes, self._told)
+        self._causes = CauseAnalyzer(cluster, self._routes, self._told)
 
-    def explained(self, title: str) -> tuple[Complaint, ...]:
+    def explained(self, title: str) -> tuple[OrchestratorFinding, ...]:
         """Return a workload's findings, preceded by their root cause if one is found."""
         it = self._cluster.named.get(title)
         first = self._cluster.maker(it.metadata, title) if it else ""
         return self._causes.explained(first) if first in self._told else ()
 
-    def _of(self, maker: Thing) -> tuple[Complaint, ...]:
+    def _of(self, maker: KubernetesObject) -> tuple[OrchestratorFinding, ...]:
         """Return the findings for one workload on its own."""
         if maker.replicas == 0:
             names = (it.metadata.name for it in self._routes.leading[maker.title])
-            off = Complaint(ComplaintKind.SWITCHED_OFF, maker.title, serves=True)
+            off = OrchestratorFinding(
+                OrchestratorFindingKind.SWITCHED_OFF, maker.title, serves=True
+            )
             return (off,) if any(self._routes.callers[it] for it in names) else ()
         newest = self._newest(maker)
         pods = self._lasting(maker, newest.replicas)
@@ -60,19 +70,23 @@ class _Judge:
             told += self._refusals.of(maker, newest)
             idle_ms = self._cluster.idle_since_ms
             if idle_ms and len(pods) < (newest.replicas or 1):
-                told.append((Found(ComplaintKind.NOT_CARRIED_OUT, "Controllers"), idle_ms))
+                told.append(
+                    (ObjectFault(OrchestratorFindingKind.NOT_CARRIED_OUT, "Controllers"), idle_ms)
+                )
         if well:
             ready_ms = max(map(self._cluster.since_ms, well))
             told += [(it, ready_ms) for it in self._routes.astray(maker, well)]
         found = []
         for why, at_ms in told:
-            thing = why.thing if NAMED.fullmatch(why.thing) else maker.title
-            serves = bool(well) and why.kind is not ComplaintKind.FINDS_NO_POD
-            of_release = serves and not new and MEANINGS[why.kind].keeps_from_work
-            found.append(Complaint(why.kind, thing, at_ms, why.detail, serves, of_release))
+            thing = why.thing if OBJECT_TITLE.fullmatch(why.thing) else maker.title
+            serves = bool(well) and why.kind is not OrchestratorFindingKind.FINDS_NO_POD
+            of_release = serves and not new and FINDING_EXPLANATIONS[why.kind].keeps_from_work
+            found.append(
+                OrchestratorFinding(why.kind, thing, at_ms, why.detail, serves, of_release)
+            )
         return _merged(found)
 
-    def _lasting(self, maker: Thing, wanted: int | None) -> Sequence[Pod]:
+    def _lasting(self, maker: KubernetesObject, wanted: int | None) -> Sequence[Pod]:
         """Return a workload's pods, except those that have completed or were replaced."""
         made = self._cluster.pods[maker.title]
         left = [it for it in made if it.status.phase != "Succeeded"]
@@ -82,26 +96,30 @@ class _Judge:
         if not wanted or len(there) < wanted:
             return left
         # The failed pods were replaced, but a node problem or excess storage use may recur.
-        own = [ComplaintKind.OUT_OF_STORAGE]
-        own += [ComplaintKind.NODE] * all(map(self._cluster.works, there))
+        own = [OrchestratorFindingKind.OUT_OF_STORAGE]
+        own += [OrchestratorFindingKind.NODE] * all(map(self._cluster.works, there))
         late = [it for it in left if self._cluster.is_late(self._cluster.since_ms(it) or 1 << 62)]
         again = [it for it in late if (why := self._pods.why(it)) and why.kind in own]
         return [it for it in left if it in there or it in again]
 
-    def _newest(self, maker: Thing) -> Thing:
+    def _newest(self, maker: KubernetesObject) -> KubernetesObject:
         """Return a workload's newest ReplicaSet or Job, or the workload itself if it has none."""
         parts = [it for it in self._cluster.parts[maker.title] if it.kind in ("ReplicaSet", "Job")]
         return max(parts, key=lambda it: (it.metadata.revision, it.made_ms), default=maker)
 
 
-def _merged(told: Iterable[Complaint]) -> tuple[Complaint, ...]:
+def _merged(told: Iterable[OrchestratorFinding]) -> tuple[OrchestratorFinding, ...]:
     """Deduplicate findings, keeping the earliest time. Sort causes before symptoms, then by age."""
-    found: dict[tuple[ComplaintKind, str], Complaint] = {}
+    found: dict[tuple[OrchestratorFindingKind, str], OrchestratorFinding] = {}
     for it in sorted(told, key=lambda it: it.since_ms):
         found.setdefault((it.kind, it.thing), it)
-    return tuple(sorted(found.values(), key=_rank)[:MAX_COMPLAINTS])
+    return tuple(sorted(found.values(), key=_rank)[:MAX_FINDINGS])
 
 
-def _rank(it: Complaint) -> tuple[bool, bool, bool]:
+def _rank(it: OrchestratorFinding) -> tuple[bool, bool, bool]:
     """Return a finding's sort key. Node problems come after the findings that may have caused them."""
-    return not it.meaning.keeps_from_work, it.meaning.is_symptom, it.kind is ComplaintKind.NODE
+    return (
+        not it.meaning.keeps_from_work,
+        it.meaning.is_symptom,
+        it.kind is OrchestratorFindingKind.NODE,
+    )

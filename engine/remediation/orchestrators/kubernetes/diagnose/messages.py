@@ -9,13 +9,13 @@ from collections import Counter
 from enum import Enum
 from typing import NamedTuple
 
-from engine.consensus.cluster.findings import ComplaintKind
+from engine.consensus.cluster.findings import OrchestratorFindingKind
 
 MAX_CHARACTERS = 2_048
 """Only this many characters of a message are parsed."""
 LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
 _NAME = r"([a-z0-9](?:[a-z0-9.-]{0,251}[a-z0-9])?)"
-NAMED = re.compile(r"Nodes|Controllers|[A-Za-z][A-Za-z0-9]{0,39} [a-z0-9][a-z0-9.-]{0,252}")
+OBJECT_TITLE = re.compile(r"Nodes|Controllers|[A-Za-z][A-Za-z0-9]{0,39} [a-z0-9][a-z0-9.-]{0,252}")
 """Matches a valid object title. No other text from a message may be passed on."""
 _KINDS = (
     *("Cluster Secret Store", "Secret Store", "Cluster Issuer", "Issuer", "Secret", "Config Map"),
@@ -39,40 +39,54 @@ _KEY = re.compile(
 )
 _VOLUME_KEY = re.compile(r"references non-existent (?:secret|config) key: ([\w.-]{0,252}\w)")
 _EXACT = {
-    rf"(?i:exceeded|status unknown for) quota: {_NAME}": (ComplaintKind.QUOTA, "ResourceQuota"),
-    rf'exceed limits for (?:nodepool|provisioner):? "{_NAME}"': (ComplaintKind.QUOTA, "NodePool"),
-    rf"\bnamespace {_NAME} (?:because it )?is being term": (ComplaintKind.REFUSED, "Namespace"),
+    rf"(?i:exceeded|status unknown for) quota: {_NAME}": (
+        OrchestratorFindingKind.QUOTA,
+        "ResourceQuota",
+    ),
+    rf'exceed limits for (?:nodepool|provisioner):? "{_NAME}"': (
+        OrchestratorFindingKind.QUOTA,
+        "NodePool",
+    ),
+    rf"\bnamespace {_NAME} (?:because it )?is being term": (
+        OrchestratorFindingKind.REFUSED,
+        "Namespace",
+    ),
     rf'"system:serviceaccount:{LABEL}:{_NAME}" cannot ': (
-        ComplaintKind.NO_RIGHT,
+        OrchestratorFindingKind.NO_RIGHT,
         "ServiceAccount",
     ),
-    rf"image pull secrets \({_NAME}": (ComplaintKind.MISSING, "Secret"),
-    rf'"{_NAME}" : .*(?:not ready for|not exist)': (ComplaintKind.NO_VOLUME, "PersistentVolume"),
+    rf"image pull secrets \({_NAME}": (OrchestratorFindingKind.MISSING, "Secret"),
+    rf'"{_NAME}" : .*(?:not ready for|not exist)': (
+        OrchestratorFindingKind.NO_VOLUME,
+        "PersistentVolume",
+    ),
 }
 
 
-class Found(NamedTuple):
+class ObjectFault(NamedTuple):
     """What is wrong with a Kubernetes object."""
 
-    kind: ComplaintKind
+    kind: OrchestratorFindingKind
     thing: str = ""
     """The object's title, or empty for the workload that owns the affected pods."""
     detail: str = ""
 
 
-def named_in(message: str) -> Found | None:
+def parse_object_fault(message: str) -> ObjectFault | None:
     """Return the object that a message reports as missing, incomplete or exhausted, or None."""
     # The rest is text from a third-party webhook.
     text = message[:MAX_CHARACTERS].partition("denied the request")[0]
     for sentence, (kind, of) in _EXACT.items():
         if found := re.search(sentence, text):
-            return Found(kind, f"{of} {found[1]}")
+            return ObjectFault(kind, f"{of} {found[1]}")
     if found := _KEY.search(text):
-        return Found(ComplaintKind.MISSING, f"{found[2]} {found[3]}", f"key {found[1]}")
+        return ObjectFault(
+            OrchestratorFindingKind.MISSING, f"{found[2]} {found[3]}", f"key {found[1]}"
+        )
     if found := _ABSENT.search(text):
         kind_of, name = (it for it in found.groups() if it)
         title = _TITLES[re.sub("[ -]", "", kind_of).lower()]
-        return Found(ComplaintKind.MISSING, f"{title} {name}")
+        return ObjectFault(OrchestratorFindingKind.MISSING, f"{title} {name}")
     return None
 
 
@@ -93,7 +107,7 @@ def volumes_in(message: str) -> list[str]:
     return [*_VOLUME.findall(text), *(listed[1].split() if listed else ())]
 
 
-class Lack(Enum):
+class UnschedulableReason(Enum):
     """Why a pod does not fit a node. Each value is a regular expression, and the first match counts."""
 
     VOLUME = r"(?i)unbound|volume node affinity|pvc|persistentvolume|find available persistent"
@@ -110,25 +124,25 @@ _NUMBER = re.compile(r"(?<![\w/-])(\d{1,6})(?![\w/])")
 _SHORT_OF = re.compile(r"Insufficient ([A-Za-z0-9./-]{1,63})")
 
 
-def lacks_in(message: str) -> Counter[Lack]:
+def count_unschedulable_reasons(message: str) -> Counter[UnschedulableReason]:
     """Count the nodes that a scheduler message rules out, by reason."""
     text = message[:MAX_CHARACTERS].partition("preemption:")[0]
-    found: Counter[Lack] = Counter()
+    found: Counter[UnschedulableReason] = Counter()
     for part in re.split(r", (?![^{]*\})|available: |following predicates:+ |nodes ?: ", text):
         number = _NUMBER.search(part)
-        lack = next(it for it in Lack if re.search(it.value, part))
-        if number or lack in (Lack.VOLUME, Lack.ROOM):
+        lack = next(it for it in UnschedulableReason if re.search(it.value, part))
+        if number or lack in (UnschedulableReason.VOLUME, UnschedulableReason.ROOM):
             found[lack] += int(number[1]) if number else 1
     return found
 
 
-def short_of(message: str) -> str:
+def insufficient_resource(message: str) -> str:
     """Return a note on the resource that a message reports as insufficient, or an empty string."""
     found = _SHORT_OF.search(message[:MAX_CHARACTERS])
     return f"too little {found[1].lower().rstrip('.')}" if found else ""
 
 
-class Says(Enum):
+class MessagePattern(Enum):
     """Categories of kubelet messages. Each value is a regular expression."""
 
     MACHINE = (
@@ -151,6 +165,6 @@ class Says(Enum):
     """An evicted pod used a gigabyte or more. Most pods use almost nothing."""
 
 
-def says(message: str, *any_of: Says) -> bool:
+def message_matches(message: str, *any_of: MessagePattern) -> bool:
     """Check whether a message matches any of the given patterns."""
     return any(re.search(it.value, message[:MAX_CHARACTERS]) for it in any_of)

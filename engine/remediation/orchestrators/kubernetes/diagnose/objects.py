@@ -9,19 +9,19 @@ from typing import Any
 
 import msgspec
 
-from engine.core.io.bounded_json import uncollected
+from engine.core.io.bounded_json import gc_paused
 from engine.remediation.orchestrators.kubernetes.state import Condition, Metadata, Pod, unix_ms
 
-MAX_THINGS = 20_000
+MAX_OBJECTS = 20_000
 """Maximum number of objects in one snapshot of a namespace."""
 SERIES_MS = 1_860_000
-MAKERS = (
+WORKLOAD_KINDS = (
     *("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "CronJob"),
     *("Rollout", "ReplicationController", "DeploymentConfig"),
 )
 
 
-class Event(msgspec.Struct, frozen=True, rename="camel", dict=True):
+class KubernetesEvent(msgspec.Struct, frozen=True, rename="camel", dict=True):
     """A Kubernetes event, which aggregates all its repetitions."""
 
     involved_object: dict[str, Any] | None = None
@@ -62,7 +62,7 @@ class Event(msgspec.Struct, frozen=True, rename="camel", dict=True):
         return self.last_ms + SERIES_MS * bool(self.series)
 
 
-class Thing(msgspec.Struct, frozen=True, rename="camel", dict=True):
+class KubernetesObject(msgspec.Struct, frozen=True, rename="camel", dict=True):
     """Any Kubernetes object other than a pod or an event."""
 
     kind: str = ""
@@ -130,12 +130,12 @@ class Thing(msgspec.Struct, frozen=True, rename="camel", dict=True):
         return self.selector.items() <= labels.items()
 
 
-class Things(msgspec.Struct, frozen=True, dict=True):
+class NamespaceObjects(msgspec.Struct, frozen=True, dict=True):
     """All objects that were read from a namespace, and the nodes if they are readable."""
 
     pods: tuple[Pod, ...] = ()
-    events: tuple[Event, ...] = ()
-    others: tuple[Thing, ...] = ()
+    events: tuple[KubernetesEvent, ...] = ()
+    others: tuple[KubernetesObject, ...] = ()
     dropped: int = 0
     """Number of objects that could not be parsed or exceeded the limit."""
     is_whole: bool = True
@@ -144,44 +144,44 @@ class Things(msgspec.Struct, frozen=True, dict=True):
     """Workloads whose latest generation no controller has observed, by title, with the time since when."""
 
     @cached_property
-    def workloads(self) -> Sequence[Thing]:
+    def workloads(self) -> Sequence[KubernetesObject]:
         """The objects that create pods, directly or indirectly."""
-        return [it for it in self.others if it.kind in MAKERS]
+        return [it for it in self.others if it.kind in WORKLOAD_KINDS]
 
 
 class _Kind(msgspec.Struct, frozen=True):
     kind: str = ""
 
 
-class _Listed(msgspec.Struct, frozen=True):
+class _RawObjectList(msgspec.Struct, frozen=True):
     items: tuple[msgspec.Raw, ...] = ()
 
 
-_READ = {"Pod": ("pods", Pod), "Event": ("events", Event)}
-_KNOWN = {"", *_READ, *MAKERS, "Node", "Service", "PersistentVolumeClaim"}
+_READ = {"Pod": ("pods", Pod), "Event": ("events", KubernetesEvent)}
+_KNOWN = {"", *_READ, *WORKLOAD_KINDS, "Node", "Service", "PersistentVolumeClaim"}
 
 
-@uncollected()
-def things_in(printed: Iterable[str]) -> Things:
+@gc_paused()
+def parse_objects(printed: Iterable[str]) -> NamespaceObjects:
     """Parse the JSON lists that ``kubectl get`` printed."""
     items: list[msgspec.Raw] = []
     dropped = 0
     for text in printed:
         try:
-            items += msgspec.json.decode(text, type=_Listed).items
+            items += msgspec.json.decode(text, type=_RawObjectList).items
         except (msgspec.DecodeError, RecursionError):
             dropped += 1
     found: dict[str, list[Any]] = {"pods": [], "events": [], "others": []}
-    dropped += max(0, len(items) - MAX_THINGS)
-    for raw in items[:MAX_THINGS]:
+    dropped += max(0, len(items) - MAX_OBJECTS)
+    for raw in items[:MAX_OBJECTS]:
         kind = ""
         try:
             kind = msgspec.json.decode(raw, type=_Kind).kind
-            field, of = _READ.get(kind, ("others", Thing))
+            field, of = _READ.get(kind, ("others", KubernetesObject))
             found[field].append(msgspec.json.decode(raw, type=of))
         except (msgspec.DecodeError, RecursionError):
             dropped += (
                 kind in _KNOWN
             )  # Other kinds may have any structure, so they are not counted.
     pods, events, others = map(tuple, found.values())
-    return Things(pods, events, others, dropped)
+    return NamespaceObjects(pods, events, others, dropped)

@@ -5,50 +5,53 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from engine.consensus.cluster.findings import ComplaintKind
-from engine.remediation.orchestrators.kubernetes.diagnose.cluster import Cluster
-from engine.remediation.orchestrators.kubernetes.diagnose.dependencies import called_by, containers
-from engine.remediation.orchestrators.kubernetes.diagnose.messages import Found
-from engine.remediation.orchestrators.kubernetes.diagnose.objects import Thing
+from engine.consensus.cluster.findings import OrchestratorFindingKind
+from engine.remediation.orchestrators.kubernetes.diagnose.cluster import NamespaceSnapshot
+from engine.remediation.orchestrators.kubernetes.diagnose.dependencies import (
+    called_services,
+    containers,
+)
+from engine.remediation.orchestrators.kubernetes.diagnose.messages import ObjectFault
+from engine.remediation.orchestrators.kubernetes.diagnose.objects import KubernetesObject
 from engine.remediation.orchestrators.kubernetes.state import Pod
 
 MAX_DEPTH = 12
 """Maximum nesting depth that is searched in an Ingress or a similar object."""
 DNS_PORT = 53
-LEAST_PORT = 80
+MIN_PORT = 80
 """A smaller number after a name may be an image version rather than a port."""
-_CALLED = ("service", "services", "backendRefs", "defaultBackend")
+_BACKEND_FIELDS = ("service", "services", "backendRefs", "defaultBackend")
 """Fields that contain a Service name and a port."""
 _PORT = ("containerPort", "name")
-_MEASURES = re.compile(r"metric|prom|admin|health|debug")
+_AUXILIARY_PORT_NAME = re.compile(r"metric|prom|admin|health|debug")
 _WORKING = ("ScalingActive", "AbleToScale")
 """Conditions that are true for a working autoscaler."""
 
 
-class Routes:
+class RouteDiagnoser:
     """Diagnoses how traffic reaches the pods in a snapshot of a namespace."""
 
-    def __init__(self, cluster: Cluster, makers: Sequence[Thing]) -> None:
+    def __init__(self, cluster: NamespaceSnapshot, makers: Sequence[KubernetesObject]) -> None:
         """Build the call graph of ``makers``, the top-level workloads."""
         self._cluster = cluster
         self.services = {it.metadata.name: it for it in cluster.kinds["Service"]}
         entries = (*cluster.kinds["Ingress"], *cluster.kinds["HTTPRoute"])
         self._entries = [(it, *self._led_to(it)) for it in entries]
-        self.behind: dict[str, list[Thing]] = {name: [] for name in self.services}
+        self.behind: dict[str, list[KubernetesObject]] = {name: [] for name in self.services}
         """For each Service, the workloads that it selects, even if they have no pods yet."""
-        self.leading: defaultdict[str, list[Thing]] = defaultdict(list)
+        self.leading: defaultdict[str, list[KubernetesObject]] = defaultdict(list)
         """For each workload, the Services that select its pods."""
         self.calls: dict[str, dict[str, int]] = {}
         """For each workload, the host names in its settings, with the port if one is given."""
-        self.callers: defaultdict[str, list[Thing]] = defaultdict(list)
+        self.callers: defaultdict[str, list[KubernetesObject]] = defaultdict(list)
         """For each Service, the workloads whose settings mention it."""
-        by_label: defaultdict[tuple[str, str], list[Thing]] = defaultdict(list)
+        by_label: defaultdict[tuple[str, str], list[KubernetesObject]] = defaultdict(list)
         for it in self.services.values():
             for label in list(it.selector.items())[:1]:
                 by_label[label].append(it)
         for it in makers:
             made = [it.pattern, *cluster.pods[it.title][:1]]
-            self.calls[it.title] = called_by(it.pattern) | called_by(made[-1])
+            self.calls[it.title] = called_services(it.pattern) | called_services(made[-1])
             labels = (it.pattern.metadata.labels or made[-1].metadata.labels).items()
             for one in (one for label in labels for one in by_label.get(label, ())):
                 if one.selector.items() <= labels:
@@ -58,46 +61,46 @@ class Routes:
                 if name in self.services and it not in self.behind[name]:
                     self.callers[name].append(it)
 
-    def leads_nowhere(self, service: Thing) -> bool:
+    def leads_nowhere(self, service: KubernetesObject) -> bool:
         """Check whether a Service has no working pod."""
         return not any(map(self._cluster.works, self._cluster.found_by(service)))
 
-    def astray(self, maker: Thing, well: Sequence[Pod]) -> Iterator[Found]:
+    def astray(self, maker: KubernetesObject, well: Sequence[Pod]) -> Iterator[ObjectFault]:
         """Yield the routing problems of a workload's healthy pods, most certain first."""
         leading = self.leading[maker.title]
         if not leading:
             meant = self._meant_for(maker, well[0])
-            yield from (Found(ComplaintKind.FINDS_NO_POD, it.title) for it in meant)
+            yield from (ObjectFault(OrchestratorFindingKind.FINDS_NO_POD, it.title) for it in meant)
         for it in leading:
-            if any(misses(it, pod) for pod in well):
-                yield Found(ComplaintKind.LEADS_ASTRAY, it.title)
+            if any(targets_wrong_port(it, pod) for pod in well):
+                yield ObjectFault(OrchestratorFindingKind.LEADS_ASTRAY, it.title)
         callers = [one for it in leading for one in self.callers[it.metadata.name]]
         if leading and (policy := self._closing(well, "Ingress", callers)):
-            yield Found(ComplaintKind.SHUTS_OUT, policy)
+            yield ObjectFault(OrchestratorFindingKind.SHUTS_OUT, policy)
         if policy := self.cutting_off(maker, well):
-            yield Found(ComplaintKind.CUTS_OFF, policy)
+            yield ObjectFault(OrchestratorFindingKind.CUTS_OFF, policy)
         yield from self._beside(maker)
         for name, port in self.calls[maker.title].items() if self.services else ():
-            if port >= LEAST_PORT and not self._has(name, port):
-                yield Found(ComplaintKind.CALLS_NOBODY, "", f"Service {name}")
+            if port >= MIN_PORT and not self._has(name, port):
+                yield ObjectFault(OrchestratorFindingKind.CALLS_NOBODY, "", f"Service {name}")
 
-    def _beside(self, maker: Thing) -> Iterator[Found]:
+    def _beside(self, maker: KubernetesObject) -> Iterator[ObjectFault]:
         """Yield findings for a workload's broken Ingresses, Services and autoscalers."""
         kinds, leading = self._cluster.kinds, self.leading[maker.title]
         names = {maker.metadata.name, *(it.metadata.name for it in leading)}
         for it, there, is_whole in self._entries:
             is_its = not there or it.metadata.name in names or not names.isdisjoint(there)
             if is_its and not is_whole:
-                yield Found(ComplaintKind.LEADS_ASTRAY, it.title)
+                yield ObjectFault(OrchestratorFindingKind.LEADS_ASTRAY, it.title)
         scaled = {"name": maker.metadata.name}.items()
         scalers = kinds["HorizontalPodAutoscaler"]
         own = [it for it in scalers if scaled <= (it.spec.get("scaleTargetRef") or {}).items()]
         for it in (*leading, *own):
             ails = any(one.type in _WORKING and one.status == "False" for one in it.conditions)
             if ails or self._cluster.said_of_late(it.title):
-                yield Found(ComplaintKind.AILS_BESIDE, it.title)
+                yield ObjectFault(OrchestratorFindingKind.AILS_BESIDE, it.title)
 
-    def _meant_for(self, maker: Thing, pod: Pod) -> Iterator[Thing]:
+    def _meant_for(self, maker: KubernetesObject, pod: Pod) -> Iterator[KubernetesObject]:
         """Yield Services that select no pod but match the workload's name or label values."""
         own = maker.metadata.name
         values = {*pod.metadata.labels.values(), own}
@@ -109,9 +112,9 @@ class Routes:
             if is_meant and it.selector and not self.behind[name] and self.leads_nowhere(it):
                 yield it
 
-    def _led_to(self, route: Thing) -> tuple[set[str], bool]:
+    def _led_to(self, route: KubernetesObject) -> tuple[set[str], bool]:
         """Return the existing Services that an Ingress names, and whether all its backends exist."""
-        named = [*_pointers(route.spec)]
+        named = [*_service_references(route.spec)]
         there = {name for name, _ in named if name in self.services}
         return there, all(self._has(*it) for it in named)
 
@@ -123,12 +126,12 @@ class Routes:
         is_any = not port or "externalName" in it.spec or it.spec.get("clusterIP") == "None"
         return is_any or any(port in one.values() for one in it.spec.get("ports") or ())
 
-    def cutting_off(self, maker: Thing, pods: Sequence[Pod]) -> str:
+    def cutting_off(self, maker: KubernetesObject, pods: Sequence[Pod]) -> str:
         """Return the policy that blocks pods from their dependencies or DNS, or an empty string."""
         called = [one for name in self.calls[maker.title] for one in self.behind.get(name, ())]
         return self._closing(pods, "Egress", called) if called else ""
 
-    def _closing(self, pods: Sequence[Pod], way: str, others: Sequence[Thing]) -> str:
+    def _closing(self, pods: Sequence[Pod], way: str, others: Sequence[KubernetesObject]) -> str:
         """Return the policy that blocks traffic between ``pods`` and ``others``, or an empty string.
 
         ``way`` is ``Ingress`` or ``Egress``. A policy that allows no traffic at all also counts.
@@ -139,11 +142,13 @@ class Routes:
         rules = [rule for it in about for rule in it.spec.get(way.lower()) or ()]
         ports = [it for rule in rules for it in rule.get("ports") or [{"port": DNS_PORT}]]
         asks = way == "Ingress" or any(it.get("port") in (None, DNS_PORT, "dns") for it in ports)
-        is_open = rules and all(any(_lets(rule, it.pattern) for rule in rules) for it in others)
+        is_open = rules and all(
+            any(_rule_allows(rule, it.pattern) for rule in rules) for it in others
+        )
         return about[0].title if about and not (asks and is_open) else ""
 
 
-def misses(service: Thing, pod: Pod) -> bool:
+def targets_wrong_port(service: KubernetesObject, pod: Pod) -> bool:
     """Check whether a Service targets a port that a pod lacks, by name, number or protocol."""
     programs = [it.get("ports") or () for it in containers(pod)]
     own = [{port.get("containerPort") for port in them} for them in programs]
@@ -151,7 +156,7 @@ def misses(service: Thing, pod: Pod) -> bool:
     ways = {(it.get(key), it.get("protocol") or "TCP") for it in listed for key in _PORT}
     # Declaring ports is optional. The list counts as complete only for a single container that
     # declares no metrics or admin port.
-    is_all = len(own) == 1 and not any(map(_MEASURES.search, map(str, listed)))
+    is_all = len(own) == 1 and not any(map(_AUXILIARY_PORT_NAME.search, map(str, listed)))
     for it in service.spec.get("ports") or ():
         port, target = it.get("port"), it.get("targetPort") or it.get("port")
         is_sure = isinstance(target, str) or any(target == one for one, _ in ways)
@@ -163,24 +168,24 @@ def misses(service: Thing, pod: Pod) -> bool:
     return False
 
 
-def _pointers(value: object, depth: int = 0) -> Iterator[tuple[str, object]]:
+def _service_references(value: object, depth: int = 0) -> Iterator[tuple[str, object]]:
     """Yield each Service name and port that a part of a ``spec`` references."""
     if depth > MAX_DEPTH or not isinstance(value, dict | list):
         return
     if isinstance(value, dict) and "serviceName" in value:
         yield str(value["serviceName"]), value.get("servicePort")
     for key, it in value.items() if isinstance(value, dict) else enumerate(value):
-        for one in (it if isinstance(it, list) else [it]) if key in _CALLED else ():
+        for one in (it if isinstance(it, list) else [it]) if key in _BACKEND_FIELDS else ():
             if isinstance(one, dict) and "name" in one and one.get("kind", "Service") == "Service":
                 port = one.get("port")
                 if isinstance(port, dict):
                     port = port.get("number", port.get("name"))
                 yield str(one["name"]), port
-        yield from _pointers(it, depth + 1)
+        yield from _service_references(it, depth + 1)
 
 
-def _lets(rule: Mapping[str, Any], pod: Pod) -> bool:
+def _rule_allows(rule: Mapping[str, Any], pod: Pod) -> bool:
     """Check whether a policy rule matches a pod. Namespace and IP selectors are assumed to match."""
     peers = rule.get("from") or rule.get("to") or ()
-    own = [Thing(spec=it) for it in peers if it.keys() == {"podSelector"}]
+    own = [KubernetesObject(spec=it) for it in peers if it.keys() == {"podSelector"}]
     return len(own) < len(peers) or not peers or any(it.selects(pod.metadata.labels) for it in own)

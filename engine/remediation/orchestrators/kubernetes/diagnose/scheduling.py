@@ -4,36 +4,36 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from functools import cached_property
 
-from engine.consensus.cluster.findings import ComplaintKind
+from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine.remediation.orchestrators.kubernetes.diagnose.cluster import (
     NOT_READY,
-    STARTS_MS,
-    Cluster,
+    POD_STARTUP_MS,
+    NamespaceSnapshot,
 )
 from engine.remediation.orchestrators.kubernetes.diagnose.dependencies import volume_source
 from engine.remediation.orchestrators.kubernetes.diagnose.messages import (
-    Found,
-    Lack,
-    lacks_in,
-    named_in,
-    short_of,
+    ObjectFault,
+    UnschedulableReason,
+    count_unschedulable_reasons,
+    insufficient_resource,
+    parse_object_fault,
 )
-from engine.remediation.orchestrators.kubernetes.diagnose.objects import Thing
+from engine.remediation.orchestrators.kubernetes.diagnose.objects import KubernetesObject
 from engine.remediation.orchestrators.kubernetes.state import Pod
-from engine.remediation.orchestrators.kubernetes.value_parsing import amount
+from engine.remediation.orchestrators.kubernetes.value_parsing import parse_quantity
 
 CLAIM = "PersistentVolumeClaim"
-MOST = 0.85
+USABLE_NODE_SHARE = 0.85
 """The share of a node that one pod can use. Per-node daemons take the rest."""
 
 
-class Places:
+class SchedulingDiagnoser:
     """Diagnoses scheduling and volume problems in a snapshot of a namespace."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: NamespaceSnapshot) -> None:
         self._cluster = cluster
 
-    def why(self, pod: Pod) -> Found | None:
+    def why(self, pod: Pod) -> ObjectFault | None:
         """Return why a pod is not scheduled, or None if it was only just created."""
         placed = pod.condition("PodScheduled")
         told = self._cluster.said(f"Pod {pod.metadata.name}")
@@ -41,54 +41,72 @@ class Places:
         texts = [it.text for it in told if it.reason != "NotTriggerScaleUp"]
         texts = [placed.message, *texts] if placed and placed.message else texts
         if texts:
-            named = (it for it in map(named_in, texts) if it)
+            named = (it for it in map(parse_object_fault, texts) if it)
             absent = (it for it in named if not self._cluster.is_there(it))
             return next(absent, None) or self._by_count(pod, texts[0])
-        if self._cluster.now_ms - self._cluster.since_ms(pod) < STARTS_MS:
+        if self._cluster.now_ms - self._cluster.since_ms(pod) < POD_STARTUP_MS:
             return None
         for name in self._cluster.ill_nodes:
-            return Found(ComplaintKind.NODE, f"Node {name}", NOT_READY)
-        return Found(ComplaintKind.NOT_STARTED, "", "no scheduler has looked at it")
+            return ObjectFault(OrchestratorFindingKind.NODE, f"Node {name}", NOT_READY)
+        return ObjectFault(OrchestratorFindingKind.NOT_STARTED, "", "no scheduler has looked at it")
 
-    def _by_count(self, pod: Pod, text: str) -> Found | None:
+    def _by_count(self, pod: Pod, text: str) -> ObjectFault | None:
         """Return the reason that rules out the most nodes, ignoring control-plane nodes."""
-        lacks, nodes = lacks_in(text), [*self._cluster.nodes.values()]
-        if lacks[Lack.CORDON] and nodes and not any(it.spec.get("unschedulable") for it in nodes):
+        lacks, nodes = count_unschedulable_reasons(text), [*self._cluster.nodes.values()]
+        if (
+            lacks[UnschedulableReason.CORDON]
+            and nodes
+            and not any(it.spec.get("unschedulable") for it in nodes)
+        ):
             del lacks[
-                Lack.CORDON
+                UnschedulableReason.CORDON
             ]  # The nodes were uncordoned, and the scheduler has not retried yet.
             if not lacks.total():
                 return None
-        if lacks[Lack.VOLUME] and lacks[Lack.VOLUME] >= max(lacks.values()):
+        if lacks[UnschedulableReason.VOLUME] and lacks[UnschedulableReason.VOLUME] >= max(
+            lacks.values()
+        ):
             return self.of_claim(self.claim(pod))
         has = [it for it in self._cluster.workers if not _is_too_small(it, pod)]
         fitting = [it for it in has if pod.spec.node_selector.items() <= it.metadata.labels.items()]
         ill = [it.title for it in fitting if it.metadata.name in self._cluster.ill_nodes]
-        if lacks[Lack.ILL] and (ill or not nodes or not lacks[Lack.ROOM]):
-            return Found(ComplaintKind.NODE, ill[0] if ill else "Nodes", NOT_READY)
+        if lacks[UnschedulableReason.ILL] and (
+            ill or not nodes or not lacks[UnschedulableReason.ROOM]
+        ):
+            return ObjectFault(OrchestratorFindingKind.NODE, ill[0] if ill else "Nodes", NOT_READY)
         closed = [it.title for it in fitting if it.spec.get("unschedulable")]
-        if lacks[Lack.CORDON] >= max(1, lacks[Lack.ROOM]) and (closed or not nodes):
-            return Found(ComplaintKind.CORDONED, closed[0] if closed else "Nodes")
-        if lacks[Lack.ROOM]:
+        if lacks[UnschedulableReason.CORDON] >= max(1, lacks[UnschedulableReason.ROOM]) and (
+            closed or not nodes
+        ):
+            return ObjectFault(OrchestratorFindingKind.CORDONED, closed[0] if closed else "Nodes")
+        if lacks[UnschedulableReason.ROOM]:
             sizes = [it for it in self._cluster.workers if it.status.get("allocatable")]
             has_grown = self._has_grown(self._cluster.maker(pod.metadata, "Pod"))
-            if has_grown or (sizes and all(_is_too_small(it, pod, MOST) for it in sizes)):
-                return Found(ComplaintKind.TOO_LARGE)
-            return Found(ComplaintKind.NO_ROOM, "Nodes", short_of(text))
-        if lacks[Lack.PORT]:
-            return Found(ComplaintKind.NO_NODE_FITS, "", "its ports are taken")
-        if lacks[Lack.TAINT] and not lacks[Lack.WISH] and self._take_nobody(nodes):
-            return Found(ComplaintKind.TAINTED, self._cluster.workers[0].title)
-        return Found(ComplaintKind.NO_NODE_FITS)
+            if has_grown or (
+                sizes and all(_is_too_small(it, pod, USABLE_NODE_SHARE) for it in sizes)
+            ):
+                return ObjectFault(OrchestratorFindingKind.TOO_LARGE)
+            return ObjectFault(
+                OrchestratorFindingKind.NO_ROOM, "Nodes", insufficient_resource(text)
+            )
+        if lacks[UnschedulableReason.PORT]:
+            return ObjectFault(OrchestratorFindingKind.NO_NODE_FITS, "", "its ports are taken")
+        if (
+            lacks[UnschedulableReason.TAINT]
+            and not lacks[UnschedulableReason.WISH]
+            and self._take_nobody(nodes)
+        ):
+            return ObjectFault(OrchestratorFindingKind.TAINTED, self._cluster.workers[0].title)
+        return ObjectFault(OrchestratorFindingKind.NO_NODE_FITS)
 
     def _has_grown(self, maker: str) -> bool:
         """Check whether the newest release requests more resources than the previous one."""
         sets = [it for it in self._cluster.parts[maker] if it.kind == "ReplicaSet"]
         sets.sort(key=lambda it: it.metadata.revision)
-        asked: list[Mapping[str, float]] = [{}, {}, *(asked_by(it.pattern) for it in sets)]
+        asked: list[Mapping[str, float]] = [{}, {}, *(total_requests(it.pattern) for it in sets)]
         return any(0 < asked[-2].get(it, 0) < wanted for it, wanted in asked[-1].items())
 
-    def _take_nobody(self, nodes: Sequence[Thing]) -> bool:
+    def _take_nobody(self, nodes: Sequence[KubernetesObject]) -> bool:
         """Check whether all nodes are tainted and no scheduled pod tolerates a custom taint."""
         keys = {str(one.get("key")) for it in nodes for one in it.spec.get("taints") or ()}
         placed = (it for it in self._cluster.things.pods if it.spec.node_name)
@@ -115,15 +133,15 @@ class Places:
         claims = (it for it in own if it.startswith(CLAIM))
         return min(claims, key=self.is_bound, default="")
 
-    def of_claim(self, claim: str) -> Found:
+    def of_claim(self, claim: str) -> ObjectFault:
         """Return the finding for a claim without a volume, using its events to name what is missing."""
         if claim and self._cluster.lacks(claim):
-            return Found(ComplaintKind.MISSING, claim)
+            return ObjectFault(OrchestratorFindingKind.MISSING, claim)
         if not claim or self.is_bound(claim):
-            return Found(ComplaintKind.NO_VOLUME, claim)
-        named = (named_in(it.text) for it in self._cluster.said(claim))
+            return ObjectFault(OrchestratorFindingKind.NO_VOLUME, claim)
+        named = (parse_object_fault(it.text) for it in self._cluster.said(claim))
         absent = (it for it in named if it and it.thing != claim and not self._cluster.is_there(it))
-        return next(absent, Found(ComplaintKind.NO_VOLUME, claim, "not bound"))
+        return next(absent, ObjectFault(OrchestratorFindingKind.NO_VOLUME, claim, "not bound"))
 
     def is_bound(self, claim: str) -> bool:
         """Check whether a claim is bound to a volume."""
@@ -136,15 +154,17 @@ class Places:
         return {str(it.spec["volumeName"]): it.title for it in claims if it.spec.get("volumeName")}
 
 
-def _is_too_small(node: Thing, pod: Pod, part: float = 1.0) -> bool:
-    has, asked = node.status.get("allocatable") or {}, asked_by(pod)
-    return any(it in has and part * amount(str(has[it])) < wanted for it, wanted in asked.items())
+def _is_too_small(node: KubernetesObject, pod: Pod, part: float = 1.0) -> bool:
+    has, asked = node.status.get("allocatable") or {}, total_requests(pod)
+    return any(
+        it in has and part * parse_quantity(str(has[it])) < wanted for it, wanted in asked.items()
+    )
 
 
-def asked_by(pod: Pod) -> Mapping[str, float]:
+def total_requests(pod: Pod) -> Mapping[str, float]:
     """Return the sum of the resource requests of a pod's containers."""
     found: defaultdict[str, float] = defaultdict(float)
     for it in pod.spec.containers:
         for name, wanted in ((it.get("resources") or {}).get("requests") or {}).items():
-            found[name] += amount(str(wanted))
+            found[name] += parse_quantity(str(wanted))
     return found

@@ -4,12 +4,12 @@ import shlex
 from typing import ClassVar
 
 from engine.core.types import Action, RestartService
-from engine.remediation.orchestrators.base_binding import Bound
+from engine.remediation.orchestrators.base_binding import OrchestratorBinding
 
 __all__ = ["Herd"]
 
 
-class Herd(Bound, frozen=True, forbid_unknown_fields=True, tag="herd"):
+class Herd(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="herd"):
     """A service of a herd on this machine."""
 
     tool: ClassVar[str] = "herd"

@@ -2,7 +2,7 @@
 
 from engine.core.types import Action, RestartService
 from engine.remediation.orchestrators import tools
-from engine.remediation.orchestrators.action_context import Effect
+from engine.remediation.orchestrators.action_context import ActionContext
 from engine.remediation.orchestrators.herd.binding import Herd
 
 __all__ = ["change"]
@@ -10,7 +10,7 @@ __all__ = ["change"]
 RESTART_WITHIN_S = 30.0
 
 
-async def change(binding: Herd, action: Action, effect: Effect) -> str:
+async def change(binding: Herd, action: Action, effect: ActionContext) -> str:
     """Carry ``action`` out; why that failed, empty when it did not.
 
     Raises:
@@ -18,7 +18,7 @@ async def change(binding: Herd, action: Action, effect: Effect) -> str:
         Unreadable: herd does not answer.
     """
     if not isinstance(action, RestartService):
-        raise tools.Refused("herd knows no releases")
+        raise tools.ActionRefusedError("herd knows no releases")
     effect.begin()
     argv = binding.argv("restart", binding.service)
     return (await tools.run(argv, RESTART_WITHIN_S, effect.begun)).why

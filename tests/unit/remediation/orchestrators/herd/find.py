@@ -3,32 +3,38 @@
 import json
 from collections.abc import Awaitable, Callable
 
-from engine.remediation.orchestrators.discovered import Found, Looked, counted
-from engine.remediation.orchestrators.discovery_options import Where
-from engine.remediation.orchestrators.tool_query import Silent, ask
+from engine.remediation.orchestrators.discovered import (
+    DiscoveredService,
+    DiscoveryResult,
+    pluralize,
+)
+from engine.remediation.orchestrators.discovery_options import DiscoveryOptions
+from engine.remediation.orchestrators.tool_query import ToolQueryError, query_tool
 
 __all__ = ["questions"]
 
 NAME = "herd"
 
 
-def questions(_where: Where, _tell: Callable[[Looked], None]) -> list[Awaitable[Looked]]:
+def questions(
+    _where: DiscoveryOptions, _tell: Callable[[DiscoveryResult], None]
+) -> list[Awaitable[DiscoveryResult]]:
     """One, to the herd of this user."""
     return [_look()]
 
 
-async def _look() -> Looked:
+async def _look() -> DiscoveryResult:
     try:
-        answer = await ask("herd", "list")
+        answer = await query_tool("herd", "list")
     except FileNotFoundError:
-        return Looked(NAME, False, "not installed")
-    except Silent as error:
-        return Looked(NAME, False, str(error))
+        return DiscoveryResult(NAME, False, "not installed")
+    except ToolQueryError as error:
+        return DiscoveryResult(NAME, False, str(error))
     if answer.code:
-        return Looked(NAME, False, "it does not answer", "herd list")
+        return DiscoveryResult(NAME, False, "it does not answer", "herd list")
     listed = json.loads(answer.text)
     services = tuple(
-        Found(
+        DiscoveredService(
             name=it["name"],
             place=NAME,
             resource={"type": NAME, "home": listed["home"], "service": it["name"]},
@@ -38,4 +44,4 @@ async def _look() -> Looked:
         )
         for it in listed["services"]
     )
-    return Looked(NAME, True, counted(len(services), "service"), services=services)
+    return DiscoveryResult(NAME, True, pluralize(len(services), "service"), services=services)

@@ -5,26 +5,26 @@ import shlex
 
 from engine.remediation.orchestrators import tools
 from engine.remediation.orchestrators.herd.binding import Herd
-from engine.remediation.orchestrators.observed_state import Look, Unreadable
+from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
 
 __all__ = ["look"]
 
 
-async def look(binding: Herd) -> Look:
+async def look(binding: Herd) -> ObservedState:
     """What herd says of the service now.
 
     Raises:
-        Unreadable: it does not answer, or does not know the service.
+        StateUnavailableError: it does not answer, or does not know the service.
     """
     argv = binding.argv("list")
-    listed = json.loads(await tools.ask(argv, mend=shlex.join(argv)))
+    listed = json.loads(await tools.tool_stdout(argv, mend=shlex.join(argv)))
     it = next((it for it in listed["services"] if it["name"] == binding.service), None)
     if it is None:
-        raise Unreadable(f"herd has no service {binding.service!r}", shlex.join(argv))
+        raise StateUnavailableError(f"herd has no service {binding.service!r}", shlex.join(argv))
     run = f"{it['pid']} {it['started_ms']}" if it["pid"] else ""
     if it["state"] == "running":
-        return Look(True, run, it["pid"], it["started_ms"])
-    return Look(
+        return ObservedState(True, run, it["pid"], it["started_ms"])
+    return ObservedState(
         False,
         run,
         started_ms=it["started_ms"],

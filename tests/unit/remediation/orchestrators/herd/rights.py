@@ -3,12 +3,12 @@
 from collections.abc import Iterable, Iterator
 
 from engine.remediation.orchestrators.herd.binding import Herd
-from engine.remediation.orchestrators.permission import Right
+from engine.remediation.orchestrators.permission import RequiredPermission
 
 __all__ = ["rights"]
 
 
-def rights(bindings: Iterable[Herd], user: str) -> Iterator[Right]:
+def rights(bindings: Iterable[Herd], user: str) -> Iterator[RequiredPermission]:
     """Its folder for ``user``."""
     for home in sorted({it.home for it in bindings}):
-        yield Right("restart services of herd", "", f"{user} has to own {home}")
+        yield RequiredPermission("restart services of herd", "", f"{user} has to own {home}")
