@@ -25,16 +25,17 @@ install = $(BIN)/uv pip install --quiet --python $(BIN)/python --require-hashes 
 # A tenth of the CDK's library is used. Compiled, it is imported in 0.6 s of processor time instead of 4.7, and the
 # emulator is up after 0.3 instead of 1.8.
 define compile
-$(BIN)/python -c 'from infra.tools import use_our_node; use_our_node(); import boto3, infra.cdk_app, ministack.app'
+$(BIN)/python -c 'from infra.tools import use_bundled_node; use_bundled_node(); import boto3, infra.cdk_app, ministack.app'
 @$(BIN)/python -m compileall -q $(VENV)/lib/python3.*/site-packages/ministack
 endef
 # What reaches every line and branch of the consensus core.
-CORE_TESTS := tests/unit/consensus tests/scripts $(patsubst %,tests/simulator/test_scenarios_%.py,epochs faults restored view_change)
+CORE_TESTS := $(wildcard tests/unit/consensus/test_*.py) tests/scripts $(patsubst %,tests/simulator/test_scenarios_%.py,epochs faults restored view_change)
 # Whole clusters under 1,000 seeds of faults.
 STORMS := tests/simulator/test_storms.py
 # What only computes, and knows no deadline: the storms, agents in virtual time, laws, blueprints.
-PURE_FOLDERS := simulator laws unit/agents unit/council unit/detection unit/diagnosis unit/evaluation unit/kubernetes unit/senses
-HAVE_DEADLINES := laws/test_message_limits unit/agents/test_own_questions unit/agents/test_process unit/evaluation/test_command
+PURE_FOLDERS := simulator laws unit/agents unit/consensus/state_machine unit/analysis/detection unit/analysis/diagnosis \
+	unit/evaluation unit/remediation/kubernetes unit/core/stats
+HAVE_DEADLINES := laws/test_message_limits unit/agents/test_probe_evidence unit/agents/test_agent_process unit/evaluation/test_command
 COMPUTING := $(filter-out $(CORE_TESTS) $(HAVE_DEADLINES:%=tests/%.py),$(wildcard $(PURE_FOLDERS:%=tests/%/test_*.py))) \
 	$(patsubst %,tests/aws/test_%.py,assembly templates permissions optional_stacks seam tunnel_stack) tests/unit/bench/test_responder_comparison.py tests/unit/bench/test_plan_assessment.py
 # The live tests and the marker expression for COMPUTING. `make test` narrows both.

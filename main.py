@@ -467,7 +467,7 @@ def read_recording(ledger: Path, progress: Callable[[str], None]) -> object:
 def open_past(place: Path) -> object:
     """Open the incident history of the data directory or ledger at ``place``, for the console."""
     past = importlib.import_module("engine.incidents.postmortem.history")
-    return past.Past(past.ledger_at(place))
+    return past.IncidentHistory(past.ledger_at(place))
 
 
 def answer_question(
@@ -482,18 +482,20 @@ def answer_question(
         yield "the engine is looking …"
         try:
             there = importlib.import_module("engine.cli.engine_selection")
-            yield there.printed_there(place, ("ask", text), width)
+            yield there.remote_output(place, ("ask", text), width)
         except CommandError as error:
             raise ValueError(str(error)) from None
         return None
     asking = importlib.import_module("engine.incidents.ask.flow")
-    return (yield from asking.answers(place, text, width))
+    return (yield from asking.generate_answers(place, text, width))
 
 
 def name_sender(place: Path, service: str, name: str) -> str:
     """Map the telemetry ``name`` to ``service`` for the console, or ignore it if ``service`` is empty."""
     try:
-        return str(importlib.import_module("engine.cli.fleet").answer(place, service, name))
+        return str(
+            importlib.import_module("engine.cli.fleet").resolve_unknown_name(place, service, name)
+        )
     except (CommandError, OSError) as error:
         raise ValueError(str(error)) from None
 
@@ -652,7 +654,7 @@ def main(arguments: list[str]) -> int:
             return FAILED
         mend = "make venv, then .venv/bin/python"
         if INSTALLED:
-            mend = str(importlib.import_module("engine.cli.extras").installing())
+            mend = str(importlib.import_module("engine.cli.extras").install_command())
         complain(chosen, f"{error.name} is not installed here: {mend}")
         return FAILED
     except Exception as error:  # The last-resort handler of the whole program.

@@ -16,8 +16,8 @@ from typing import cast
 
 from engine._compat.tables import read_rows, renamed_names
 
-MOVED = {released: current for released, current in read_rows("moved_modules.txt")}
-PARTED = {"engine.remediation.resources.kubernetes_": "engine._compat.kept.kubernetes"}
+MOVED = {row[0]: row[1] for row in read_rows("moved_modules.txt")}
+PARTED = {"engine.resources.kubernetes_": "engine._compat.kept.kubernetes"}
 """Which module has what others, with names that begin so, no longer hold."""
 
 

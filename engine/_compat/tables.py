@@ -21,7 +21,7 @@ def renamed_names() -> dict[str, list[tuple[str, str]]]:
 
 @cache
 def _current_class_names() -> dict[str, str]:
-    return {stored: current for stored, current in read_rows("stored_class_names.txt")}
+    return {row[0]: row[1] for row in read_rows("stored_class_names.txt")}
 
 
 @cache

@@ -27,7 +27,7 @@ __all__ = [
     "verify_signed_token",
 ]
 
-SIGNED_TOKEN_PREFIX = "k1."
+SIGNED_TOKEN_PREFIX = "k1."  # noqa: S105 - not a secret
 KEY_NOT_ACCEPTED = "this key does not count here, or no more"
 WRONG_CLUSTER = "signed for another cluster"
 MAX_TOKEN_AGE_MS = 60_000

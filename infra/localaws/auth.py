@@ -26,7 +26,7 @@ __all__ = [
     "with_token_auth",
 ]
 
-TOKEN_HEADER = "x-amz-security-token"
+TOKEN_HEADER = "x-amz-security-token"  # noqa: S105 - not a secret
 """The header that carries the token. Presigned URLs carry it as a query parameter."""
 HEALTH_PATH = "/_ministack/health"
 """Path of the unauthenticated health endpoint.

@@ -222,8 +222,11 @@ class Launcher:
         self.images = _Images()
 
     def run(
-        self, image: str, command: list[str] | str | None = None, **asked: Any
-    ) -> ProcessContainer:  # noqa: ANN401 - Docker's keywords
+        self,
+        image: str,
+        command: list[str] | str | None = None,
+        **asked: Any,  # noqa: ANN401 - Docker's keywords
+    ) -> ProcessContainer:
         """Start a container as a local process. Most Docker options are ignored.
 
         Raises:

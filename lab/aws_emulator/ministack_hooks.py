@@ -316,9 +316,9 @@ def _schedule() -> None:
     while not pause.wait(SCHEDULE_EVERY_S):
         seen = {
             where
-            for where, service in list(ecs._services.all_items())
+            for where, service in list(ecs._services.all_items())  # noqa: SLF001
             if _has_too_few_tasks(service)
-        }  # noqa: SLF001
+        }
         for where in seen & short:
             account, region, key = where
             with request_scope(account, region):

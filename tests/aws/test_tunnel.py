@@ -371,12 +371,12 @@ def ran(
         return 0
 
     for name, stand_in in {
-        "Engines": lambda: engines,
-        "reach": lambda *_: Account(),
-        "hear": lambda *_: HEARD,
+        "SavedEngines": lambda: engines,
+        "connect_to_account": lambda *_: Account(),
+        "read_engine_identity": lambda *_: HEARD,
         "require_plugin": lambda: None,
-        "tunnel": lambda *_: nullcontext(),
-        "_main": start,
+        "open_tunnel": lambda *_: nullcontext(),
+        "_run_command": start,
     }.items():
         monkeypatch.setattr(screens, name, stand_in)
     monkeypatch.setattr("infra.cli.screens.signal.signal", lambda *_: None)

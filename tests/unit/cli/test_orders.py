@@ -68,7 +68,7 @@ async def test_what_takes_another_duty_is_refused_before_anything_is_ordered_or_
 
     run = Run(tmp_path)
     for module in (submit, policy):
-        monkeypatch.setattr(module, "standing_of", responding)
+        monkeypatch.setattr(module, "fetch_config_status", responding)
     async with serve_freeze_socket(run.paths.swarm_socket, run.replacements.answer):
         with pytest.raises(CommandError, match="takes the duty to govern, and yours is to respond"):
             await _trust(

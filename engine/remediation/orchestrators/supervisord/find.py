@@ -16,8 +16,8 @@ __all__ = ["look", "questions", "sockets"]
 DEFAULT_SOCKETS = (
     "/run/supervisor.sock",
     "/run/supervisor/supervisor.sock",
-    "/tmp/supervisor.sock",
-)  # noqa: S108
+    "/tmp/supervisor.sock",  # noqa: S108
+)
 """The socket paths that distributions and the example in supervisord's manual use."""
 NAME = "supervisord"
 
