@@ -153,7 +153,7 @@ bench-night: $(EVERYTHING)
 	@$(BIN)/python -m pytest -m night tests/fleet/test_post_office.py tests/fleet/test_composed_office.py tests/fleet/test_cluster_night.py tests/fleet/test_day.py \
 		tests/fleet/test_replacing.py
 
-# Faults and quiet scenes on real software (docs/scorecard.md). Needs root on Debian 12.
+# Faults and quiet scenes on real software (docs/reference/scorecard.md). Needs root on Debian 12.
 # Example: make scorecard FLEETS="vps compose" SCENES="disk-full" SCORECARD_FLAGS=--restart
 scorecard: $(VENV)/.base
 	@exec $(BIN)/python main.py scorecard $(FLEETS) $(if $(SCENES),--scene $(SCENES)) $(SCORECARD_FLAGS)

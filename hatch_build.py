@@ -39,7 +39,7 @@ class Page(MetadataHookInterface):
             text = readable_anywhere(text, address, version)
             metadata["urls"] = {
                 "Source": address,
-                "Documentation": f"{address}/blob/{version}/docs/operations.md",
+                "Documentation": f"{address}/blob/{version}/docs/how-to/operations.md",
                 "Changelog": f"{address}/blob/{version}/CHANGELOG.md",
                 "Issues": f"{address}/issues",
             }

@@ -1,4 +1,4 @@
-"""Five incidents as people are told of them, for docs/telling.md: ``python -m tests.messages``.
+"""Five incidents as people are told of them, for docs/how-to/notifications.md: ``python -m tests.messages``.
 
 They go the way that real ones go: a log, its fold, the account of each incident, the teller's board, a mail.
 """

@@ -35,7 +35,7 @@ from engine.telemetry.sliding_window import SlidingWindow
 HORIZON_MS = 600_000
 """The swarm acts on a limit that is reached within this time. Later ones only cause a warning."""
 FORECAST_PERMILLE = 900
-"""The likelihood that a forecast comes true: the precision measured in ``docs/detection.md``."""
+"""The likelihood that a forecast comes true: the precision measured in ``docs/design/detection.md``."""
 RECENT_MS = 4_500
 BEFORE_MS = 13_500
 MIN_TIME_LEFT_MS = 1_000

@@ -136,7 +136,7 @@ def run(args: argparse.Namespace) -> int:
     if not found.services and not is_known:
         raise CommandError(
             "no service was found here; run it where your services run, or write the file yourself: "
-            "docs/operations.md"
+            "docs/how-to/operations.md"
         )
     if args.rights:
         from engine.config.discovery.permissions import permissions_text
@@ -245,7 +245,7 @@ def _write(args: argparse.Namespace, found: "ScanResult", questions: TerminalPro
         raise CommandError("nothing was written")
     write_settings_text(args.file, text)
     _print_lines(
-        f"traces, metrics and alerts of yours may come in on port {port}: docs/operations.md"
+        f"traces, metrics and alerts of yours may come in on port {port}: docs/how-to/operations.md"
     )
 
 

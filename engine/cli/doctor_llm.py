@@ -21,7 +21,7 @@ def examine_llm(models: LlmConfig) -> Iterator[DoctorFinding]:
     try:
         read_key(models)
     except Malformed as error:
-        yield DoctorFinding("models", DoctorStatus.MISSING, str(error), "see docs/models.md")
+        yield DoctorFinding("models", DoctorStatus.MISSING, str(error), "see docs/how-to/llm.md")
         return
     yield from asyncio.run(_check_chat_models(models))
     yield from _check_search_models(models)
@@ -59,6 +59,8 @@ async def _check_chat_models(models: LlmConfig) -> list[DoctorFinding]:
     if why:
         detail = f"{why}; until then answers come in our own words"
         found.append(
-            DoctorFinding("models", DoctorStatus.MISSING, detail, "edit [models]: docs/models.md")
+            DoctorFinding(
+                "models", DoctorStatus.MISSING, detail, "edit [models]: docs/how-to/llm.md"
+            )
         )
     return found

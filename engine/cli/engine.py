@@ -47,7 +47,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--config",
         type=Path,
         metavar="FILE",
-        help="TOML file: the fleet, how it is watched, and what acts on it (docs/operations.md)",
+        help="TOML file: the fleet, how it is watched, and what acts on it (docs/how-to/operations.md)",
     )
     parser.add_argument(
         "--run-dir",

@@ -78,7 +78,7 @@ def remote_install_hint() -> str:
     """Return how to install this copy of the program on another machine."""
     ours = _distribution() if INSTALLED else None
     if ours is None:
-        return "install it from the same source as here (docs/install.md)"
+        return "install it from the same source as here (docs/getting-started/install.md)"
     origin = _origin(ours)
     if origin.startswith((" @ file:", " @ git+file:")):
         source = unquote(urlsplit(json.loads(ours.read_text("direct_url.json") or "")["url"]).path)

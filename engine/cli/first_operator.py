@@ -56,7 +56,7 @@ async def _other_operators(afar: RemoteEngine) -> list[str] | None:
         raise CommandError(
             f"the engine does not know your key as {afar.known.person}. If it has no operators, add your key "
             "to accounts.toml and run main.py deploy apply first; else ask one of them for an invitation "
-            "(docs/aws.md)"
+            "(docs/reference/aws.md)"
         ) from None
     except CommandError:
         return None  # The key may connect in order to enrol, and may not read anything yet.

@@ -69,7 +69,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     outside.add_argument(
         "--outside",
         action="store_true",
-        help="only watch what users get, and tell people when site or swarm are gone (docs/outside.md)",
+        help="only watch what users get, and tell people when site or swarm are gone (docs/how-to/external-monitor.md)",
     )
     outside.add_argument(
         "--url",

@@ -88,7 +88,7 @@ def _check_monitor_options(args: argparse.Namespace) -> None:
     if config is None:
         raise CommandError(
             "who is told from here? write [tell] or [handover] into a file, and name it: --config outside.toml "
-            "(docs/outside.md)",
+            "(docs/how-to/external-monitor.md)",
             exit_code=2,
         )
     if not has_channel(read_notify_settings(config)):

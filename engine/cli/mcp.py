@@ -74,7 +74,7 @@ def _serve(args: argparse.Namespace) -> int:
     from engine.llm.mcp.server import McpServer
 
     if sys.stdin.isatty():
-        hint = "an assistant starts this command and talks to it; how to name it there: docs/assistants.md"
+        hint = "an assistant starts this command and talks to it; how to name it there: docs/how-to/assistants.md"
         print(hint, file=sys.stderr)
 
     def ledger() -> Path:
@@ -112,7 +112,7 @@ def _servers(args: argparse.Namespace) -> "Mapping[str, ExternalMcpServerConfig]
             raise CommandError("this run has no settings; name a file: --config FILE", exit_code=2)
         settings = found
     if not settings.mcp:
-        raise CommandError("the settings name no server: see [mcp] in docs/assistants.md")
+        raise CommandError("the settings name no server: see [mcp] in docs/how-to/assistants.md")
     return settings.mcp
 
 

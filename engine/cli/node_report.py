@@ -89,7 +89,7 @@ def _monitor(row: NodeRow, now_ms: int) -> DoctorFinding:
     if row.last_contact_ms:
         detail = f"{name} is silent; last contact {_last_contact(row, now_ms)}"
         return DoctorFinding("monitor", DoctorStatus.WARN, detail, f"on {row.name}: main.py join")
-    fix = f"on {row.name}: main.py join --outside --config FILE (docs/outside.md)"
+    fix = f"on {row.name}: main.py join --outside --config FILE (docs/how-to/external-monitor.md)"
     return DoctorFinding("monitor", DoctorStatus.WARN, f"{name} is enrolled but has never run", fix)
 
 
@@ -106,7 +106,7 @@ def paging_finding(state: ScreenState, *, has_heartbeat: bool) -> DoctorFinding:
         "paging",
         DoctorStatus.WARN,
         "nobody would be paged while the engine's host is down",
-        "set [tell] heartbeat = true (docs/telling.md), or run an external monitor (docs/outside.md)",
+        "set [tell] heartbeat = true (docs/how-to/notifications.md), or run an external monitor (docs/how-to/external-monitor.md)",
     )
 
 

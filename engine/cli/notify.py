@@ -176,7 +176,7 @@ def open_notification_lines(paths: DataPaths) -> Iterator[str]:
         Malformed: The notifier's journal cannot be read.
     """
     if not paths.teller_journal.exists():
-        yield "nobody is told of anything: the settings have no [tell] (docs/telling.md)"
+        yield "nobody is told of anything: the settings have no [tell] (docs/how-to/notifications.md)"
         return
     with closing(DeliveryJournal(paths.teller_journal)) as journal:
         memory = msgspec.json.decode(journal.state or b"{}", type=DispatcherState)
@@ -216,7 +216,7 @@ def personal_link(paths: DataPaths, person: str, until_ms: int) -> str:
     tell = read_notifier_config(paths).tell if paths.teller_orders.exists() else None
     if tell is None or not tell.public_url:
         raise Malformed(
-            'messages have no pages: [tell] needs public_url = "https://…" (docs/telling.md); then start '
+            'messages have no pages: [tell] needs public_url = "https://…" (docs/how-to/notifications.md); then start '
             "the engine anew"
         )
     link = PageLinkSigner(

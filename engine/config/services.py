@@ -172,7 +172,7 @@ def _manifest(found: Tables, rows: list[Tables], calls: list[Tables], name: str)
     try:
         manifest = msgspec.convert(tables, Manifest)
     except msgspec.ValidationError as error:
-        raise Malformed(f"{error}; see docs/operations.md for the form") from None
+        raise Malformed(f"{error}; see docs/how-to/operations.md for the form") from None
     objection = _manifest_error(manifest)
     if objection:
         raise Malformed(objection)
@@ -214,7 +214,7 @@ def _list(found: Mapping[str, Any], key: str) -> list[Any]:
 
 def _table(place: str, value: object) -> Tables:
     if not isinstance(value, dict):
-        raise Malformed(f"{place} is no table; see docs/operations.md for the form")
+        raise Malformed(f"{place} is no table; see docs/how-to/operations.md for the form")
     return dict(value)
 
 

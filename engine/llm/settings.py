@@ -183,7 +183,7 @@ def read_llm_config(path: Path) -> LlmConfig | None:
     except OSError as error:
         raise Malformed(f"{path}: cannot read it: {error.strerror}") from None
     except msgspec.ValidationError as error:
-        raise Malformed(f"{path}: models: {error}; see docs/models.md for the form") from None
+        raise Malformed(f"{path}: models: {error}; see docs/how-to/llm.md for the form") from None
 
 
 def write_worker_config(paths: DataPaths, models: LlmConfig) -> None:

@@ -1,1 +1,1 @@
-"""The notifier: decides which notifications are due and delivers them (``docs/telling.md``)."""
+"""The notifier: decides which notifications are due and delivers them (``docs/how-to/notifications.md``)."""

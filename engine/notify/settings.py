@@ -266,4 +266,6 @@ def read_notify_config(path: Path) -> NotifyConfig | None:
     except OSError as error:
         raise Malformed(f"{path}: cannot read it: {error.strerror}") from None
     except msgspec.ValidationError as error:
-        raise Malformed(f"{path}: tell: {error}; see docs/telling.md for the form") from None
+        raise Malformed(
+            f"{path}: tell: {error}; see docs/how-to/notifications.md for the form"
+        ) from None

@@ -9,7 +9,7 @@ followed by ``Delta`` messages. Each delta names its base sequence number, so a 
 missed one and sends ``Resync``. A ``SignedCommand`` is the client's only way to change anything. It
 carries bytes signed by an operator, which the server relays and cannot forge.
 
-docs/stream.md is the specification for writing a client in another language.
+docs/reference/stream.md is the specification for writing a client in another language.
 """
 
 from enum import StrEnum

@@ -35,7 +35,7 @@ Any other task is a monitored service.
 """
 _WATCHED = "watched services"
 MANUALLY_STOPPED_ROLE = "actuator"
-"""Operators stop the actuator to disable remediation (docs/aws.md).
+"""Operators stop the actuator to disable remediation (docs/reference/aws.md).
 
 That does not count as a pause.
 """

@@ -163,7 +163,10 @@ def llm_settings_problem(environment: Environment, models: LlmConfig | None) -> 
 def _check_swarm_settings(ground: PreflightContext) -> PreflightResult:
     objection = swarm_settings_problem(ground.environment)
     if objection:
-        return DeployCheckVerdict.FAILED, f"{objection} (docs/aws.md says what belongs there)"
+        return (
+            DeployCheckVerdict.FAILED,
+            f"{objection} (docs/reference/aws.md says what belongs there)",
+        )
     return DeployCheckVerdict.OK, f"as assets/watched/{ground.environment.name}/swarm.toml says"
 
 
@@ -195,7 +198,7 @@ def _check_operators(ground: PreflightContext) -> PreflightResult:
     if stands:
         return DeployCheckVerdict.DEGRADED, (
             "none is named: those with whom it was founded, and nobody where none was named then either "
-            "(docs/aws.md)"
+            "(docs/reference/aws.md)"
         )
     evidence = (
         f"nobody could approve or freeze anything there: main.py deploy screens {place.name} makes your "
@@ -215,7 +218,7 @@ def _check_bootstrap(ground: PreflightContext) -> PreflightResult:
     # The CDK's bootstrap roles have full access, so creating them is the account owner's decision.
     return (
         DeployCheckVerdict.FAILED,
-        f"{has}: .venv/bin/cdk bootstrap aws://{place.account}/{place.region} (docs/deploy.md)",
+        f"{has}: .venv/bin/cdk bootstrap aws://{place.account}/{place.region} (docs/how-to/deploy.md)",
     )
 
 

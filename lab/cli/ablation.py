@@ -54,7 +54,7 @@ def run(args: argparse.Namespace) -> int:
     folder = None if args.recordings is None else args.recordings.resolve()
     if folder is not None and not any(folder.rglob("truth/*.json")):
         raise CommandError(
-            f"{folder}: no recordings with a truth folder beside them; see docs/senses.md"
+            f"{folder}: no recordings with a truth folder beside them; see docs/reference/recordings.md"
         )
     names = [*_collections(folder)]
     if not names:

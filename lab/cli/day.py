@@ -27,7 +27,7 @@ READY_TIMEOUT_S = 60.0
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments to ``parser``."""
     parser.add_argument(
-        "file", type=Path, metavar="FILE", help="what happens on that day (docs/drills.md)"
+        "file", type=Path, metavar="FILE", help="what happens on that day (docs/how-to/drills.md)"
     )
     parser.add_argument(
         "--only",

@@ -116,4 +116,4 @@ def load_fleet(name: str, parent: Path = FLEETS_DIR) -> Fleet:
     try:
         return msgspec.convert({**read_toml(path), "name": name}, Fleet)
     except msgspec.ValidationError as error:
-        raise Malformed(f"{path}: {error}; see docs/scorecard.md") from None
+        raise Malformed(f"{path}: {error}; see docs/reference/scorecard.md") from None

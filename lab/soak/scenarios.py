@@ -133,7 +133,7 @@ def read_soak_config(text: str) -> SoakTestConfig:
     try:
         return msgspec.convert(parse_toml(text), SoakTestConfig)
     except msgspec.ValidationError as error:
-        raise Malformed(f"{error}; see docs/drills.md for the form") from None
+        raise Malformed(f"{error}; see docs/how-to/drills.md for the form") from None
 
 
 def builtin_scenarios(manifest: Manifest, settings: EngineSettings) -> list[BuiltinSoakScenario]:

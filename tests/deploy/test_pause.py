@@ -161,7 +161,7 @@ def test_a_look_with_rights_to_read_asks_for_templates_alone(shelf: DeployRunSto
 
     assert plan.stacks == (), "what was deployed a moment ago is what the assembly says"
     assert plan.cost.parts
-    # What the role for plans is allowed (docs/deploy.md).
+    # What the role for plans is allowed (docs/how-to/deploy.md).
     assert asked == {"cloudformation.DescribeStacks", "cloudformation.GetTemplate"}
 
 

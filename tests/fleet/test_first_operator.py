@@ -1,4 +1,4 @@
-"""The steps of docs/aws.md for a deployment without operators, with each process as its own task."""
+"""The steps of docs/reference/aws.md for a deployment without operators, with each process as its own task."""
 
 import ssl
 import subprocess

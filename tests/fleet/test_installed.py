@@ -76,7 +76,7 @@ def test_its_page_leads_to_the_files_of_its_version(wheel: Path) -> None:
 
     at = "https://example.com/ana/ours"
     assert f"Project-URL: Source, {at}\n" in page
-    assert f"({at}/blob/v{VERSION}/docs/operations.md)" in page
+    assert f"({at}/blob/v{VERSION}/docs/how-to/operations.md)" in page
     assert f"]({at}/raw/v{VERSION}/docs/pictures/" in page
     assert not re.findall(r"\]\((?!https://|#)[^)]*\)", page)
 

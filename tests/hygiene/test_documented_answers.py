@@ -31,7 +31,7 @@ def test_the_questions_in_the_readme_have_these_answers(capsys: pytest.CaptureFi
 
 
 def test_the_log_line_in_the_manual_is_understood(capsys: pytest.CaptureFixture[str]) -> None:
-    manual = (REPOSITORY / "docs" / "models.md").read_text()
+    manual = (REPOSITORY / "docs/how-to/llm.md").read_text()
     [command] = [it for it in manual.splitlines() if it.startswith("main.py ask --line")]
 
     assert main.main([*shlex.split(command)[1:], "--no-model"]) == 0
@@ -40,7 +40,7 @@ def test_the_log_line_in_the_manual_is_understood(capsys: pytest.CaptureFixture[
 
 
 def test_the_postmortem_in_the_manual_begins_like_this(capsys: pytest.CaptureFixture[str]) -> None:
-    lines = (REPOSITORY / "docs" / "incidents.md").read_text().splitlines()
+    lines = (REPOSITORY / "docs/how-to/incidents.md").read_text().splitlines()
     shown = [it.removeprefix(">").strip() for it in lines if it.startswith(">")]
     assert len(shown) > 10
 

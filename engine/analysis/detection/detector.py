@@ -25,7 +25,7 @@ METRIC_THRESHOLD_NATS = 7.0
 """Score at which a service's metrics count as anomalous. Reaching it takes at least three steps.
 
 On the pre-fault periods of another system's recordings, thresholds of 7 and 6 nats were exceeded
-0.005 times per service-day, and 5 nats 0.02 times (``docs/detection.md``).
+0.005 times per service-day, and 5 nats 0.02 times (``docs/design/detection.md``).
 """
 
 MIN_STEP_S = BIN_S

@@ -30,11 +30,11 @@ __all__ = [
 
 _HEAD = """\
 # Your fleet, as `main.py connect` found it. Edit it as you like: `main.py connect` shows what is new since.
-# Everything that can stand here: docs/operations.md
+# Everything that can stand here: docs/how-to/operations.md
 """
 _NODE_HEAD = """\
 # What `main.py join` found on this machine. Edit it as you like, then run `main.py join` again.
-# Everything that can stand here: docs/operations.md
+# Everything that can stand here: docs/how-to/operations.md
 """
 _TRUST = "earns_trust = true      # step by step, service by service: main.py trust; what is new there asks first"
 _MODES = {

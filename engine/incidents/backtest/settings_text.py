@@ -43,7 +43,7 @@ _RESOURCE_KEYWORDS = {
 _SHARE = {"ratio", "percent", "pct", "percentage", "utilization", "utilisation", "share"}
 
 _HEAD = """\
-# Your services, as their metrics name them. Edit it as you like: docs/operations.md
+# Your services, as their metrics name them. Edit it as you like: docs/how-to/operations.md
 name = "hindsight"
 earns_trust = true      # step by step, service by service: main.py trust
 

@@ -116,7 +116,7 @@ def troubles(
             NotificationStage.PEOPLE,
             (
                 NotificationField("What", alarm.why),
-                NotificationField("You can", "main.py verify, and docs/consensus.md"),
+                NotificationField("You can", "main.py verify, and docs/design/consensus.md"),
             ),
             is_own=True,
         )

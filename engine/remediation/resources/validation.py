@@ -76,7 +76,7 @@ def _convert(place: str, table: Mapping[str, object], kind: type[T]) -> T:
         return msgspec.convert(table, kind)
     except msgspec.ValidationError as error:
         why = str(error).replace("`$.", "`").replace("Object missing", "missing")
-        raise Malformed(f"{place}: {why}; see docs/operations.md for the form") from None
+        raise Malformed(f"{place}: {why}; see docs/how-to/operations.md for the form") from None
 
 
 def _refuse_unknown(

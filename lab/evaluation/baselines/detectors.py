@@ -14,7 +14,7 @@ from lab.evaluation.method_types import DiagnosisQuery, ReplayAlarm, ReplayForec
 
 EWMA_WEIGHT = 0.01
 MIN_Z, MIN_METRICS = 8.0, 2
-"""The setting used in docs/detection.md: two metrics of a service with a z-score above eight."""
+"""The setting used in docs/design/detection.md: two metrics of a service with a z-score above eight."""
 WARM_UP = 20
 SPANS_MIN_Z = 10.0
 """Tuned on the Nezha Train-Ticket data set."""

@@ -163,7 +163,7 @@ def test_a_run_keeps_its_settings_and_what_its_genesis_pins(folder: Path) -> Non
             "resources.orders: restart: /bin/no-such: no such file",
         ),
         ("fleet = 'fleet.toml'\nresources = 3", "resources is no table"),
-        (f"{GOOD}{ROTA}", "mon-fir.*see docs/telling.md for the form"),
+        (f"{GOOD}{ROTA}", "mon-fir.*see docs/how-to/notifications.md for the form"),
         ("fleet = 'nowhere.toml'", "nowhere.toml: cannot read the manifest"),
     ],
 )

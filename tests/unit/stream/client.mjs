@@ -1,4 +1,4 @@
-// A client of controlroom.v1.json, written from docs/stream.md: node client.mjs URL AT_MS < TOKEN
+// A client of controlroom.v1.json, written from docs/reference/stream.md: node client.mjs URL AT_MS < TOKEN
 // Follows and comes back until the state's time is AT_MS, then prints what it has got.
 import { readFileSync } from "node:fs";
 

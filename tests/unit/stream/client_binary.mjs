@@ -1,4 +1,4 @@
-// The state alone in the binary form, from docs/stream.md: node client_binary.mjs URL AT_MS < TOKEN
+// The state alone in the binary form, from docs/reference/stream.md: node client_binary.mjs URL AT_MS < TOKEN
 // Follows until the state's time is AT_MS, then prints the state as JSON.
 import { readFileSync } from "node:fs";
 const [url, until] = process.argv.slice(2), token = readFileSync(0, "utf8").trim();

@@ -1,4 +1,4 @@
-"""Clients in another language, written from docs/stream.md alone: one for each form."""
+"""Clients in another language, written from docs/reference/stream.md alone: one for each form."""
 
 import asyncio
 import importlib.util

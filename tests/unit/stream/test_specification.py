@@ -1,4 +1,4 @@
-"""docs/stream.md says what the code does: whoever writes a client has nothing else."""
+"""docs/reference/stream.md says what the code does: whoever writes a client has nothing else."""
 
 import re
 from pathlib import Path
@@ -19,7 +19,7 @@ from engine.stream.client import COMMANDS_PER_SECOND, MESSAGES_PER_SECOND
 from engine.stream.connection import FIRST_DELAY_S, MAX_DELAY_S
 from engine.stream.sections import COLUMNS, Section
 
-PAGE = " ".join((Path(__file__).parents[3] / "docs" / "stream.md").read_text().split())
+PAGE = " ".join((Path(__file__).parents[3] / "docs/reference/stream.md").read_text().split())
 
 
 @pytest.mark.parametrize("part", COLUMNS)

@@ -30,7 +30,7 @@ async def change(binding: Systemd, action: Action, effect: ActionContext) -> str
     # Beyond StartLimitBurst, a restart stops the unit without starting it, so reset the counter.
     said = await _systemctl(binding, "reset-failed")
     if said.code and "not loaded" not in said.errors:
-        right = "its user needs a right for that unit, see docs/orchestrators.md"
+        right = "its user needs a right for that unit, see docs/reference/orchestrators.md"
         raise ActionRefusedError(f"systemd refuses: {said.why}; {right}")
     effect.begin()
     if back is None:

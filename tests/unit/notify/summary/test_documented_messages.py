@@ -4,7 +4,7 @@ from pathlib import Path
 
 from tests.messages import written
 
-DOCS = Path(__file__).resolve().parents[4] / "docs" / "telling.md"
+DOCS = Path(__file__).resolve().parents[4] / "docs/how-to/notifications.md"
 
 
 def test_the_messages_in_the_documentation_are_those_that_are_sent() -> None:

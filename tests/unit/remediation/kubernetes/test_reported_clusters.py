@@ -19,7 +19,7 @@ UNSEEN = 50
 """Right answers in the reports that judge, when nobody who wrote the rules had seen them."""
 LEAST_SEEN = 390
 """Right answers in those that the rules were written with: of some, nothing in the objects tells who is at fault."""
-PAGE = Path(__file__).parents[4] / "docs" / "measurements.md"
+PAGE = Path(__file__).parents[4] / "docs/reference/measurements.md"
 NOW_MS = 1_797_750_360_000
 """A minute after the last event."""
 

@@ -74,7 +74,7 @@ def test_units_are_named_as_systemd_and_sudo_call_them() -> None:
 
 
 def test_the_documentation_names_all_that_may_be_read_or_changed() -> None:
-    page = (Path(__file__).parents[4] / "docs" / "orchestrators.md").read_text()
+    page = (Path(__file__).parents[4] / "docs/reference/orchestrators.md").read_text()
     workloads = [Kubernetes("", "shop", "orders"), Kubernetes("", "shop", "db", kind="StatefulSet")]
     rules = [rule for it in yaml.safe_load_all(role_for(workloads)) for rule in it.get("rules", ())]
 
