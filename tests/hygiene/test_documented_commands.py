@@ -25,7 +25,7 @@ DOCUMENTS = [
     for path in (
         REPOSITORY / "README.md",
         REPOSITORY / "CONTRIBUTING.md",
-        *sorted((REPOSITORY / "docs").glob("*.md")),
+        *sorted((REPOSITORY / "docs").rglob("*.md")),
     )
     if path.is_file()
 ]
