@@ -343,7 +343,7 @@ def test_whoever_is_killed_at_any_step_is_taken_up_again_by_the_same_command(sma
 
     bad = small.template(queue(small.name, VisibilityTimeout=60))
     for where, left in (
-        ("ReturnToGood", DeployPhase.ROLLBACK),
+        ("RollBackToKnownGood", DeployPhase.ROLLBACK),
         ("CheckHealth", DeployPhase.RECHECK),
     ):
         done = dies(small, DeployKind.APPLY, where, bad, visibility="30")

@@ -22,7 +22,7 @@ REMADE = {
         "chaos.story.Story(*, detected_ns, diagnosed_ns, decided_ns, acted_ns, diagnosis_right, "
         "actions, needless_actions, handed_over)"
     ),
-    "engine.analysis.diagnosis.lines.line_reasons(history, *, callees, from_s, to_s)",
+    "engine.diagnosis.lines.line_reasons(history, *, callees, from_s, to_s)",
 }
 """Calls of the first release that the second took otherwise: nothing can fit both."""
 
@@ -72,7 +72,7 @@ def test_a_call_goes_on_fitting_where_only_optional_arguments_came(
 
 
 def test_what_was_parted_from_a_module_is_offered_under_its_former_name() -> None:
-    module = _imported("engine.remediation.resources.kubernetes_messages")
+    module = _imported("engine.resources.kubernetes_messages")
 
     assert module.quota_in("exceeded quota: small") == "ResourceQuota small"
 

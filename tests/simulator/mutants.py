@@ -199,7 +199,7 @@ MUTANTS = (
     Mutant(
         "repeated submissions are taken",
         NormalCaseProtocol._check_batch,
-        'raise Refused("batch repeats a submission")',
+        'raise FrameRejected("batch repeats a submission")',
         "continue",
         partial(
             leader.test_a_leader_that_proposes_what_nobody_asked_for_gets_no_vote,
@@ -209,7 +209,7 @@ MUTANTS = (
     Mutant(
         "unsigned submissions are taken",
         Committee.check_submission,
-        'raise Refused("signature of the submission does not fit")',
+        'raise FrameRejected("signature of the submission does not fit")',
         "pass",
         partial(
             leader.test_a_leader_that_proposes_what_nobody_asked_for_gets_no_vote,
@@ -254,7 +254,7 @@ MUTANTS = (
     Mutant(
         "prepared proofs of mixed votes",
         view_change.check_prepared,
-        'raise Refused("prepared proof mixes votes")',
+        'raise FrameRejected("prepared proof mixes votes")',
         "pass",
         forged_proof("mixes votes"),
     ),
@@ -405,7 +405,7 @@ MUTANTS = (
     Mutant(
         "anybody may replace anybody",
         EpochChanges._may_order,
-        "return author in now.operators and duties.get(author, Duty.GOVERN) is Duty.GOVERN",
+        "return author in now.operators and duties.get(author, OperatorRole.GOVERN) is OperatorRole.GOVERN",
         "return True",
         partial(
             charters.test_an_order_that_does_not_count_says_why_and_changes_nothing,

@@ -33,7 +33,7 @@ from engine.server.data_dir.snapshot import (
 
 Progress = Callable[[int, int], None]
 """A callback that receives the number of bytes done and the total."""
-_LEDGER_FILES = "engine/consensus/ledger."
+_LEDGER_FILES = "engine/ledger."
 """The path prefix of the engine's ledger and its archives in a backup."""
 
 

@@ -320,7 +320,7 @@ async def test_the_actuator_acts_once_and_reports_it(
         await machine.obey(order)
 
         assert len(machine.shop.effects) == 1
-        assert set(machine.council.outcomes) == {("Acted", 0, OutcomeKind.DONE)}
+        assert set(machine.council.outcomes) == {("StepExecuted", 0, OutcomeKind.DONE)}
         assert machine.journal.unsettled() == []
         machine.journal.close()
 

@@ -48,7 +48,7 @@ from tests.court import (
 )
 from tests.unit.remediation.actuator.hands import FIRST, Killed, Machine, certify, undo_order
 
-DONE_ONCE = [("Acted", 0, OutcomeKind.DONE)]
+DONE_ONCE = [("StepExecuted", 0, OutcomeKind.DONE)]
 
 
 def good_roll_back() -> RemediationPlan:
@@ -132,7 +132,7 @@ async def test_intended_step_is_not_done_after_its_time(machine: Machine) -> Non
     machine.clock.now_ms = NOT_AFTER_MS
     await machine.restart()
 
-    assert machine.council.outcomes == [("Acted", 0, OutcomeKind.NOT_DONE)]
+    assert machine.council.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
     assert not machine.shop.effects
 
 
@@ -147,7 +147,7 @@ async def test_intended_step_is_not_done_when_frozen_meanwhile(machine: Machine)
     )
     await machine.restart()
 
-    assert machine.council.outcomes == [("Acted", 0, OutcomeKind.NOT_DONE)]
+    assert machine.council.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
     assert not machine.shop.effects
 
 
@@ -168,7 +168,7 @@ async def test_unreachable_for_a_while_is_not_done(machine: Machine) -> None:
 
     await machine.obey(ActionRequest(certify(machine.court, restart())))
 
-    assert machine.council.outcomes == [("Acted", 0, OutcomeKind.NOT_DONE)]
+    assert machine.council.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
 
 
 async def test_unreachable_for_good_is_unknown_and_stays_so(machine: Machine) -> None:
@@ -179,14 +179,14 @@ async def test_unreachable_for_good_is_unknown_and_stays_so(machine: Machine) ->
     machine.shop.unreachable = 0
     await machine.obey(order)
 
-    assert machine.council.outcomes == [("Acted", 0, OutcomeKind.UNKNOWN)]
+    assert machine.council.outcomes == [("StepExecuted", 0, OutcomeKind.UNKNOWN)]
     assert not machine.shop.effects
 
 
 async def test_precondition_that_no_longer_holds_is_not_done(machine: Machine) -> None:
     await machine.obey(ActionRequest(certify(machine.court, restart(pid=1))))
 
-    assert machine.council.outcomes == [("Acted", 0, OutcomeKind.NOT_DONE)]
+    assert machine.council.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
     assert not machine.shop.effects
 
 
@@ -198,7 +198,7 @@ async def test_step_after_one_that_was_not_done_is_not_begun(machine: Machine) -
         ActionRequest(certify(machine.court, plan_of(stale, live, service=PAYMENTS)))
     )
 
-    assert machine.council.outcomes == [("Acted", 0, OutcomeKind.NOT_DONE)]
+    assert machine.council.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
     assert not machine.shop.effects
 
 
@@ -248,7 +248,7 @@ async def test_rate_is_limited_over_all_incidents(machine: Machine) -> None:
 async def test_what_was_not_done_counts_for_nothing_in_the_rate(machine: Machine) -> None:
     await machine.obey(ActionRequest(certify(machine.court, restart(pid=1))))
 
-    assert machine.council.outcomes == [("Acted", 0, OutcomeKind.NOT_DONE)]
+    assert machine.council.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
     assert machine.journal.intended_since(0) == 0
 
 
@@ -404,7 +404,7 @@ async def test_two_agents_words_undo_it_once(machine: Machine) -> None:
     for _ in range(2):
         await machine.obey(undo)
 
-    assert machine.council.outcomes == [*DONE_ONCE, ("Undone", 0, OutcomeKind.DONE)]
+    assert machine.council.outcomes == [*DONE_ONCE, ("UndoStepExecuted", 0, OutcomeKind.DONE)]
     assert machine.shop.running[PAYMENTS].release == FIRST.release
     assert len(machine.shop.effects) == 2
 

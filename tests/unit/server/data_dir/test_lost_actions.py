@@ -10,7 +10,7 @@ from engine.server.data_dir.lost_actions import note_lost_actions
 from tests.court import AGENTS, restart, roll_back
 from tests.unit.remediation.actuator.hands import NOW_MS, Machine, certify, undo_order
 
-UNKNOWN_ONCE = [("Acted", 0, OutcomeKind.UNKNOWN)]
+UNKNOWN_ONCE = [("StepExecuted", 0, OutcomeKind.UNKNOWN)]
 
 
 @pytest.fixture
@@ -56,7 +56,7 @@ async def test_what_the_journal_knows_is_told_again(machine: Machine) -> None:
     assert note(machine) == 1
     await machine.restart()
 
-    assert machine.council.outcomes == [("Acted", 0, OutcomeKind.DONE)]
+    assert machine.council.outcomes == [("StepExecuted", 0, OutcomeKind.DONE)]
     assert len(machine.shop.effects) == 1
 
 
@@ -69,7 +69,7 @@ async def test_an_undo_that_was_fired_is_not_done_again(machine: Machine) -> Non
     await machine.restart()
     await machine.obey(undo_order(machine.court, certificate))
 
-    assert machine.council.outcomes == [("Undone", 0, OutcomeKind.UNKNOWN)]
+    assert machine.council.outcomes == [("UndoStepExecuted", 0, OutcomeKind.UNKNOWN)]
     assert machine.shop.effects == []
 
 

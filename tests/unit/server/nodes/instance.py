@@ -59,9 +59,9 @@ class Instance:
         # Without agents nobody signs the proof of an epoch.
         monkeypatch.setattr(commands, "read_epoch_configs", lambda *_: self.council.constitutions)
         for module in (accept_invitation, node_add, submit):
-            monkeypatch.setattr(module, "LOOK_EVERY_S", TICK_S)
+            monkeypatch.setattr(module, "POLL_INTERVAL_S", TICK_S)
         for module in (join_client, submit):
-            monkeypatch.setattr(module, "SAY_AGAIN_S", 0.3)
+            monkeypatch.setattr(module, "RESUBMIT_AFTER_S", 0.3)
         monkeypatch.setattr(join_client, "RETRY_S", 0.1)
         self.replay, clock = Replay(self.council), SystemClock()
         self.channel = OperatorCommandRouter(
