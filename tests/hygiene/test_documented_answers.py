@@ -19,7 +19,7 @@ def _from_a_checkout(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
 
 
 def test_the_questions_in_the_readme_have_these_answers(capsys: pytest.CaptureFixture[str]) -> None:
-    _, *asked = (REPOSITORY / "README.md").read_text().split("$ main.py ask ")
+    _, *asked = (REPOSITORY / "README.md").read_text().split("$ incident-commander ask ")
     assert len(asked) == 2
 
     for block in asked:

@@ -405,8 +405,8 @@ MUTANTS = (
     Mutant(
         "anybody may replace anybody",
         EpochChanges._may_order,
-        "return author in now.operators and duties.get(author, OperatorRole.GOVERN) is OperatorRole.GOVERN",
-        "return True",
+        "    return (\n        author in now.operators",
+        "    return True or (\n        author in now.operators",
         partial(
             charters.test_an_order_that_does_not_count_says_why_and_changes_nothing,
             AGENTS[0],
