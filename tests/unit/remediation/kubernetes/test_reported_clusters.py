@@ -77,7 +77,7 @@ def test_what_the_rules_were_written_with_is_named_first() -> None:
 
 
 def test_what_they_had_never_seen_is_named_as_often_as_the_documentation_says() -> None:
-    row = f"| {len(JUDGES)} from such reports, which nobody had seen who wrote the rules |"
+    row = f"| {len(JUDGES)} from public issue reports, held out from the rules' authors |"
     right = sum(map(is_right, JUDGES))
     assert f"{row} {right} | {UNSEEN} |" in PAGE.read_text()
     assert right >= UNSEEN
