@@ -20,7 +20,7 @@ SCRIPTS = Path(sysconfig.get_path("scripts"))
 PINS = tuple(f"requirements/{name}.txt" for name in ("aws", "base", "shop"))
 IMAGE = ("Dockerfile", ".dockerignore", *PINS)
 """An image for containers is made with these, also from an installed copy."""
-PACKED = ("assets", "chaos", "controlroom", "engine", "infra", "lab", "main.py", *IMAGE)
+PACKED = ("assets", "chaos", "controlroom", "engine", "infra", "lab", "main.py", "py.typed", *IMAGE)
 STORY = [
     "automation: low auto, medium auto, high auto (auto for all risks: a drill)",
     "swarm         ready",
