@@ -138,7 +138,3 @@ def probe_seconds(paths: DataPaths) -> list[SloProbeSecond]:
         return read_probe_log(paths.probe_log.read_bytes())
     except OSError:
         return []
-
-
-LedgerWatch = LedgerTail
-"""Its former name."""

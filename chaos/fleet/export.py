@@ -53,7 +53,3 @@ async def _send(session: aiohttp.ClientSession, door: SpanEndpoint, body: bytes)
             await answer.read()
     except (aiohttp.ClientError, TimeoutError, OSError):
         pass  # Losing some telemetry is acceptable and is part of a drill.
-
-
-Door = SpanEndpoint
-"""Its former name."""

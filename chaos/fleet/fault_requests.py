@@ -155,7 +155,3 @@ class FaultSocketClient:
         if answer.refused:
             raise PermissionError(f"{self._socket}: refused: {answer.refused}")
         return answer
-
-
-DrillDoor = FaultSocketClient
-"""Its former name."""

@@ -272,7 +272,3 @@ class FaultHandler:
 
 def _effect_reply(found: FaultEffect | str) -> DrillReply:
     return DrillReply(refused=found) if isinstance(found, str) else DrillReply(effect=found)
-
-
-DrillDesk = FaultHandler
-"""Its former name."""

@@ -89,7 +89,3 @@ class LineServer:
         if self._open:
             await asyncio.wait(tuple(self._open))
         self._socket.unlink(missing_ok=True)
-
-
-Door = LineServer
-"""Its former name."""

@@ -145,7 +145,3 @@ class FleetPoller:
             await seen.fleet.place.link(take, SUBSCRIPTION).run()
         except Exception as error:  # A bug that affects one engine must not hide the others.
             seen.why = f"the link failed: {error!r}"
-
-
-FleetWatch = FleetPoller
-"""Its former name."""

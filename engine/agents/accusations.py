@@ -47,7 +47,3 @@ class Accusations:
     def _counts(self, charge: EquivocationProven) -> bool:
         council = self._replay.council
         return council.convict(charge, council.constitutions)
-
-
-Charges = Accusations
-"""Its former name."""

@@ -77,7 +77,3 @@ def plan_ttl_ms(plan: RemediationPlan, council: IncidentStateMachine) -> int:
 def has_valid_expiry(plan: RemediationPlan, council: IncidentStateMachine, now_ms: int) -> bool:
     """Check whether a plan has not expired and expires within the lifetime that policy allows."""
     return now_ms < plan.not_after_ms <= now_ms + plan_ttl_ms(plan, council)
-
-
-rests_on_hearsay = rests_on_relayed
-"""Its former name."""

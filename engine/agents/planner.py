@@ -526,7 +526,3 @@ class AgentPlanner:
                 continue
             if self._once("elapsed", incident.key, str(attempt.number), str(step)):
                 yield StepTimedOut(incident.key, attempt.number, step)
-
-
-Spoken = StatementLog
-"""Its former name."""

@@ -126,7 +126,3 @@ def _record(identity: str, operation: Operation) -> bytes:
 def _head(body: bytes) -> bytes:
     length = len(body).to_bytes(4, "big")
     return length + zlib.crc32(length).to_bytes(4, "big") + zlib.crc32(body).to_bytes(4, "big")
-
-
-SpokenFile = StatementFile
-"""Its former name."""

@@ -106,7 +106,3 @@ async def _send_request(
     finally:
         writer.close()
     raise ConnectionError("the scribe ended before it had answered")
-
-
-open_door = serve_requests
-"""Its former name."""

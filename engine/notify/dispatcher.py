@@ -194,7 +194,3 @@ class Dispatcher:
     def say(self, situation: EngineStatusReport, signer: Signer, now_ms: int) -> tuple[bytes, ...]:
         """Return signed submissions for the responses that are not yet in the ledger."""
         return self._memory.speech.say(situation, signer, now_ms)
-
-
-Desk = Dispatcher
-"""Its former name."""

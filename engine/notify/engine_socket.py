@@ -66,7 +66,3 @@ class NotifierConnection:
         if self._streams is not None:
             self._streams[1].close()
             self._streams = None
-
-
-open_door = serve_engine
-"""Its former name."""

@@ -239,7 +239,3 @@ class Sender:
         self._pauses[scope] = DeliveryBackoff(began_ms, failures + 1, asked_s)
         self.why, self.stuck_ms = to_plain_line(str(error)), self.stuck_ms or now_ms
         log.warning("not_told", way=self.name, act=due.act, message=due.message.name, why=self.why)
-
-
-Courier = Sender
-"""Its former name."""

@@ -54,7 +54,3 @@ def serve_log_socket(
             callers -= 1
 
     return serve_socket(paths.log_socket, attend, shared=True) if logs else nullcontext()
-
-
-open_log_door = serve_log_socket
-"""Its former name."""

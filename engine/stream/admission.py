@@ -195,7 +195,3 @@ class Admission:
         del response.headers["Content-Type"]
         response.headers["Content-Type"] = CONTENT_TYPE
         return response
-
-
-Door = Admission
-"""Its former name."""

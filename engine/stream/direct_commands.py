@@ -77,7 +77,3 @@ class DirectCommandVerifier:
         if order.counter <= self._last.get(order.author, 0):
             raise Malformed("it came before")
         return order
-
-
-OrderDesk = DirectCommandVerifier
-"""Its former name."""

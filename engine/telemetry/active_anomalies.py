@@ -34,7 +34,3 @@ class AnomalySource(Protocol):
     def standing(self, now_s: float) -> Sequence[ActiveAnomaly]:
         """Return the active anomalies, most likely first."""
         ...
-
-
-Watch = AnomalySource
-"""Its former name."""

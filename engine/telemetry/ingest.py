@@ -25,7 +25,7 @@ from engine.telemetry.upstream_lines import UpstreamLineTracker
 if TYPE_CHECKING:
     from engine.core.types import ServiceName, SignalKind
 
-__all__ = ["Ears", "Ingest", "ResourceLimitSpec", "Sinks"]
+__all__ = ["Ingest", "ResourceLimitSpec", "Sinks"]
 
 MAX_UNKNOWN_SERVICES = 256
 """Maximum number of unknown service names to log, so that a large cluster does not flood the log."""
@@ -216,11 +216,3 @@ class Ingest:
             if is_copy is relayed:
                 found += counter.seen(now_ms, service, relayed=relayed)
         return found
-
-
-Hearing = Ingest
-"""Its former name."""
-
-
-Ears = Sinks
-"""Its former name."""

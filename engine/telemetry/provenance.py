@@ -102,7 +102,3 @@ class Provenance:
 
 
 __all__ = ["DirectSenders", "Provenance", "RelayedCalls"]
-
-
-Hearsay = Provenance
-"""Its former name."""

@@ -206,7 +206,3 @@ def _reading(at_ms: int, link: tuple[str, str], counters: dict[str, int]) -> Lin
     caller, callee = link
     counts: list[Any] = [counters.get(name, 0) for name in _COUNTERS]
     return LinkObservation(at_ms, caller, callee, *counts)
-
-
-Retelling = RecordsToObservations
-"""Its former name."""

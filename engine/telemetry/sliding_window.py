@@ -793,7 +793,3 @@ def _has_crashed(before: ServiceStatus, now: ServiceStatus) -> bool:
 
 
 __all__ = ["STALE_MS", "Link", "LogCount", "SlidingWindow"]
-
-
-Window = SlidingWindow
-"""Its former name."""

@@ -49,7 +49,3 @@ async def _take(
     while True:
         await asyncio.sleep(TAKE_EVERY_S)
         keep([it for it in intake.take() if isinstance(it, TraceSpan)], clock.unix_ms())
-
-
-open_fleet_door = serve_span_intake
-"""Its former name."""

@@ -251,7 +251,3 @@ def _add_budget(part: StackContext, stack: cdk.Stack) -> None:
         if address
         else None,
     )
-
-
-Watch = AlarmRule
-"""Its former name."""

@@ -171,7 +171,3 @@ def _manifest_of(recording: TelemetryRecording) -> Manifest:
         ),
         call=tuple(CallSpec(caller, ServiceName(callee)) for caller, callee in calls),
     )
-
-
-FleetWatch = FleetDetector
-"""Its former name."""

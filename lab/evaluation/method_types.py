@@ -103,11 +103,3 @@ class EvaluationMethod(msgspec.Struct, frozen=True):
     summary: str
     watch: Callable[[TelemetryRecording], ReplayDetector]
     diagnose: Diagnose
-
-
-Watch = ReplayDetector
-"""Its former name."""
-
-
-DiagnosingWatch = DiagnosingDetector
-"""Its former name."""

@@ -188,7 +188,3 @@ def own_diagnosis(
         found.confidence,
         blame(history, found.ranking, question.page, began_s).ref,
     )
-
-
-Watch = OwnDetector
-"""Its former name."""

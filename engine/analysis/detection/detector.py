@@ -159,7 +159,3 @@ class AnomalyDetector:
                 yield DetectedAnomaly(
                     row.service, row.signal, nats, since_s, row.other, strength=nats / THRESHOLD
                 )
-
-
-SystemWatch = AnomalyDetector
-"""Its former name."""

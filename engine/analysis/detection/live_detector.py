@@ -171,7 +171,3 @@ class LiveDetector:
 def _likelihood(nats: float, sure: float) -> float:
     """Return the probability that an anomaly is real. Each extra nat multiplies the odds by e."""
     return 1.0 / (1.0 + exp(sure - nats) / CONFIRMATION_ODDS)
-
-
-LiveWatch = LiveDetector
-"""Its former name."""

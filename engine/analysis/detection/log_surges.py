@@ -110,7 +110,3 @@ class LogSurges:
             # Clip spikes so that they do not inflate the baseline.
             log.usual += SMOOTHING_FACTOR * (min(log.loud, most + 1.0) - log.usual)
         log.lines = log.loud = log.new = 0
-
-
-Outcry = LogSurges
-"""Its former name."""

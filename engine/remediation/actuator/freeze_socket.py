@@ -89,7 +89,3 @@ async def send_freeze_command(path: Path, signed: bytes) -> str:
             return (await reader.readline()).decode().strip()
         finally:
             writer.close()
-
-
-open_door = serve_freeze_socket
-"""Its former name."""

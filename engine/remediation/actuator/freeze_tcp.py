@@ -77,7 +77,3 @@ async def send_remote_freeze_command(
 
 def _reply_digest(request: bytes, answer: str) -> bytes:
     return digest_of("answer", request, answer.encode())
-
-
-open_far_door = serve_freeze_port
-"""Its former name."""

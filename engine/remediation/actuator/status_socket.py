@@ -55,7 +55,3 @@ def serve_status_socket(
 async def _discard_input(reader: asyncio.StreamReader) -> None:
     while await reader.read(DISCARD_CHUNK_BYTES):
         pass
-
-
-open_status_door = serve_status_socket
-"""Its former name."""

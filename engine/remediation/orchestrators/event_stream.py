@@ -84,7 +84,3 @@ class EventStream:
         """Check whether the watch command is running and has had time to connect."""
         since_s = self._open_since_s
         return since_s is not None and asyncio.get_running_loop().time() - since_s > CONNECTED_S
-
-
-OpenWatch = EventStream
-"""Its former name."""

@@ -405,7 +405,3 @@ def _key(paths: DataPaths, name: str) -> Path:
 
 def _request_path(paths: DataPaths, name: str) -> Path:
     return paths.awaited / f"{name}.word"
-
-
-Desk = Enrolment
-"""Its former name."""

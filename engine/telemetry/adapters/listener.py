@@ -367,7 +367,3 @@ async def serve_ingest(
             await watch
         server.close()
         await doors.close()
-
-
-Doors = IngestServer
-"""Its former name."""
