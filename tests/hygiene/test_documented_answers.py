@@ -32,7 +32,7 @@ def test_the_questions_in_the_readme_have_these_answers(capsys: pytest.CaptureFi
 
 def test_the_log_line_in_the_manual_is_understood(capsys: pytest.CaptureFixture[str]) -> None:
     manual = (REPOSITORY / "docs/how-to/llm.md").read_text()
-    [command] = [it for it in manual.splitlines() if it.startswith("main.py ask --line")]
+    [command] = [it for it in manual.splitlines() if " ask --line " in it]
 
     assert main.main([*shlex.split(command)[1:], "--no-model"]) == 0
 
