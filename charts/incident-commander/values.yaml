@@ -18,7 +18,7 @@ persistence:
 telemetry:
   tlsSecret: ""
 
-# What [tell] and [models] need, as variables of the engine: [{ secretRef: { name: pager } }]
+# What [notify] and [llm] need, as variables of the engine: [{ secretRef: { name: pager } }]
 envFrom: []
 
 resources:

@@ -310,6 +310,7 @@ def add_to_settings(
     args: argparse.Namespace, found: "ScanResult", questions: TerminalPrompter
 ) -> None:
     """Show discovered items that the settings file lacks, and add them if the user agrees."""
+    from engine._compat.settings import read_aliased_toml
     from engine.config.discovery.settings_diff import new_and_missing_services, new_calls
     from engine.config.discovery.settings_text import call_text, probe_table_text, services_text
     from engine.config.loader import read_settings
@@ -330,12 +331,13 @@ def add_to_settings(
         _print_lines(f"new: {names}; {settings.fleet} holds your fleet: add them there")
     elif new:
         calls = [it for it in found.calls if it.callee in known]
-        more = {it.name: services_text([it], calls) for it in new}
+        old_names = read_aliased_toml(args.file, "settings").old_names
+        more = {it.name: services_text([it], calls, old_names) for it in new}
     if not settings.fleet:
         seen = new_calls(found.calls, manifest)
         more |= {f"{it.caller} calls {it.callee}": call_text(it) for it in seen}
     if settings.promise is None and found.promise is not None:
-        more["[promise]"] = probe_table_text(found.promise, known)
+        more["[probe]"] = probe_table_text(found.promise, known)
     if not more:
         _print_lines(*([f"{args.file} has all of them"] if found.services and not new else []))
     elif questions.agreed(f"New: {', '.join(more)}. Add to {args.file}?", default=args.yes):

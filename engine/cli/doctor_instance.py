@@ -210,7 +210,7 @@ def _check_notifications(paths: DataPaths) -> DoctorFinding:
             "people",
             DoctorStatus.MISSING,
             "nobody is told of what the swarm cannot mend, but who looks at a screen",
-            'in the settings: [tell] slack = "#incidents", page = "pagerduty" (docs/how-to/notifications.md)',
+            'in the settings: [notify] slack = "#incidents", page = "pagerduty" (docs/how-to/notifications.md)',
         )
     state = read_states(paths.processes).get("teller")
     if state is None or not state.pid or not Path(f"/proc/{state.pid}").exists():

@@ -1,4 +1,4 @@
-"""The ``[models]`` checks of ``main.py doctor``: which LLMs are used and their prices.
+"""The ``[llm]`` checks of ``main.py doctor``: which LLMs are used and their prices.
 
 The checks do not generate any text.
 """
@@ -38,7 +38,7 @@ def _check_search_models(models: LlmConfig) -> Iterator[DoctorFinding]:
         price = price_of(priced, models.price, is_here=models.embeds_here)
         if price is None:
             detail = f"nobody knows what {who} costs, so runbooks are found by words alone"
-            remedy = f'[models.price] "{who}" = {{ input = 0.1, output = 0 }}'
+            remedy = f'[llm.price] "{who}" = {{ input = 0.1, output = 0 }}'
             yield DoctorFinding("models, runbooks", DoctorStatus.MISSING, detail, remedy)
         else:
             detail = f"{who}: {price.input:g} dollars a million tokens"
@@ -59,8 +59,6 @@ async def _check_chat_models(models: LlmConfig) -> list[DoctorFinding]:
     if why:
         detail = f"{why}; until then answers come in our own words"
         found.append(
-            DoctorFinding(
-                "models", DoctorStatus.MISSING, detail, "edit [models]: docs/how-to/llm.md"
-            )
+            DoctorFinding("models", DoctorStatus.MISSING, detail, "edit [llm]: docs/how-to/llm.md")
         )
     return found

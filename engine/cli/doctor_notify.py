@@ -1,4 +1,4 @@
-"""The ``[tell]`` checks of ``main.py doctor``: would notifications be delivered? Nothing is sent."""
+"""The ``[notify]`` checks of ``main.py doctor``: would notifications be delivered? Nothing is sent."""
 
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -47,32 +47,37 @@ def examine_notify(
     if tell.skipped:
         detail = f"{tell.skipped} of those in page names nobody and is skipped"
         yield DoctorFinding(
-            "tell", DoctorStatus.MISSING, detail, 'in [tell]: mail = "name@example.com"'
+            "tell", DoctorStatus.MISSING, detail, 'in [notify]: mail = "name@example.com"'
         )
     if free := schedule_gaps(step.when for step in tell.steps):
         detail = f"nobody in page is on duty: {', '.join(free)}; everybody is called then"
-        yield DoctorFinding("tell", DoctorStatus.OPTIONAL, detail, "in [tell], page: widen a when")
+        yield DoctorFinding(
+            "tell", DoctorStatus.OPTIONAL, detail, "in [notify], page: widen a when"
+        )
     if any(step.when for step in tell.steps) and not tell.zone:
         detail = "the rota goes by this machine's clock"
         yield DoctorFinding(
-            "tell", DoctorStatus.OPTIONAL, detail, 'in [tell]: zone = "Europe/London"'
+            "tell", DoctorStatus.OPTIONAL, detail, 'in [notify]: timezone = "Europe/London"'
         )
     if tell.discord and not tell.discord_mention:
         detail = (
             "a page mentions nobody, so it is silent on a server that notifies for mentions only"
         )
         yield DoctorFinding(
-            "tell discord", DoctorStatus.OPTIONAL, detail, 'in [tell]: discord_mention = "ROLE_ID"'
+            "tell discord",
+            DoctorStatus.OPTIONAL,
+            detail,
+            'in [notify]: discord_mention = "ROLE_ID"',
         )
     if called == {"teams"}:
         detail = "Teams does not confirm that a card was posted, and no other channel pages"
         yield DoctorFinding(
-            "tell teams", DoctorStatus.OPTIONAL, detail, 'in [tell]: page = ["teams", "mail"]'
+            "tell teams", DoctorStatus.OPTIONAL, detail, 'in [notify]: page = ["teams", "mail"]'
         )
     if not called and not (handover and NotifierProcessConfig(handover=handover).ways):
         detail = "nobody is woken: nothing in [tell] pages"
         yield DoctorFinding(
-            "tell", DoctorStatus.MISSING, detail, 'in [tell]: page = "pagerduty", or "mail"'
+            "tell", DoctorStatus.MISSING, detail, 'in [notify]: page = "pagerduty", or "mail"'
         )
 
 
@@ -92,7 +97,9 @@ def _check_channel(way: str, tell: NotifyConfig, secrets: Secrets) -> Iterator[D
     found = [_secret(f"tell {way}", name, secrets) for name in needed]
     if way == "command" and (objection := objection_to(tell.command)):
         found.append(
-            DoctorFinding("tell command", DoctorStatus.MISSING, objection, "edit command in [tell]")
+            DoctorFinding(
+                "tell command", DoctorStatus.MISSING, objection, "edit command in [notify]"
+            )
         )
     wrong = [it for it in found if it.status is not DoctorStatus.OK]
     if wrong:

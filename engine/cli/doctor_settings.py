@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 
+from engine._compat.settings import FileKind, read_aliased_toml
 from engine.cli.doctor_llm import examine_llm
 from engine.cli.doctor_notify import examine_handover, examine_notify
 from engine.cli.finding import DoctorFinding, DoctorStatus
@@ -50,6 +51,7 @@ def examine_settings(file: Path) -> Iterator[DoctorFinding]:
     yield DoctorFinding(
         "settings", DoctorStatus.OK, f"{file}: fleet {manifest.name}, {agents} agents"
     )
+    yield from _old_names(settings, file)
     yield from _check_ingest(settings)
     yield from _probe(settings)
     for server in settings.prometheus:
@@ -74,6 +76,21 @@ def examine_settings(file: Path) -> Iterator[DoctorFinding]:
         yield from _aws(settings)
 
 
+def _old_names(settings: EngineSettings, file: Path) -> Iterator[DoctorFinding]:
+    """List the old names in the settings file, and in the fleet and policy files that it refers to."""
+    files: dict[FileKind, str] = {
+        "settings": file.name,
+        "fleet": settings.fleet,
+        "policy": settings.policy,
+    }
+    for kind, name in files.items():
+        path = file.parent / name
+        if name and (old_names := read_aliased_toml(path, kind).old_names):
+            renames = ", ".join(f"{old} to {new}" for old, new in old_names.items())
+            detail = f"{path} uses old names, which still work"
+            yield DoctorFinding("setting names", DoctorStatus.OPTIONAL, detail, f"rename {renames}")
+
+
 def _probe(settings: EngineSettings) -> Iterator[DoctorFinding]:
     if settings.promise is not None and settings.promise.url:
         from engine.cli.doctor_probe import examine_probe  # Loads aiohttp.
@@ -92,10 +109,10 @@ def _check_ingest(settings: EngineSettings) -> Iterator[DoctorFinding]:
     ]
     wanted = f"{doors.host}:{doors.port} and the {settings.agents} that follow"
     if len(open_now) == settings.agents + 1:
-        yield DoctorFinding("doors", DoctorStatus.OK, f"{wanted} are open")
+        yield DoctorFinding("ingest", DoctorStatus.OK, f"{wanted} are open")
     else:
         detail = f"{wanted}: {len(open_now)} of {settings.agents + 1} open; is the engine running?"
-        yield DoctorFinding("doors", DoctorStatus.OPTIONAL, detail, "main.py engine --config FILE")
+        yield DoctorFinding("ingest", DoctorStatus.OPTIONAL, detail, "main.py engine --config FILE")
 
 
 def _listens(host: str, port: int) -> bool:

@@ -87,12 +87,12 @@ def _check_monitor_options(args: argparse.Namespace) -> None:
     config = args.config
     if config is None:
         raise CommandError(
-            "who is told from here? write [tell] or [handover] into a file, and name it: --config outside.toml "
+            "who is told from here? write [notify] or [handover] into a file, and name it: --config outside.toml "
             "(docs/how-to/external-monitor.md)",
             exit_code=2,
         )
     if not has_channel(read_notify_settings(config)):
-        raise CommandError(f"{config}: nobody is told: write [tell] or [handover]", exit_code=2)
+        raise CommandError(f"{config}: nobody is told: write [notify] or [handover]", exit_code=2)
     check_monitor_settings(MonitorSettings(args.url or "", str(config), also=tuple(args.also)))
 
 

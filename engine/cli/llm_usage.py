@@ -67,7 +67,7 @@ def run(args: argparse.Namespace) -> int:
         return 0
     path, now_ms = cost_store_path(_data_paths(args.run_dir)), SystemClock().unix_ms()
     if not path.exists():
-        print("no model was ever asked; [models] in the settings names one: docs/how-to/llm.md")
+        print("no model was ever asked; [llm] in the settings names one: docs/how-to/llm.md")
         return 0
     with closing(LlmCostStore(path)) as accounts:
         if args.helped or args.did_not_help:

@@ -110,7 +110,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _settings(args: argparse.Namespace) -> NotifierProcessConfig:
-    """Return the ``[tell]`` and ``[handover]`` settings from ``--config``, or else from the instance."""
+    """Return the ``[notify]`` and ``[handover]`` settings from ``--config``, or else from the instance."""
     files = [args.config] if args.config is not None else []
     if args.config is not None and not args.config.exists():
         raise CommandError(f"{args.config}: no such file", exit_code=2)
@@ -126,7 +126,7 @@ def _settings(args: argparse.Namespace) -> NotifierProcessConfig:
     if tell is not None or orders.ways:
         return orders
     where = str(args.config) if args.config else "--config FILE names none, and no live run has any"
-    raise CommandError(f'{where}: no [tell]; add for instance: [tell] slack = "#incidents"')
+    raise CommandError(f'{where}: no [notify]; add for instance: [notify] slack = "#incidents"')
 
 
 def _handover_in(file: Path) -> EscalationConfig:
@@ -162,7 +162,7 @@ async def _test(orders: NotifierProcessConfig, only: str) -> int:
         instead = (
             f"; try [handover]: main.py tell --test {HANDOVER}" if HANDOVER in orders.ways else ""
         )
-        raise CommandError(f"[tell] names no {only or 'way'}{instead}", exit_code=2)
+        raise CommandError(f"[notify] names no {only or 'way'}{instead}", exit_code=2)
     return int(not good)
 
 
@@ -176,7 +176,7 @@ def open_notification_lines(paths: DataPaths) -> Iterator[str]:
         Malformed: The notifier's journal cannot be read.
     """
     if not paths.teller_journal.exists():
-        yield "nobody is told of anything: the settings have no [tell] (docs/how-to/notifications.md)"
+        yield "nobody is told of anything: the settings have no [notify] (docs/how-to/notifications.md)"
         return
     with closing(DeliveryJournal(paths.teller_journal)) as journal:
         memory = msgspec.json.decode(journal.state or b"{}", type=DispatcherState)
@@ -216,7 +216,7 @@ def personal_link(paths: DataPaths, person: str, until_ms: int) -> str:
     tell = read_notifier_config(paths).tell if paths.teller_orders.exists() else None
     if tell is None or not tell.public_url:
         raise Malformed(
-            'messages have no pages: [tell] needs public_url = "https://…" (docs/how-to/notifications.md); then start '
+            'messages have no pages: [notify] needs public_url = "https://…" (docs/how-to/notifications.md); then start '
             "the engine anew"
         )
     link = PageLinkSigner(
@@ -235,7 +235,9 @@ async def _authorize_notifier(paths: DataPaths) -> None:
     genesis = genesis_file.read(paths.genesis)
     now = read_epoch_configs(paths.charters, genesis, Ed25519Verifier())[-1]
     if not (paths.teller / "key").exists():
-        raise CommandError(f"{paths.root}: no teller was ever started: the settings have no [tell]")
+        raise CommandError(
+            f"{paths.root}: no teller was ever started: the settings have no [notify]"
+        )
     signer = Ed25519Signer.load(paths.teller / "key")
     if amendments_of(now).speakers.get(NOTIFIER_AUTHOR) == signer.public_key:
         print("it speaks for people already")

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from pathlib import Path
 
+from engine._compat.settings import read_aliased_toml
 from engine.cli.unit_paths import restart_command
 from engine.config.loader import EngineSettings, settings_of
 from engine.core.io.files import replace_file
@@ -32,15 +33,16 @@ def reload_settings(
     ``former`` and ``settings`` are the parsed old and new settings.
     """
     changed = _changed(former, settings)
+    key = read_aliased_toml(file, "settings").key
     replace_file(paths.settings, toml_text(file))
     replace_file(paths.settings_place, f"{file.resolve()}\n")
     if now := changed & _RELOADED_LIVE:
-        yield f"taken up within seconds: {', '.join(sorted(now))}"
+        yield f"taken up within seconds: {', '.join(sorted(map(key, now)))}"
     if law := changed & _POLICY_SECTIONS:
         yield f"not in force yet: {', '.join(sorted(law))}; order it: main.py policy set {file}"
     if later := changed - _RELOADED_LIVE - _POLICY_SECTIONS:
         yield (
-            f"counts from the next start of the engine on: {', '.join(sorted(later))}; "
+            f"counts from the next start of the engine on: {', '.join(sorted(map(key, later)))}; "
             f"start it anew: {_restart_hint(paths, file)}"
         )
 

@@ -13,6 +13,7 @@ from urllib.parse import urlsplit
 
 import msgspec
 
+from engine._compat.settings import AliasedToml, read_aliased_toml
 from engine.config.services import ServiceNameMatcher, manifest_text, read_fleet, take_fleet
 from engine.consensus.cluster.fleet_manifest import Manifest, read_manifest
 from engine.consensus.cluster.policy import (
@@ -94,10 +95,15 @@ class IngestConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
 
     host: str = "127.0.0.1"
+    """The address to listen on."""
     port: Port = 4318
+    """The port that feeds all agents. Each of the following ports feeds one agent."""
     certificate: str = ""
+    """The path of the TLS certificate, as a PEM file."""
     key: str = ""
+    """The path of the private key for ``certificate``."""
     names: tuple[str, ...] = ()
+    """Additional host names that senders may use in their requests."""
     token_file: str = ""
     """A 0600 file with the senders' bearer token, created if missing. Defaults to the instance's own token."""
     token_variable: str = ""
@@ -108,7 +114,9 @@ class LogFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A log to follow: a file, a unit's journal, a container's log or a command's output."""
 
     service: str
+    """The service that writes the log."""
     path: str = ""
+    """The path of a log file."""
     format: LogFormat = LogFormat.JSON
     """The format of a log file. The formats of the other sources are known."""
     unit: str = ""
@@ -133,11 +141,13 @@ class MetricLimitConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True)
     """A metric with a limit. The swarm warns before the limit is reached."""
 
     service: str
+    """The service that the metric belongs to."""
     metric: str
     """The metric's name in its source."""
     kind: SignalKind
     """``memory``, ``disk``, ``files``, ``pool``, ``queue`` or ``quota``."""
     limit: Annotated[float, msgspec.Meta(gt=0)]
+    """The value at which the resource is used up, in the metric's unit."""
 
     def __post_init__(self) -> None:
         """Require a kind of limited resource and a finite limit."""
@@ -201,6 +211,7 @@ class LedgerMirrorConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True
     """A DynamoDB table that the ledger is copied to."""
 
     table: str
+    """The name of the DynamoDB table."""
 
 
 class RunbooksConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -260,25 +271,37 @@ class EngineSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     models: LlmConfig | None = None
     """The LLMs that write answers and drafts. Without this section, no LLM is used."""
     agents: int = 5
+    """The number of agents in the swarm."""
     doors: IngestConfig | None = None
+    """The ingest endpoint for OTLP telemetry and Alertmanager webhooks."""
     prometheus: tuple[PrometheusConfig, ...] = ()
+    """The Prometheus servers to query."""
     log: tuple[LogFile, ...] = ()
+    """The logs to follow."""
     health: dict[str, HealthUrl] = {}
     """By service: a URL that returns 200 while the service is healthy, or ``tcp://host:port``."""
     promise: ProbeConfig | None = None
+    """The probe that checks the SLO."""
     limit: tuple[MetricLimitConfig, ...] = ()
+    """The metrics that have a limit."""
     cloudwatch: cloudwatch_settings.CloudWatchConfig | None = None
+    """The metrics, log groups and alarms to read from CloudWatch."""
     resources: dict[str, Binding] = {}
     """By service: the AWS or local resource that runs it. Services without one are only monitored."""
     mirror: LedgerMirrorConfig | None = None
+    """The DynamoDB table that the ledger is copied to."""
     events: EventExportConfig | None = None
+    """The AWS targets that receive the ledger's operations as events."""
     runbooks: RunbooksConfig | None = None
+    """The location of your runbooks."""
     mcp: dict[str, ExternalMcpServerConfig] = {}
     """External MCP servers, and which of their tools may be called about an incident."""
     alerts: ExternalAlertsConfig = ExternalAlertsConfig()
+    """The handling of alerts that other systems send."""
     host: dict[str, HostName] = {}
     """By service: the host name to send with its health check, if the URL has only an IP address."""
     changes: GitChangesConfig | None = None
+    """The git repository that shows what each release changed."""
     environment: str | tuple[str, ...] = ()
     """The environment that this instance monitors. Telemetry that names another one is left out."""
 
@@ -297,7 +320,7 @@ def read_settings(path: Path) -> tuple[EngineSettings, Manifest, Rules]:
     Raises:
         Malformed: A file is missing or invalid. The message gives the file, the location and the fix.
     """
-    settings, manifest = _parse(path)
+    settings, manifest, file = _parse(path)
     if manifest is None:
         manifest = read_fleet(path.parent / settings.fleet)
     try:
@@ -306,7 +329,7 @@ def read_settings(path: Path) -> tuple[EngineSettings, Manifest, Rules]:
     except Malformed as error:
         objection = str(error)
     if objection:
-        raise Malformed(f"{path}: {objection}")
+        raise Malformed(f"{path}: {file.as_written(objection)}")
     if settings.policy:
         return settings, manifest, read_rules(path.parent / settings.policy)
     automation, handover = (
@@ -329,22 +352,24 @@ def read_policy(path: Path) -> Rules:
     return read_settings(path)[2] if keys & {"fleet", "service"} else read_rules(path)
 
 
-def _parse(path: Path) -> tuple[EngineSettings, Manifest | None]:
-    """Parse the settings file. Also return the fleet if it is defined inline."""
+def _parse(path: Path) -> tuple[EngineSettings, Manifest | None, AliasedToml]:
+    """Parse the settings file. Also return the fleet if it is defined inline, and the file's spellings."""
     try:
-        found = read_toml(path)
+        file = read_aliased_toml(path, "settings")
     except OSError as error:
         raise Malformed(f"{path}: cannot read the settings: {error.strerror}") from None
     try:
-        manifest, found = take_fleet(found, path.stem)
+        manifest, found = take_fleet(file.tables, path.stem)
         # Decode resources first, so that an error can list the fields of the resource's kind.
         found["resources"] = read_resources(found.get("resources", {}))
-        return msgspec.convert(found, EngineSettings), manifest
+        return msgspec.convert(found, EngineSettings), manifest, file
     except Malformed as error:
-        raise Malformed(f"{path}: {error}") from None
+        raise Malformed(f"{path}: {file.as_written(error)}") from None
     except msgspec.ValidationError as error:
-        page = "telling" if "`$.tell" in str(error) else "operations"
-        raise Malformed(f"{path}: {error}; see docs/{page}.md for the form") from None
+        page = "notifications" if "`$.tell" in str(error) else "operations"
+        raise Malformed(
+            f"{path}: {file.as_written(error)}; see docs/how-to/{page}.md for the form"
+        ) from None
 
 
 def _with_known_names(settings: EngineSettings, manifest: Manifest) -> EngineSettings:
@@ -506,6 +531,6 @@ def settings_of(paths: DataPaths) -> EngineSettings | None:
     """
     if not paths.settings.exists():
         return None
-    settings, manifest = _parse(paths.settings)
+    settings, manifest, _ = _parse(paths.settings)
     # Prefer the inline fleet, because the fleet may have changed since bootstrap.
     return _with_known_names(settings, manifest or read_manifest(paths.manifest))

@@ -2,7 +2,7 @@
 
 A ``[[service]]`` table fully describes one service. In addition to the manifest fields, it has the
 service's telemetry (``health``, ``log``), what runs it (``resource``), its runtime parameters
-(``dial``) and its dependencies (``calls``).
+(``parameter``) and its dependencies (``calls``).
 """
 
 import hashlib
@@ -15,6 +15,7 @@ from typing import Any
 
 import msgspec
 
+from engine._compat.settings import AliasedToml, read_aliased_toml
 from engine.consensus.cluster.fleet_manifest import (
     _PATTERN,
     MAX_SERVICES,
@@ -25,7 +26,6 @@ from engine.consensus.cluster.fleet_manifest import (
     read_manifest,
 )
 from engine.core.codec import Malformed
-from engine.core.io.toml_files import read_toml
 from engine.telemetry.service_names import ServiceNames
 
 __all__ = [
@@ -137,18 +137,18 @@ def read_fleet(path: Path) -> Manifest:
     Raises:
         Malformed: The file is missing or invalid. The message gives the file, the location and the fix.
     """
-    found: Tables = {}
+    file = AliasedToml({}, "fleet")
     with suppress(OSError, Malformed):
-        found = read_toml(path)
-    if not _invalid_names_error(found):
+        file = read_aliased_toml(path, "fleet")
+    if not _invalid_names_error(file.tables):
         return read_manifest(path)
     try:
-        manifest, rest = take_fleet(found, path.stem)
+        manifest, rest = take_fleet(file.tables, path.stem)
     except Malformed as error:
-        raise Malformed(f"{path}: {error}") from None
+        raise Malformed(f"{path}: {file.as_written(error)}") from None
     if manifest is None or rest:
         raise Malformed(
-            f"{path}: a manifest has {', '.join(FLEET_KEYS)} alone; remove {next(iter(rest))!r}"
+            f"{path}: a manifest has {', '.join(map(file.key, FLEET_KEYS))} alone; remove {next(iter(rest))!r}"
         )
     return manifest
 

@@ -29,7 +29,9 @@ class Price(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A model's prices in dollars per million tokens."""
 
     input: Dollars
+    """Price of one million input tokens, in US dollars."""
     output: Dollars
+    """Price of one million output tokens, in US dollars."""
     cache_read: Dollars | None = None
     """Price of tokens read from the prompt cache. Defaults to the input price."""
     cache_write: Dollars | None = None

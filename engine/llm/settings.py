@@ -1,4 +1,4 @@
-"""The ``[models]`` settings: which LLMs to use, and the budget.
+"""The ``[llm]`` settings: which LLMs to use, and the budget.
 
 The API key is not part of the settings; see ``engine.llm.credentials``.
 """
@@ -11,8 +11,8 @@ from urllib.parse import urlsplit
 
 import msgspec
 
+from engine._compat.settings import read_aliased_toml
 from engine.core.codec import Malformed
-from engine.core.io.toml_files import read_toml
 from engine.core.paths import DataPaths
 from engine.core.process.child_config import read_child_config, write_child_config
 from engine.llm.prices import Dollars, Price
@@ -44,12 +44,15 @@ class LlmBudget(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Spending limits in dollars per incident, day and month."""
 
     incident: Dollars = 0.5
+    """The spending limit for one incident, in US dollars."""
     day: Dollars = 5.0
+    """The spending limit for one day, in US dollars."""
     month: Dollars = 50.0
+    """The spending limit for one month, in US dollars."""
 
 
 class LlmConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The LLM settings, from the ``[models]`` table."""
+    """The LLM settings, from the ``[llm]`` table."""
 
     url: str = ""
     """URL of an OpenAI-compatible server, such as Ollama, vLLM or llama.cpp."""
@@ -80,6 +83,7 @@ class LlmConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     within_s: Annotated[int, msgspec.Meta(ge=5, le=900)] = 120
     """Timeout in seconds for one LLM answer."""
     most: LlmBudget = LlmBudget()
+    """The spending limits, in US dollars."""
     price: dict[str, Price] = {}
     """Prices by model name, for models that are missing or outdated in the bundled table."""
 
@@ -170,20 +174,23 @@ def with_deployment_defaults(models: LlmConfig, environment: Mapping[str, str]) 
 
 
 def read_llm_config(path: Path) -> LlmConfig | None:
-    """Read the ``[models]`` table from a TOML file, or return None if there is none.
+    """Read the ``[llm]`` table from a TOML file, or return None if there is none.
 
     Raises:
         Malformed: The file or the table is invalid.
     """
     try:
-        found = read_toml(path).get("models")
-        return None if found is None else msgspec.convert(found, LlmConfig)
+        file = read_aliased_toml(path, "settings")
     except FileNotFoundError:
         return None
     except OSError as error:
         raise Malformed(f"{path}: cannot read it: {error.strerror}") from None
+    found = file.tables.get("models")
+    try:
+        return None if found is None else msgspec.convert(found, LlmConfig)
     except msgspec.ValidationError as error:
-        raise Malformed(f"{path}: models: {error}; see docs/how-to/llm.md for the form") from None
+        why = file.as_written(f"models: {error}")
+        raise Malformed(f"{path}: {why}; see docs/how-to/llm.md for the form") from None
 
 
 def write_worker_config(paths: DataPaths, models: LlmConfig) -> None:

@@ -1,4 +1,4 @@
-"""The ``[tell]`` settings: who is notified on which channel.
+"""The ``[notify]`` settings: who is notified on which channel.
 
 Secrets are not part of the settings; see ``engine.notify.secrets``.
 """
@@ -12,9 +12,9 @@ from zoneinfo import ZoneInfo
 
 import msgspec
 
+from engine._compat.settings import read_aliased_toml
 from engine.consensus.cluster.policy import EscalationConfig
 from engine.core.codec import Malformed
-from engine.core.io.toml_files import read_toml
 from engine.notify.oncall_schedule import is_on_duty, parse_shifts
 
 PAGING_CHANNELS = ("pagerduty", "command", "apprise", "mail")
@@ -58,7 +58,7 @@ class PagingStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     wait_s: Seconds = 600
     """Seconds to wait for an acknowledgement before the next step is also paged."""
     when: StringOrList = ()
-    """The on-call hours in the time zone ``zone``, such as ``mon-fri 08:00-20:00``.
+    """The on-call hours in the time zone ``timezone``, such as ``mon-fri 08:00-20:00``.
 
     Empty means always.
     """
@@ -72,9 +72,11 @@ class SmtpConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Settings of the SMTP server for email notifications."""
 
     server: str = "127.0.0.1:25"
+    """The address of the SMTP server, as ``HOST:PORT``."""
     sender: str = ""
     """The From address. Defaults to the first recipient."""
     user: str = ""
+    """The user name for the SMTP login."""
     tls: Literal["starttls", "tls", "none"] = "starttls"
     """The TLS mode. ``none`` is allowed only for a server on this machine."""
     authority: str = ""
@@ -93,11 +95,15 @@ class ChannelApiUrls(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Overrides of the notification services' API URLs, for a proxy or a test server."""
 
     slack: str = "https://slack.com/api/"
+    """URL of the Slack Web API."""
     pagerduty: str = ""
     """URL of the PagerDuty Events API. The default depends on ``region``."""
     pagerduty_api: str = ""
+    """URL of the PagerDuty REST API. The default depends on ``region``."""
     telegram: str = "https://api.telegram.org"
+    """URL of the Telegram Bot API."""
     discord: str = "https://discord.com/api/v10"
+    """URL of the Discord API."""
 
     def __post_init__(self) -> None:
         """Reject URLs that would send a token unencrypted."""
@@ -107,7 +113,7 @@ class ChannelApiUrls(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class NotifyConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The notification settings, from the ``[tell]`` table."""
+    """The notification settings, from the ``[notify]`` table."""
 
     slack: str = ""
     """The Slack channel that gets one message per incident, edited as the incident changes."""
@@ -140,7 +146,9 @@ class NotifyConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     secrets: str = ""
     """The directory that holds the secrets. Defaults to the user's config directory."""
     smtp: SmtpConfig = SmtpConfig()
+    """The SMTP server for email notifications."""
     addresses: ChannelApiUrls = ChannelApiUrls()
+    """The API URLs of the notification services, for a proxy or a test server."""
     public_url: str = ""
     """The URL at which people's phones can reach ``listen``.
 
@@ -253,19 +261,20 @@ class NotifierProcessConfig(msgspec.Struct, frozen=True):
 
 
 def read_notify_config(path: Path) -> NotifyConfig | None:
-    """Read the ``[tell]`` table from a TOML file, or return None if there is none.
+    """Read the ``[notify]`` table from a TOML file, or return None if there is none.
 
     Raises:
         Malformed: The file or the table is invalid.
     """
     try:
-        found = read_toml(path).get("tell")
-        return None if found is None else msgspec.convert(found, NotifyConfig)
+        file = read_aliased_toml(path, "settings")
     except FileNotFoundError:
         return None
     except OSError as error:
         raise Malformed(f"{path}: cannot read it: {error.strerror}") from None
+    found = file.tables.get("tell")
+    try:
+        return None if found is None else msgspec.convert(found, NotifyConfig)
     except msgspec.ValidationError as error:
-        raise Malformed(
-            f"{path}: tell: {error}; see docs/how-to/notifications.md for the form"
-        ) from None
+        why = file.as_written(f"tell: {error}")
+        raise Malformed(f"{path}: {why}; see docs/how-to/notifications.md for the form") from None

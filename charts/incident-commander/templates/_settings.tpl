@@ -4,18 +4,24 @@
 {{- include "incident-commander.check" (fromToml $text) -}}
 {{- $text = regexReplaceAll `(?m)(\bcontext\s*=\s*)("[^"\n]*"|'[^'\n]*')` $text `${1}""` -}}
 {{- if .Values.telemetry.tlsSecret -}}
-{{-   if not (dig "doors" "host" "" (fromToml $text)) -}}
+{{-   $table := include "incident-commander.ingestTable" (fromToml $text) -}}
+{{-   if not (dig $table "host" "" (fromToml $text)) -}}
 {{-     $host := printf "%s.%s" .Release.Name .Release.Namespace -}}
 {{-     $names := list .Release.Name $host (printf "%s.svc" $host) (printf "%s.svc.cluster.local" $host) -}}
 {{-     $open := printf "host = \"0.0.0.0\"\ncertificate = \"/tls/tls.crt\"\nkey = \"/tls/tls.key\"\nnames = %s" (toJson $names) -}}
-{{-     if regexMatch `(?m)^\[doors\]` $text -}}
-{{-       $text = regexReplaceAll `(?m)^\[doors\].*$` $text (printf "${0}\n%s" $open) -}}
+{{-     if regexMatch (printf `(?m)^\[%s\]` $table) $text -}}
+{{-       $text = regexReplaceAll (printf `(?m)^\[%s\].*$` $table) $text (printf "${0}\n%s" $open) -}}
 {{-     else -}}
-{{-       $text = printf "%s\n\n[doors]\n%s\n" (trimSuffix "\n" $text) $open -}}
+{{-       $text = printf "%s\n\n[%s]\n%s\n" (trimSuffix "\n" $text) $table $open -}}
 {{-     end -}}
 {{-   end -}}
 {{- end -}}
 {{- $text -}}
+{{- end -}}
+
+{{/* The name of the ingest table in the settings. Without one it is the old name, which older images read too. */}}
+{{- define "incident-commander.ingestTable" -}}
+{{- if hasKey . "ingest" }}ingest{{ else }}doors{{ end -}}
 {{- end -}}
 
 {{/* Refuses settings that lead to what the pod has not: other files, and other clusters than its own. */}}

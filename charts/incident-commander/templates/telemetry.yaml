@@ -1,4 +1,5 @@
 {{- if .Values.telemetry.tlsSecret }}
+{{- $settings := include "incident-commander.settings" . | fromToml }}
 apiVersion: v1
 kind: Service
 metadata: { name: {{ .Release.Name }}, namespace: {{ .Release.Namespace }} }
@@ -6,5 +7,5 @@ spec:
   selector: { app: {{ .Release.Name }} }
   publishNotReadyAddresses: true       # an alert counts, whatever else does not work
   ports:
-    - { name: otlp-https, port: 4318, targetPort: {{ dig "doors" "port" 4318 (include "incident-commander.settings" . | fromToml) }} }
+    - { name: otlp-https, port: 4318, targetPort: {{ dig (include "incident-commander.ingestTable" $settings) "port" 4318 $settings }} }
 {{- end }}

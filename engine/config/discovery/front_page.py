@@ -32,7 +32,7 @@ from engine.telemetry.redirects import RequestTarget, port_of, shown_url
 MAX_PORTS = 8
 HTTPS_PORT = 443
 SET_URL = (
-    "In [promise], set url to a page that visitors get from the application. Add host if url has an IP address, "
+    "In [probe], set url to a page that visitors get from the application. Add host if url has an IP address, "
     "and ca_file for a private certificate authority. Check the result with main.py doctor --config FILE."
 )
 

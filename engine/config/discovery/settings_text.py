@@ -5,6 +5,7 @@ from collections.abc import Container, Iterable, Iterator, MutableMapping, Seque
 import tomlkit
 from tomlkit.items import Table
 
+from engine._compat.settings import standard_names
 from engine.config.discovery.capabilities import supported_actions
 from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.services import internal_name, toml
@@ -68,7 +69,7 @@ def new_settings_text(
     parts = [
         f"{_HEAD}name = {toml(name)}\n{_TRUST}",
         _automation(mode),
-        f"[doors]                 # send traces, metrics, logs and alerts here, if you have them\nport = {port}",
+        f"[ingest]                # send traces, metrics, logs and alerts here, if you have them\nport = {port}",
     ]
     if promise is not None:
         parts.append(probe_table_text(promise, [it.name for it in services]).rstrip())
@@ -97,7 +98,7 @@ def probe_table_text(promise: DiscoveredEntryPoint, known: Container[str]) -> st
     who += f"\nca_file = {toml(promise.ca_file)}" if promise.ca_file else ""
     who += "" if promise.verify_tls else "\nverify_tls = false      # only its dates are checked"
     return f"""\
-[promise]               # what people use: each agent asks for it, as one of them
+[probe]                 # what people use: each agent asks for it, as one of them
 url = {toml(promise.url)}{who}
 """
 
@@ -169,9 +170,16 @@ def _prometheus(metrics: Metrics) -> str:
     return f"[[prometheus]]\nurl = {toml(metrics.url)}\nquery = [\n{listed}]"
 
 
-def services_text(services: Sequence[DiscoveredService], calls: Sequence[DiscoveredCall]) -> str:
-    """Return the ``[[service]]`` tables, in a form that can be appended to an existing file."""
-    return "\n".join("\n".join([*_service(it, calls), ""]) for it in services)
+def services_text(
+    services: Sequence[DiscoveredService],
+    calls: Sequence[DiscoveredCall],
+    old_names: Container[str] = (),
+) -> str:
+    """Return the ``[[service]]`` tables, in a form that can be appended to an existing file.
+
+    ``old_names`` are the old keys in that file. They are kept, because a file must not have both spellings.
+    """
+    return "\n".join("\n".join([*_service(it, calls, old_names), ""]) for it in services)
 
 
 def call_text(call: DiscoveredCall) -> str:
@@ -180,7 +188,9 @@ def call_text(call: DiscoveredCall) -> str:
     return f"[[call]]\n{names}\nknown_by = {toml(call.known_by.value)}\n"
 
 
-def _service(service: DiscoveredService, calls: Iterable[DiscoveredCall]) -> Iterator[str]:
+def _service(
+    service: DiscoveredService, calls: Iterable[DiscoveredCall], old_names: Container[str]
+) -> Iterator[str]:
     kind, keeps_data = kind_of(service.program)
     yield f"[[service]]             # {service.place}"
     yield f"name = {toml(service.name)}"
@@ -201,7 +211,12 @@ def _service(service: DiscoveredService, calls: Iterable[DiscoveredCall]) -> Ite
         log = service.log if is_plain else {"path": service.log, "format": service.log_format}
         yield f"log = {toml(log)}"
     if supported_actions(service.resource) or (service.job and service.resource):
-        yield f"resource = {toml(service.resource)}"
+        names = standard_names("settings")["service", "resource"]
+        resource = {
+            key if key in old_names else names.get(key, key): value
+            for key, value in service.resource.items()
+        }
+        yield f"resource = {toml(resource)}"
     callees = {it.callee: it.known_by.value for it in calls if it.caller == service.name}
     if callees:
         yield f"calls = {toml(callees)}"

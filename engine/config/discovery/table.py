@@ -19,7 +19,7 @@ HEAD = ("service", "runs in", "now", "is seen by", "can be", "missing")
 _DONE = {"restart": "restarted", "roll back": "rolled back"}
 GAP = "  "
 _UNSEEN = (
-    "write an address that answers here into [promise], or run it there (--keep), "
+    "write an address that answers here into [probe], or run it there (--keep), "
     "or hangs may go unseen"
 )
 
@@ -102,7 +102,7 @@ def probe_lines(promise: DiscoveredEntryPoint | None) -> Iterator[str]:
     if not promise.verify_tls:
         yield (
             "its certificate cannot be verified on this machine, so only its dates are checked. "
-            "To verify it, replace verify_tls with ca_file in [promise]."
+            "To verify it, replace verify_tls with ca_file in [probe]."
         )
     if promise.warning:
         yield f"warning: {promise.warning}"
@@ -110,16 +110,16 @@ def probe_lines(promise: DiscoveredEntryPoint | None) -> Iterator[str]:
 
 def _address_lines(promise: DiscoveredEntryPoint | None) -> Iterator[str]:
     if promise is None:
-        yield "no address that people use was found: write it into [promise], or hangs may go unseen"
+        yield "no address that people use was found: write it into [probe], or hangs may go unseen"
         return
     named = f" (as {promise.host})" if promise.host else ""
     if not promise.service:
         what = promise.url or "what a query counts"
-        yield f"people use {what}{named}: [promise] watches it"
+        yield f"people use {what}{named}: [probe] watches it"
         return
     if promise.is_reached:
         who = "people use" if promise.is_page else "no page for people was found, but programs use"
-        yield f"{who} {promise.url}{named}, which {promise.service} answers: [promise] watches it"
+        yield f"{who} {promise.url}{named}, which {promise.service} answers: [probe] watches it"
     elif promise.url == promise.within:
         yield f"{promise.service} answers people only within its cluster, at {promise.url}: {_UNSEEN}"
     else:

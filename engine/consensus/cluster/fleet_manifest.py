@@ -9,6 +9,7 @@ from typing import Annotated
 
 import msgspec
 
+from engine._compat.settings import read_aliased_toml
 from engine.consensus.cluster.findings import MAX_FINDINGS, OrchestratorFinding
 from engine.consensus.cluster.first_manifest import first_digest
 from engine.consensus.cluster.runtime_parameters import (
@@ -18,7 +19,6 @@ from engine.consensus.cluster.runtime_parameters import (
     RuntimeParameter,
 )
 from engine.core.codec import Malformed, decode, digest_of, encode
-from engine.core.io.toml_files import read_toml
 from engine.core.lifecycle import ProcessLifecycle
 from engine.core.types import (
     Digest,
@@ -68,6 +68,7 @@ class ServiceSpec(ManifestSection, frozen=True):
     """One service of the fleet."""
 
     name: Annotated[ServiceName, _NAME]
+    """The name of the service."""
     kind: str
     """``http``, ``postgres`` or ``redis``."""
     release: Release
@@ -104,6 +105,7 @@ class CallSpec(ManifestSection, frozen=True):
     caller: Name
     """A service, or the name of an outside caller such as ``customers``."""
     callee: Annotated[ServiceName, _NAME]
+    """The service that is called."""
     protocol: str = "http"
     """``http`` (requests and errors are counted) or ``tcp`` (connections and bytes)."""
     known_by: str = ""
@@ -114,6 +116,7 @@ class Objective(ManifestSection, frozen=True):
     """A service level objective (SLO), which the probe checks."""
 
     subject: Name
+    """The name of the users that the SLO applies to, such as ``customers``."""
     availability_permille: Annotated[int, msgspec.Meta(ge=1, le=1_000)]
     """Share of requests that must succeed, in thousandths."""
     latency_ms: Millis
@@ -128,11 +131,13 @@ class Permit(ManifestSection, frozen=True):
     """Permission for a node's executor to run an action while it is partitioned from the swarm."""
 
     service: Annotated[ServiceName, _NAME]
+    """The service that the action may run on."""
     repair: str
     """The action's name in the catalogue."""
     times: Annotated[int, msgspec.Meta(ge=1, le=100)]
     """Maximum number of executions within ``within_ms``."""
     within_ms: Millis
+    """The time window for ``times``, in milliseconds."""
     until_ms: int
     """When the permit expires, in Unix milliseconds."""
 
@@ -141,9 +146,13 @@ class Manifest(ManifestSection, frozen=True):
     """The definition of a fleet: its services, call graph and SLOs."""
 
     name: Name
+    """The name of the fleet."""
     objective: Objective
+    """The fleet's main SLO."""
     service: tuple[ServiceSpec, ...]
+    """The services of the fleet."""
     call: tuple[CallSpec, ...] = ()
+    """The calls between services."""
     drillable: bool = False
     """Whether faults may be injected at all."""
     earns_trust: bool = False
@@ -153,8 +162,9 @@ class Manifest(ManifestSection, frozen=True):
     needs approval first.
     """
     promise: tuple[Objective, ...] = ()
-    """Additional SLOs besides ``objective``."""
+    """Additional SLOs besides the main one."""
     permit: tuple[Permit, ...] = ()
+    """The actions that a node may run while it is partitioned from the swarm."""
 
     @property
     def promises(self) -> tuple[Objective, ...]:
@@ -279,15 +289,18 @@ def read_manifest(path: Path) -> Manifest:
         Malformed: The file is missing or invalid. The message gives the file, the location and the fix.
     """
     try:
-        found = read_toml(path)
-        misnamed = _invalid_names_error(found)
-        if misnamed:
-            raise Malformed(f"{path}: {misnamed}")
-        manifest = msgspec.convert(found, Manifest)
+        file = read_aliased_toml(path, "fleet")
     except OSError as error:
         raise Malformed(f"{path}: cannot read the manifest: {error.strerror}") from None
+    misnamed = _invalid_names_error(file.tables)
+    if misnamed:
+        raise Malformed(f"{path}: {misnamed}")
+    try:
+        manifest = msgspec.convert(file.tables, Manifest)
     except msgspec.ValidationError as error:
-        raise Malformed(f"{path}: {error}; see assets/fleets/shop.toml for the form") from None
+        raise Malformed(
+            f"{path}: {file.as_written(error)}; see assets/fleets/shop.toml for the form"
+        ) from None
     objection = _manifest_error(manifest)
     if objection:
         raise Malformed(f"{path}: {objection}")

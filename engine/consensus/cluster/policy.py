@@ -10,8 +10,8 @@ from urllib.parse import urlsplit
 
 import msgspec
 
+from engine._compat.settings import read_aliased_toml
 from engine.core.codec import Malformed, decode, digest_of, encode
-from engine.core.io.toml_files import read_toml
 from engine.core.types import Digest, Policy, RiskLevel
 
 
@@ -19,8 +19,11 @@ class Automation(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The automation mode (observe, ask or auto) for each risk level."""
 
     low: Policy = Policy.AUTO
+    """The mode for low-risk actions."""
     medium: Policy = Policy.ASK
+    """The mode for medium-risk actions."""
     high: Policy = Policy.ASK
+    """The mode for high-risk actions."""
 
     def mode(self, risk: RiskLevel) -> Policy:
         """Return the mode for ``risk``."""
@@ -70,11 +73,17 @@ class StepTimeouts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """How long an agent waits for each step, by its own monotonic clock, before it submits ``StepTimedOut``."""
 
     corroborate_ms: DurationMs = 15_000
+    """How long to wait for other agents to confirm an anomaly."""
     diagnose_ms: DurationMs = 10_000
+    """How long to wait for the agents' diagnoses."""
     propose_ms: DurationMs = 5_000
+    """How long to wait for a proposed plan."""
     assess_ms: DurationMs = 5_000
+    """How long to wait for the agents to assess a proposed plan."""
     certify_ms: DurationMs = 8_000
+    """The minimum time to wait for a quorum to sign a decided plan."""
     recover_ms: DurationMs = 30_000
+    """How long to wait for the service to recover after an action."""
 
 
 class EscalationConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -103,10 +112,15 @@ class Rules(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The contents of the policy file."""
 
     automation: Automation = Automation()
+    """The mode for each risk level."""
     limits: Limits = Limits()
+    """The limits on the number of actions."""
     spans: PlanLifetimes = PlanLifetimes()
+    """How long a decided plan may still be executed."""
     patience: StepTimeouts = StepTimeouts()
+    """How long an agent waits for each step of an incident."""
     handover: EscalationConfig = EscalationConfig()
+    """The command or webhook that receives escalated incidents."""
 
     @property
     def digest(self) -> Digest:
@@ -177,11 +191,15 @@ def read_rules(path: Path) -> Rules:
         Malformed: The file is missing or invalid. The message gives the file, the location and the fix.
     """
     try:
-        return msgspec.convert(read_toml(path), Rules)
+        file = read_aliased_toml(path, "policy")
     except OSError as error:
         raise Malformed(f"{path}: cannot read the policy: {error.strerror}") from None
+    try:
+        return msgspec.convert(file.tables, Rules)
     except msgspec.ValidationError as error:
-        raise Malformed(f"{path}: {error}; modes are observe, ask and auto") from None
+        raise Malformed(
+            f"{path}: {file.as_written(error)}; modes are observe, ask and auto"
+        ) from None
 
 
 def write_rules(rules: Rules, path: Path) -> None:

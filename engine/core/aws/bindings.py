@@ -23,20 +23,25 @@ class EcsService(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="e
     """An ECS service with one task. Its release is its task definition, ``family:revision``."""
 
     cluster: str
+    """The name of the ECS cluster."""
     service: str
+    """The name of the ECS service."""
 
 
 class LambdaAlias(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="lambda"):
     """A Lambda function behind an alias. Its release is the version that the alias points to."""
 
     function: str
+    """The name of the Lambda function."""
     alias: str
+    """The alias that points to the live version."""
 
 
 class AutoScalingGroup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="asg"):
     """An Auto Scaling group with one instance. Its release is the launch template's version."""
 
     group: str
+    """The name of the Auto Scaling group."""
     template: str
     """Name of the launch template."""
 
@@ -48,8 +53,11 @@ class SsmDocument(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="
     """
 
     document: str
+    """The name of the SSM document that restarts the service."""
     instance: str
+    """The id of the managed instance."""
     parameters: dict[str, list[str]] = {}
+    """The parameters to pass to the document, by name."""
 
 
 Binding = EcsService | LambdaAlias | AutoScalingGroup | SsmDocument

@@ -143,7 +143,7 @@ class SuggestedFleet(NamedTuple):
 
 def settings_text(fleet: SuggestedFleet, plan: QueryPlan) -> str:
     """Return a complete settings file with the backtest's metrics, services and call graph."""
-    promise = f"[objective]             # as kept in this past\navailability_permille = {fleet.kept_permille}\n"
+    promise = f"[slo]                   # as kept in this past\navailability_permille = {fleet.kept_permille}\n"
     parts = [_HEAD, *([promise] if fleet.kept_permille else [])]
     return "\n".join([*parts, *_metrics(fleet, plan), *_limits(fleet.limits), *_services(fleet)])
 

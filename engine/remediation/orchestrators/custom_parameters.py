@@ -57,7 +57,7 @@ class CustomParameter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A user-defined runtime parameter. Each command is an argument list and runs without a shell."""
 
     knob: RuntimeParameterKind
-    """The kind of parameter, one of ``CONFIGURABLE_PARAMETERS``."""
+    """The kind of runtime parameter."""
     read: Argv
     """Prints the current value, followed by ``full`` if the limit that it sets is used up."""
     turn: Argv
@@ -122,6 +122,7 @@ class ParameterizedBinding(msgspec.Struct, frozen=True, kw_only=True):
     """Base class for bindings, which can all have user-defined runtime parameters."""
 
     dial: tuple[CustomParameter, ...] = ()
+    """The service's runtime parameters that a fix may set."""
 
     def own_dial(self, knob: RuntimeParameterKind, about: str) -> CustomParameter | None:
         """Return the user-defined parameter of this kind, or None."""

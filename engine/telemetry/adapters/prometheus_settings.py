@@ -18,6 +18,7 @@ class Query(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     metric: str
     """The metric name under which the results are stored."""
     promql: str
+    """The PromQL expression."""
     service_label: str = "service"
     """The result label that names the service."""
     kind: MetricKind | None = None
@@ -35,8 +36,11 @@ class PrometheusConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """One Prometheus server and the queries to send to it."""
 
     url: str
+    """The base URL of the Prometheus server."""
     query: tuple[Query, ...]
+    """The queries to send to the server."""
     step_s: float = 15.0
+    """The polling interval, in seconds."""
     token_file: str = ""
     """Path of a 0600 file with the bearer token, if the server requires one."""
     tenant: Annotated[str, msgspec.Meta(pattern=TENANT_PATTERN)] = ""

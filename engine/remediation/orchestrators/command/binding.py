@@ -19,8 +19,11 @@ class CommandTimeouts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The timeout of each command in seconds, after which it is killed."""
 
     status: Seconds = 5.0
+    """The timeout of the ``status`` command, in seconds."""
     restart: Seconds = 60.0
+    """The timeout of the ``restart`` command, in seconds."""
     roll_back: Seconds = 60.0
+    """The timeout of the ``roll_back`` command, in seconds."""
 
 
 class CommandBinding(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="command"):
@@ -30,6 +33,7 @@ class CommandBinding(OrchestratorBinding, frozen=True, forbid_unknown_fields=Tru
     status: Argv
     """Exits with 0 if the service is running, and with 1 to 3 if not. Its output identifies the process instance."""
     restart: Argv
+    """Restarts the service."""
     roll_back: tuple[str, ...] = ()
     """Deploys the release that is substituted for ``{release}``."""
     within_s: CommandTimeouts | Seconds = CommandTimeouts()

@@ -50,6 +50,7 @@ class Compose(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="c
     service: str
     """The service name in the Compose file."""
     most_replicas: MaxReplicas = 0
+    """The maximum number of replicas under overload. 0 disables scaling."""
 
     def __post_init__(self) -> None:
         """Validate the project and service names."""

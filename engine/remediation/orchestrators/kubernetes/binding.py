@@ -22,12 +22,15 @@ class Kubernetes(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, t
     context: str
     """The name shown by ``kubectl config get-contexts``. Empty when running inside the cluster."""
     namespace: str
+    """The workload's namespace."""
     deployment: str
     """The workload's name, whatever its ``kind``."""
     most_replicas: MaxReplicas = 0
+    """The maximum number of replicas under overload. 0 disables scaling."""
     kind: Literal[
         "Deployment", "StatefulSet", "DaemonSet", "CronJob", "Job", "ReplicationController"
     ] = "Deployment"
+    """The kind of workload."""
 
     def __post_init__(self) -> None:
         """Validate the context, namespace and workload names."""

@@ -21,6 +21,7 @@ class Supervisord(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, 
     program: str
     """The name shown by ``supervisorctl status``: ``program`` or ``group:program``."""
     username: str = ""
+    """The user name, if ``[unix_http_server]`` requires one."""
     password_file: str = ""
     """A file with mode 0600 that holds the password, if ``[unix_http_server]`` requires one."""
 

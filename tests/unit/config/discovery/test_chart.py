@@ -135,7 +135,11 @@ def test_it_takes_the_values_that_people_set() -> None:
 
 @pytest.mark.parametrize(
     "settings",
-    [SETTINGS, SETTINGS.replace("[doors]                 # send traces here\nport = 4320", "")],
+    [
+        SETTINGS,
+        SETTINGS.replace("[doors]", "[ingest]"),
+        SETTINGS.replace("[doors]                 # send traces here\nport = 4320", ""),
+    ],
 )
 def test_with_a_certificate_other_pods_reach_the_doors(settings: str, tmp_path: Path) -> None:
     made = rendered({**GIVEN, "settings": settings, "telemetry": {"tlsSecret": "door"}})

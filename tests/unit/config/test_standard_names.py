@@ -1,0 +1,171 @@
+"""Settings under their standard names and under their old names."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from engine._compat.settings import read_aliased_toml
+from engine.cli.doctor_settings import examine_settings
+from engine.cli.finding import DoctorStatus
+from engine.config.discovery.settings_text import services_text
+from engine.config.loader import binding_digests, read_policy, read_settings
+from engine.config.services import read_fleet
+from engine.core.codec import Malformed
+from engine.llm.settings import read_llm_config
+from engine.notify.settings import read_notify_config
+from engine.remediation.orchestrators.discovered import DiscoveredService
+from engine.remediation.resources.bindings import Compose
+
+SETTINGS = """\
+name = "shop"
+[<objective slo>]
+latency_ms = 700
+[<doors ingest>]
+port = 4400
+[<promise probe>]
+url = "http://127.0.0.1:8080/"
+[<tell notify>]
+<quiet quiet_hours> = "22:00-07:00"
+<zone timezone> = "UTC"
+page = ["pagerduty", { <by channel> = "mail", to = "a@example.com" }]
+[<models llm>]
+bedrock = true
+<strong fallback_model> = "big"
+<within_s timeout_s> = 30
+<most budget_usd> = { day = 2.0 }
+[[service]]
+name = "models"
+resource = { type = "compose", project = "shop", service = "a", <most_replicas max_replicas> = 3 }
+[[service.<dial parameter>]]
+<knob name> = "admitted"
+<read get> = ["/bin/echo", "100"]
+<turn set> = ["/bin/echo", "{value}"]
+values = [100, 50]
+<within_s timeout_s> = 4
+[[service]]
+name = "orders"
+[resources.orders]
+type = "command"
+status = ["/bin/true"]
+restart = ["/bin/true"]
+<within_s timeout_s> = { restart = 9 }
+"""
+FLEET = """\
+name = "shop"
+[<objective slo>]
+subject = "customers"
+availability_permille = 990
+latency_ms = 700
+hold_ms = 5000
+[[service]]
+name = "orders"
+kind = "http"
+release = "1"
+"""
+POLICY = "[<patience timeouts>]\nassess_ms = 700\n[<spans plan_ttl>]\nauto_ms = 900\n"
+OLD, NEW = r"\1", r"\2"
+
+
+def spelled(template: str, spelling: str) -> str:
+    return re.sub(r"<(\w+) (\w+)>", spelling, template)
+
+
+def written(directory: Path, template: str, spelling: str = NEW, name: str = "shop.toml") -> Path:
+    file = directory / name
+    file.write_text(spelled(template, spelling))
+    return file
+
+
+@pytest.mark.parametrize(
+    ("read", "template"),
+    [
+        (read_settings, SETTINGS),
+        (lambda file: binding_digests(read_settings(file)[0]), SETTINGS),
+        (read_notify_config, SETTINGS),
+        (read_llm_config, SETTINGS),
+        (lambda file: read_fleet(file).digest, FLEET),
+        (lambda file: read_fleet(file).digest, FLEET.replace("orders", "OrderService")),
+        (lambda file: read_policy(file).digest, POLICY),
+    ],
+    ids=["settings", "bindings", "notify", "llm", "fleet", "fleet with own names", "policy"],
+)
+def test_both_spellings_give_the_same_result(read, template: str, tmp_path: Path) -> None:
+    old = read(written(tmp_path, template, OLD))
+
+    assert old
+    assert read(written(tmp_path, template, NEW)) == old
+
+
+@pytest.mark.parametrize(
+    ("more", "named"),
+    [
+        ("[tell]", "tell and notify"),
+        ("[resources.b]\nmost_replicas = 2", "b.most_replicas and service.resource.max_replicas"),
+    ],
+)
+def test_both_spellings_in_one_file_are_an_error(more: str, named: str, tmp_path: Path) -> None:
+    with pytest.raises(Malformed, match=named):
+        read_settings(written(tmp_path, SETTINGS + more))
+
+
+@pytest.mark.parametrize("spelling", [OLD, NEW], ids=["old", "new"])
+@pytest.mark.parametrize(
+    ("good", "bad", "named"),
+    [
+        ("4400", '"x"', "`$.<doors ingest>.port`"),
+        ("700", "0", "`$.<objective slo>.latency_ms`"),
+        ("2.0", '"x"', "`$.<models llm>.<most budget_usd>.day`"),
+        ('"UTC"', '"zone"', "<zone timezone>: 'zone' is none"),
+        ('"22:00-07:00"', '"x"', "<quiet quiet_hours>: 'x'"),
+        ('<by channel> = "mail", ', "", "field `<by channel>` - at `$.<tell notify>.page[1]`"),
+        ('url = "http://127.0.0.1:8080/"', 'query = "1"', "<promise probe>: a query needs"),
+        ('"admitted"', '"x"', "resources.models: <dial parameter> 1: <knob name> 'x' is unknown"),
+        ('"{value}"', '"x"', "<turn set> has no"),
+        ('["/bin/echo", "100"]', '"echo 1"', "<read get> is a line"),
+        ("values =", "x =", "takes <knob name>, <read get>, <turn set>, values"),
+        (
+            '"compose", project = "shop", service',
+            '"docker", container',
+            "field '<most_replicas max_replicas>'",
+        ),
+        ("port = 4400", "zone = 1", "unknown field `zone`"),
+    ],
+)
+def test_an_error_names_the_key_as_it_was_written(
+    good: str, bad: str, named: str, spelling: str, tmp_path: Path
+) -> None:
+    with pytest.raises(Malformed, match=re.escape(spelled(named, spelling))):
+        read_settings(written(tmp_path, SETTINGS.replace(good, bad), spelling))
+
+
+@pytest.mark.parametrize(
+    ("spelling", "hints"),
+    [
+        (OLD, ["rename objective to slo", "rename patience to timeouts, spans to plan_ttl"]),
+        (NEW, []),
+    ],
+)
+def test_doctor_lists_old_names_as_a_hint(spelling: str, hints: list[str], tmp_path: Path) -> None:
+    written(tmp_path, FLEET, spelling, "fleet.toml")
+    written(tmp_path, POLICY, spelling, "policy.toml")
+    file = written(tmp_path, 'fleet = "fleet.toml"\npolicy = "policy.toml"')
+
+    found = [it for it in examine_settings(file) if it.name == "setting names"]
+
+    assert [(it.status, it.mend) for it in found] == [(DoctorStatus.OPTIONAL, it) for it in hints]
+
+
+@pytest.mark.parametrize(("spelling", "key"), [(OLD, "most_replicas"), (NEW, "max_replicas")])
+def test_a_service_is_appended_in_the_spelling_of_the_file(
+    spelling: str, key: str, tmp_path: Path
+) -> None:
+    file = written(tmp_path, SETTINGS, spelling)
+    resource = {"type": "compose", "project": "shop", "service": "b", "most_replicas": 5}
+    found = DiscoveredService(name="b", place="Compose", resource=resource)
+
+    more = services_text([found], [], read_aliased_toml(file, "settings").old_names)
+    file.write_text(file.read_text() + more)
+
+    assert f"{key} = 5" in more
+    assert read_settings(file)[0].resources["b"] == Compose("shop", "b", most_replicas=5)
