@@ -1,6 +1,6 @@
 """The Bedrock models that the CDK stacks refer to.
 
-The LLM worker's models are configured separately, in ``[models]`` of the swarm's settings.
+The LLM worker's models are configured separately, in ``[llm]`` of the swarm's settings.
 
 AWS retires models with six months' notice. They are therefore settings (``[ENV.models]`` in
 ``accounts.toml``), stored with the date on which their model cards were last checked. Users can

@@ -131,10 +131,10 @@ def _validate_config_files(args: argparse.Namespace) -> None:
     """Reject notification and LLM settings files that lack the required section."""
     if args.tell is not None and read_notify_config(Path(args.tell)) is None:
         raise CommandError(
-            f"{args.tell}: no [tell] there; see docs/how-to/notifications.md", exit_code=2
+            f"{args.tell}: no [notify] there; see docs/how-to/notifications.md", exit_code=2
         )
     if args.models is not None and read_llm_config(Path(args.models)) is None:
-        raise CommandError(f"{args.models}: no [models] there; see docs/how-to/llm.md", exit_code=2)
+        raise CommandError(f"{args.models}: no [llm] there; see docs/how-to/llm.md", exit_code=2)
 
 
 async def _up(args: argparse.Namespace, *, plain: bool) -> int:

@@ -54,8 +54,6 @@ def user_facing_health(state: ScreenState) -> UserFacingHealth | None:
         return None
     source = state.sources.get(PROBE_SOURCE)
     if source is None:
-        remedy = (
-            'in your settings: [promise], and below it url = "http://…/", the page that they use'
-        )
-        return UserFacingHealth(Health.UNKNOWN, "no [promise] is set", remedy=remedy)
+        remedy = 'in your settings: [probe], and below it url = "http://…/", the page that they use'
+        return UserFacingHealth(Health.UNKNOWN, "no [probe] is set", remedy=remedy)
     return UserFacingHealth(Health.UNKNOWN, source.why or "not asked yet")

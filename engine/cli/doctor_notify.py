@@ -75,7 +75,7 @@ def examine_notify(
             "tell teams", DoctorStatus.OPTIONAL, detail, 'in [notify]: page = ["teams", "mail"]'
         )
     if not called and not (handover and NotifierProcessConfig(handover=handover).ways):
-        detail = "nobody is woken: nothing in [tell] pages"
+        detail = "nobody is woken: nothing in [notify] pages"
         yield DoctorFinding(
             "tell", DoctorStatus.MISSING, detail, 'in [notify]: page = "pagerduty", or "mail"'
         )

@@ -106,7 +106,7 @@ def paging_finding(state: ScreenState, *, has_heartbeat: bool) -> DoctorFinding:
         "paging",
         DoctorStatus.WARN,
         "nobody would be paged while the engine's host is down",
-        "set [tell] heartbeat = true (docs/how-to/notifications.md), or run an external monitor (docs/how-to/external-monitor.md)",
+        "set [notify] heartbeat = true (docs/how-to/notifications.md), or run an external monitor (docs/how-to/external-monitor.md)",
     )
 
 

@@ -298,7 +298,7 @@ class DataPaths:
 
     @property
     def scribe_orders(self) -> Path:
-        """The LLM worker's configuration, which the engine copies from ``[models]`` in the settings."""
+        """The LLM worker's configuration, which the engine copies from ``[llm]`` in the settings."""
         return self.scribe / "orders.json"
 
     @property

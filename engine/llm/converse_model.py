@@ -65,7 +65,7 @@ class ConverseModel:
             async with asyncio.timeout(self._within_s):
                 answer = await run_in_daemon_thread(self._ask, asked)
         except TimeoutError:
-            why = f"no answer within {self._within_s:.0f} s; raise within_s in [models]"
+            why = f"no answer within {self._within_s:.0f} s; raise timeout_s in [llm]"
             raise LlmCallError(why, may_be_billed=True) from None
         return _reply(answer)
 

@@ -255,7 +255,7 @@ class OpenAiModel:
         except aiohttp.ClientConnectorError:
             raise LlmCallError("its server cannot be reached; is it up?") from None
         except TimeoutError:
-            why = f"no whole answer within {self._within_s:.0f} s; raise within_s in [models]"
+            why = f"no whole answer within {self._within_s:.0f} s; raise timeout_s in [llm]"
             raise LlmCallError(why, may_be_billed=True) from None
         except (aiohttp.ClientError, OSError) as error:
             why = f"the answer broke off ({type(error).__name__})"
@@ -358,7 +358,7 @@ def _to_call_error(refused: OpenAiErrorResponse, prompt: Prompt) -> LlmCallError
         return LlmCallError("its maker wants money first: look at your plan and its limits there")
     match status:
         case 401 | 403:
-            return LlmCallError("its server refuses the key; see key_file in [models]")
+            return LlmCallError("its server refuses the key; see key_file in [llm]")
         case 404:
             return LlmCallError("its server has no such model, or url lacks its /v1")
         case 429:

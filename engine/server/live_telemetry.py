@@ -368,6 +368,6 @@ async def _keep_open(door: Callable[[], AbstractAsyncContextManager[object]], po
                 raise
         if not is_told:
             is_told = True
-            mend = "end what listens there, or change port in [doors]"
+            mend = "end what listens there, or change port in [ingest]"
             log.warning("door_is_taken", port=port, mend=mend)
         await asyncio.sleep(BIND_RETRY_S)

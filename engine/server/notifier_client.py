@@ -134,7 +134,7 @@ def _no_channel_notice(situation: EngineStatusReport) -> str:
         return ""
     newest = situation.alarms[-1]
     who = newest.service or newest.incident or newest.id
-    return f"{who}: nobody was paged: nobody is named in [tell] or [handover]"
+    return f"{who}: nobody was paged: nobody is named in [notify] or [handover]"
 
 
 def situation_of(

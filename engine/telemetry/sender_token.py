@@ -41,9 +41,9 @@ def _in_environment(variable: str) -> str:
     token = os.environ.get(variable, "").strip()
     mend = f"run: export {variable}=$(openssl rand -hex 32)"
     if not token:
-        raise Malformed(f"[doors]: the environment variable {variable} is not set; {mend}")
+        raise Malformed(f"[ingest]: the environment variable {variable} is not set; {mend}")
     if len(token) < TOKEN_BYTES or not (token.isascii() and token.isprintable()) or " " in token:
         raise Malformed(
-            f"[doors]: {variable} holds no token of {TOKEN_BYTES} characters or more; {mend}"
+            f"[ingest]: {variable} holds no token of {TOKEN_BYTES} characters or more; {mend}"
         )
     return token

@@ -43,7 +43,7 @@ def run_poison(seed: int, models: Path | None) -> int:
     except Malformed as error:
         raise CommandError(str(error)) from None
     if models is not None and found is None:
-        raise CommandError(f"{models}: no [models] there; see docs/how-to/llm.md", exit_code=2)
+        raise CommandError(f"{models}: no [llm] there; see docs/how-to/llm.md", exit_code=2)
     outcome = poison.drill(lambda line: print(f"… {line}", flush=True), poison.TEXTS, seed)
     print("", *poison.format_result(outcome), sep="\n", flush=True)
     believed = (

@@ -25,7 +25,7 @@ SituationSource = Callable[[str], EngineStatusReport]
 
 
 def read_notify_settings(path: Path) -> NotifierProcessConfig:
-    """Read ``[tell]`` and ``[handover]`` from a settings file, ignoring its other tables.
+    """Read ``[notify]`` and ``[handover]`` from a settings file, ignoring its other tables.
 
     Raises:
         Malformed: The file is missing or invalid.

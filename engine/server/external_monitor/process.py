@@ -44,7 +44,7 @@ def check_monitor_target(watched: MonitorTarget) -> None:
     """
     if not has_channel(watched.ways):
         raise Malformed(
-            "nobody is told of anything: write [tell] or [handover] into the settings of this machine "
+            "nobody is told of anything: write [notify] or [handover] into the settings of this machine "
             "(docs/how-to/external-monitor.md)"
         )
     if not connectivity_targets(watched):

@@ -305,14 +305,14 @@ async def probe(
             context_for(trust)
         except OSError as error:
             # A missing local file is not an outage of the site.
-            warning = f"ca_file {trust.ca_file} cannot be used ({error.strerror}), so only the certificate's dates are checked. Correct it in [promise]."
+            warning = f"ca_file {trust.ca_file} cannot be used ({error.strerror}), so only the certificate's dates are checked. Correct it in [probe]."
             trust = DATES_ONLY
     for count in range(MAX_REDIRECTS + 1):
         said, location = await _request(session, target, trust, cookies)
         following = redirect_target(target, location) if location else None
         if following is None:
             if location:
-                warning = f"{url} redirects to another site, {shown_url(location)}, so the probe may not reach the application. Set url and host in [promise] to a page that the application serves."
+                warning = f"{url} redirects to another site, {shown_url(location)}, so the probe may not reach the application. Set url and host in [probe] to a page that the application serves."
             final = shown_url(target.public_url) if count else ""
             return msgspec.structs.replace(said, redirected_to=final, warning=warning)
         target = following

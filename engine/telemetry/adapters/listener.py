@@ -64,7 +64,7 @@ _PROTOCOLS = {
     b"PRI": "a sender uses gRPC or HTTP/2, and this endpoint accepts OTLP over HTTP/1.1 only. "
     "Set OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf, or use the collector's otlphttp exporter",
     b"\x16": "a sender uses TLS, and this endpoint has no certificate. Send OTLP/HTTP (not gRPC) "
-    "to http://, or set certificate and key in [doors]",
+    "to http://, or set certificate and key in [ingest]",
 }
 
 log = structlog.get_logger()
@@ -202,7 +202,7 @@ class IngestServer:
     def _authorize(self, request: web.BaseRequest) -> Intake:
         """Return the intake for the token that ``request`` presents, or raise ``IngestRejection``."""
         if not self._listen.answers_to(request.headers.get("Host", "")):
-            raise IngestRejection(403, "this host name is not ours; add it to names in [doors]")
+            raise IngestRejection(403, "this host name is not ours; add it to names in [ingest]")
         scheme, _, shown = request.headers.get("Authorization", "").partition(" ")
         for token, intake in self._intakes:
             matches = hmac.compare_digest(shown.strip().encode(errors="replace"), token.encode())

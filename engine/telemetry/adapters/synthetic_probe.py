@@ -152,7 +152,7 @@ class SyntheticProbe:
                 self._count(1, 0, heard[-1].took_ms, now_ms, "")
             self._warn(
                 f"{url} redirects to {said.redirected_to}, which has never answered well ({said.reason}). "
-                "The application is not monitored. Run connect to see which url to set in [promise]."
+                "The application is not monitored. Run connect to see which url to set in [probe]."
             )
             self._see(MissedScrape(now_ms, probe_source_name(self._service)))
             return

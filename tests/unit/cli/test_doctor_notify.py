@@ -79,5 +79,5 @@ def test_who_is_woken_by_a_handover_needs_no_page_beside_it(secrets: Path) -> No
             it.detail for it in examine_notify(tell, handover) if it.status is DoctorStatus.MISSING
         ]
 
-    assert missing(EscalationConfig()) == ["nobody is woken: nothing in [tell] pages"]
+    assert missing(EscalationConfig()) == ["nobody is woken: nothing in [notify] pages"]
     assert missing(EscalationConfig(command=("page",))) == []

@@ -121,7 +121,7 @@ def test_where_nothing_was_promised_the_line_that_does_so_is_shown() -> None:
     row, *others = shown(unset)
 
     assert "○ unknown" in row
-    assert all("no [promise] is set" in it for it in others)
+    assert all("no [probe] is set" in it for it in others)
     assert 'url = "http://…/"' in others[0]
 
 

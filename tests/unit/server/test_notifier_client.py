@@ -31,7 +31,7 @@ def test_that_nobody_was_paged_is_said_until_it_is_over(tmp_path: Path) -> None:
 
     assert asyncio.run(told(calm)) == ()
     troubled = asyncio.run(told(EngineStatusReport(2, "shop", "00", 0, alarms=(HANGS,))))
-    assert troubled == ("prices: nobody was paged: nobody is named in [tell] or [handover]",)
+    assert troubled == ("prices: nobody was paged: nobody is named in [notify] or [handover]",)
     assert asyncio.run(told(calm)) == ()
 
 

@@ -66,7 +66,7 @@ def test_a_file_without_a_model_is_refused_before_anything_runs(
 ) -> None:
     assert main.main(["drill", "--poison", "--models", f"{tmp_path}/none.toml"]) == 2
 
-    assert "no [models] there" in capsys.readouterr().err
+    assert "no [llm] there" in capsys.readouterr().err
 
 
 def test_a_real_servers_model_is_asked_too(

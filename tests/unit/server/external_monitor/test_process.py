@@ -200,7 +200,7 @@ async def test_watcher_that_could_tell_nobody_does_not_begin(tmp_path: Path) -> 
     nobody = MonitorTarget(
         "shop", "checkout", "http://127.0.0.1:9/", tmp_path, NotifierProcessConfig()
     )
-    with pytest.raises(Malformed, match=r"\[tell\]"):
+    with pytest.raises(Malformed, match=r"\[notify\]"):
         await run_external_monitor(nobody, Swarm(SystemClock()), SystemClock())
 
 
