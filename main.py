@@ -1,7 +1,8 @@
 """The command line of Incident Commander.
 
 Every command is a module with ``add_arguments(parser)`` and ``run(args) -> int``. Only the chosen
-command's module is imported, so that ``--help`` stays fast and loads no UI library.
+command's module is imported, so that ``--help`` stays fast and loads no UI library. Released
+spellings are listed in ``engine/_compat/command_aliases.txt``.
 """
 
 import argparse
@@ -9,11 +10,17 @@ import importlib
 import os
 import sys
 import traceback
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple, NoReturn, Protocol, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, Protocol, cast
 
+from engine._compat.command_aliases import (
+    current_flag,
+    released_command,
+    released_flags,
+    renamed_flags,
+)
 from engine.cli import CommandError
 from engine.cli.program import INSTALLED, NAME, VERSION, platform_error, rename_output
 from engine.core.net.url_passwords import mask_url_passwords
@@ -33,7 +40,6 @@ NOT_FROM_AFAR = (
 )
 PIPE_CLOSED = 141
 """128 + SIGPIPE: the reader of standard output has closed the pipe."""
-ALIASES = {"node": "place"}
 
 
 class Command(NamedTuple):
@@ -45,385 +51,450 @@ class Command(NamedTuple):
     """The module that implements the command. It is imported only when the command is chosen."""
     examples: tuple[str, ...]
     """The example arguments, after ``main.py``, that are shown below the command's help."""
+    add_arguments: str = "add_arguments"
+    """The function of the module that adds the command's arguments."""
+
+    @property
+    def released(self) -> tuple[str, ...]:
+        """The command's released words. The first one is ``args.command``."""
+        return released_command(self.name)
 
 
 COMMANDS = (
     Command(
-        "up",
-        "a fleet, the swarm that looks after it, and the console in front",
+        "demo",
+        "start a sample fleet, the agents that monitor it, and the console",
         "chaos.cli.up",
         (
-            "up --drill demo",
-            "up --no-drill",
-            "up --plain",
-            "up --drill demo --window",
-            "up --drill database-lock --dry-run",
+            "demo --drill demo",
+            "demo --no-drill",
+            "demo --plain",
+            "demo --drill demo --window",
+            "demo --drill database-lock --dry-run",
         ),
     ),
     Command(
         "connect",
-        "find the services that run here, write one file about them, and watch them",
+        "discover the services on this machine, write a settings file and start monitoring",
         "engine.cli.connect",
         (
             "connect",
             "connect --yes --no-start",
             "connect shop.toml --only docker --only systemd",
-            "connect --may ask",
-            "connect --keep",
-            "connect --rights",
+            "connect --mode ask",
+            "connect --install",
+            "connect --print-permissions",
         ),
     ),
     Command(
-        "place",
-        "other machines that the swarm looks after too: add, list, move a service, remove",
-        "engine.cli.node",
+        "backtest",
+        "replay your Prometheus history and report the incidents and fixes that would have been found",
+        "engine.cli.backtest",
         (
-            "place add db1 --listen 192.168.1.5:8700",
-            "place token create --expires 7d",
-            "place list",
-            "place spread",
-            "place permit postgres --times 2 --within 1h",
-            "place remove db1",
-        ),
-    ),
-    Command(
-        "join",
-        "make this machine a place of a swarm that runs elsewhere",
-        "engine.cli.join",
-        ("join WORD", "join WORD --keep", "join", "join WORD --outside --config outside.toml"),
-    ),
-    Command(
-        "leave",
-        "be a place of that swarm no more",
-        "engine.cli.leave",
-        ("leave",),
-    ),
-    Command(
-        "disconnect",
-        "take away what connect --keep has installed, and say what is left",
-        "engine.cli.disconnect",
-        ("disconnect", "disconnect shop.toml"),
-    ),
-    Command(
-        "drill",
-        "real faults on a real fleet, headless, measured by those who saw them",
-        "lab.cli.drill",
-        (
-            "drill kill-payments --seed 1",
-            "drill --all --policy swarm --policy runbook --policy restart --policy off --repeat 3 --report comparison",
-            "drill bad-deploy --against-swarm kill-primary --repeat 10",
-            "drill kill-payments --against-swarm byzantine:conflicting_votes",
-            "drill kill-payments --against-swarm kill-30-percent",
-            "drill --kill-matrix",
-            "drill --poison",
-        ),
-    ),
-    Command(
-        "day",
-        "an ordinary day on your own fleet: restarts, jobs and faults, and how the swarm answers each",
-        "lab.cli.day",
-        (
-            "day day.toml",
-            "day day.toml --list",
-            "day day.toml --only restart-nginx disk-full",
-            "day day.toml --yes --json results.json",
-        ),
-    ),
-    Command(
-        "scorecard",
-        "play faults and quiet scenes on real software, and score how each was handled",
-        "lab.cli.scorecard",
-        (
-            "scorecard",
-            "scorecard --list",
-            "scorecard vps compose --json scorecard.json",
-            "scorecard vps --scene certificate --restart",
+            "backtest --prometheus http://localhost:9090",
+            "backtest --prometheus http://localhost:9090 --since 7d --out report.md --out report.json",
+            "backtest --prometheus http://localhost:9090 --releases releases.csv --pages incidents.csv",
+            "backtest --prometheus http://localhost:9090 --settings shop.toml",
         ),
     ),
     Command(
         "console",
-        "a screen of a run: live, in this terminal",
+        "show services, incidents and approval requests live in the terminal",
         "controlroom.cli.console",
         ("console", "console --all", "console --plain", "console --replay LEDGER"),
     ),
     Command(
         "window",
-        "the 3D window: fleet, council and every message, live or replayed",
+        "show services, agents and their messages in a 3D window",
         "controlroom.cli.window",
-        (
-            "window",
-            "window --connect ws://127.0.0.1:8700",
-            "window --replay LEDGER --presentation",
-        ),
-    ),
-    Command(
-        "screenshots",
-        "the pictures of the window in the documentation, from recorded runs",
-        "lab.cli.screenshots",
-        ("screenshots", "screenshots --out FOLDER"),
-    ),
-    Command(
-        "bench",
-        "measure a start, an idle swarm, consensus, the stream or the senses, with their aims beside them",
-        "lab.cli.bench",
-        (
-            "bench loop --repeat 5 --json bench.json",
-            "bench consensus",
-            "bench stream",
-            "bench senses --json senses.json",
-            "bench worth --only diagnosis --recordings FOLDER",
-            "bench deploy",
-        ),
-    ),
-    Command(
-        "evaluate",
-        "recorded incidents through the senses, point by point on a virtual clock",
-        "lab.cli.evaluate",
-        (
-            "evaluate FOLDER --out results.jsonl",
-            "evaluate FOLDER --out told.jsonl --onsets onsets.json",
-            "evaluate FOLDER --out baseline.jsonl --method robust-floor",
-        ),
-    ),
-    Command(
-        "compare",
-        "results of evaluate against the truth: own beside baselines, with paired intervals",
-        "lab.cli.compare",
-        (
-            "compare FOLDER --own told.jsonl --with robust-floor.jsonl spans-logs.jsonl",
-            "compare FOLDER --own results.jsonl --with ewma-z.jsonl --for detection",
-        ),
-    ),
-    Command(
-        "hindsight",
-        "what it would have noticed and proposed in your last thirty days, by your Prometheus alone",
-        "engine.cli.backtest",
-        (
-            "hindsight --prometheus http://localhost:9090",
-            "hindsight --prometheus http://localhost:9090 --since 7d --out report.md --out report.json",
-            "hindsight --prometheus http://localhost:9090 --releases releases.csv --pages incidents.csv",
-            "hindsight --prometheus http://localhost:9090 --settings shop.toml",
-        ),
-    ),
-    Command(
-        "record",
-        "a stretch of live telemetry as a recording, so that yesterday's incident is a test",
-        "engine.cli.record",
-        ("record incident-7 --last 10m", "record last-drill --ledger LEDGER"),
-    ),
-    Command(
-        "simulate",
-        "consensus under seeded faults and attacks; prints violations and coverage",
-        "lab.cli.simulate",
-        (
-            "simulate",
-            "simulate --seeds 0..2000",
-            "simulate --minutes 10 --agents 5",
-            "simulate --seeds 7..8 --trace 7.trace",
-            "simulate --model-check",
-            "simulate --twins --rounds 3",
-        ),
-    ),
-    Command(
-        "bus",
-        "one server of the bus, for a swarm over several machines",
-        "engine.cli.bus",
-        (
-            "bus --run-dir DIR --private-dir OWN --name bus-1 --cluster c --listen HOST:4222 --routes HOST:6222",
-        ),
-    ),
-    Command(
-        "verify",
-        "check a ledger or a certificate offline, trusting nothing but public keys",
-        "engine.cli.verify",
-        ("verify LEDGER", "verify --trust KEYS LEDGER"),
-    ),
-    Command(
-        "freeze",
-        "stop all automation of a run, with or without a quorum",
-        "engine.cli.freeze",
-        ("freeze",),
-    ),
-    Command("thaw", "let automation go on", "engine.cli.freeze", ("thaw",)),
-    Command(
-        "token",
-        "let others look or command: issue, list and revoke tokens that expire",
-        "engine.cli.token",
-        (
-            "token issue wall-display",
-            "token issue alice --scope operator --hours 8 --out alice.token",
-            "token list",
-            "token revoke alice",
-        ),
-    ),
-    Command(
-        "operator",
-        "people with keys of their own, who look and approve from their own machines",
-        "engine.cli.operator",
-        (
-            "operator invite ana",
-            "operator invite ana --listen 192.168.1.5:8700",
-            "operator accept INVITATION",
-            "operator list",
-            "operator dismiss ana",
-        ),
-    ),
-    Command(
-        "engine",
-        "bus, agents, actuator, ledger and stream of a run, without a screen",
-        "engine.cli.engine",
-        ("engine --config prod.toml", "engine --run-dir DIR"),
-    ),
-    Command(
-        "agent",
-        "one agent of a run's swarm; or a new key and a new process for one",
-        "engine.cli.agent",
-        ("agent replace diagnosis-1", "agent --run-dir DIR --id diagnosis-1"),
-    ),
-    Command(
-        "fleet",
-        "the services that are looked after: show them, or have another fleet ordered in",
-        "engine.cli.fleet",
-        (
-            "fleet",
-            "fleet set prod.toml",
-            "fleet alias orders bookings-api",
-            "fleet ignore kube-proxy",
-        ),
-    ),
-    Command(
-        "trust",
-        "how much the swarm may do alone, service by service and repair by repair",
-        "engine.cli.trust",
-        (
-            "trust",
-            "trust payments ask",
-            "trust payments auto --repair restart-service",
-            "trust payments auto --anyway",
-        ),
-    ),
-    Command(
-        "report",
-        "what the swarm did or would have done in each incident, beside what people did",
-        "engine.cli.report",
-        ("report", "report --week", "report --since 2026-05-01 --format md"),
-    ),
-    Command(
-        "tell",
-        "who is told, and by which way: try each, see what stands, let people answer",
-        "engine.cli.notify",
-        (
-            "tell",
-            "tell --test --config prod.toml",
-            "tell --test slack --config prod.toml",
-            "tell --appoint",
-        ),
+        ("window", "window --connect ws://127.0.0.1:8700", "window --replay LEDGER --presentation"),
     ),
     Command(
         "ask",
-        "ask in your own words: what is open, why, what was done, what happened before",
+        "ask a question about current or past incidents in plain English",
         "engine.cli.ask",
         (
             "ask",
             'ask "why is checkout slow?"',
             "ask what happened last night",
             "ask 7:41",
-            'ask --json "is payments well?"',
+            'ask --json "is payments healthy?"',
         ),
     ),
     Command(
-        "incident",
-        "past incidents: find one, read its story, export its postmortem",
+        "doctor",
+        "check this machine and your setup, and show how to fix each problem",
+        "engine.cli.doctor",
+        ("doctor", "doctor --config prod.toml", "doctor --data-dir DIR"),
+    ),
+    Command(
+        "incident list",
+        "list open and past incidents, newest first",
+        "engine.cli.incident",
+        ("incident list", "incident list --service payments --kind crash --since 90d timeout"),
+    ),
+    Command(
+        "incident show",
+        "show the summary and timeline of one incident",
+        "engine.cli.incident",
+        ("incident show", "incident show 7"),
+    ),
+    Command(
+        "incident export",
+        "write the postmortem of one incident",
         "engine.cli.incident",
         (
-            "incident list",
-            "incident list --service payments --kind crash --since 90d timeout",
-            "incident show",
-            "incident show 7",
             "incident export 7 --format html --out postmortem.html",
             "incident export 7 --template ours.md --certificates proofs",
         ),
     ),
     Command(
-        "runbook",
-        "what helps: your own runbooks, and what was done when it happened before",
-        "engine.cli.runbook",
+        "incident report",
+        "compare the agents' fixes and proposals with what operators did",
+        "engine.cli.report",
         (
-            "runbook",
-            'runbook "checkout slow"',
-            "runbook --folder ops/runbooks disk full",
-            "runbook --service payments --kind crash timeout",
+            "incident report",
+            "incident report --week",
+            "incident report --since 2026-05-01 --format md",
         ),
     ),
     Command(
-        "mcp",
-        "what is known here, for your own assistant, which starts this command; it changes nothing",
-        "engine.cli.mcp",
-        ("mcp", "mcp --run-dir RUN", "mcp tools --config prod.toml", "mcp ask 7"),
+        "incident runbook",
+        "search your runbooks and the fixes of similar past incidents",
+        "engine.cli.runbook",
+        (
+            "incident runbook",
+            'incident runbook "checkout slow"',
+            "incident runbook --folder ops/runbooks disk full",
+            "incident runbook --service payments --kind crash timeout",
+        ),
     ),
     Command(
-        "models",
-        "what language models cost, beside what the strong one alone would have cost",
-        "engine.cli.llm_usage",
-        ("models", "models --days 7", "models --what-if"),
-    ),
-    Command(
-        "pause",
-        "planned work: services are watched and not mended, and nobody is paged for them",
+        "maintenance start",
+        "stop fixes and pages for some services for a limited time; monitoring continues",
         "engine.cli.pause",
-        ("pause", "pause payments --for 1h --why 'new disks'"),
+        ("maintenance start payments", "maintenance start payments --for 1h --reason 'new disks'"),
+        "add_start_arguments",
     ),
     Command(
-        "resume",
-        "end planned work before its time",
+        "maintenance end",
+        "end maintenance windows early",
         "engine.cli.resume",
-        ("resume payments", "resume"),
+        ("maintenance end payments", "maintenance end"),
     ),
     Command(
-        "policy",
-        "what the swarm may do alone: show it, or have another policy ordered in",
+        "maintenance list",
+        "list the active maintenance windows",
+        "engine.cli.pause",
+        ("maintenance list",),
+        "add_list_arguments",
+    ),
+    Command(
+        "freeze",
+        "stop all automatic actions now, even if the agents have no quorum",
+        "engine.cli.freeze",
+        ("freeze",),
+    ),
+    Command(
+        "unfreeze",
+        "allow automatic actions again after a freeze",
+        "engine.cli.freeze",
+        ("unfreeze",),
+    ),
+    Command(
+        "fleet show",
+        "list the monitored services",
+        "engine.cli.fleet",
+        ("fleet show",),
+        "add_show_arguments",
+    ),
+    Command(
+        "fleet set",
+        "apply the list of services in a settings file to the running instance",
+        "engine.cli.fleet",
+        ("fleet set prod.toml",),
+        "add_set_arguments",
+    ),
+    Command(
+        "fleet alias",
+        "add another name that a service has in traces and metrics",
+        "engine.cli.fleet",
+        ("fleet alias orders bookings-api",),
+        "add_alias_arguments",
+    ),
+    Command(
+        "fleet ignore",
+        "stop reporting a name in the telemetry as an unknown service",
+        "engine.cli.fleet",
+        ("fleet ignore kube-proxy",),
+        "add_ignore_arguments",
+    ),
+    Command(
+        "fleet call",
+        "declare that one service calls another",
+        "engine.cli.fleet",
+        ("fleet call front reports",),
+        "add_call_arguments",
+    ),
+    Command(
+        "policy show",
+        "show the active policy",
         "engine.cli.policy",
-        ("policy", "policy set careful.toml", "policy set careful.toml --within 30"),
+        ("policy show",),
+        "add_show_arguments",
     ),
     Command(
-        "upgrade",
-        "bring a run that an older release founded to the newest format",
-        "engine.cli.upgrade",
-        ("upgrade", "upgrade RUN", "upgrade RUN --back"),
+        "policy set",
+        "apply a new policy from a file",
+        "engine.cli.policy",
+        ("policy set careful.toml", "policy set careful.toml --within 30"),
+        "add_set_arguments",
     ),
     Command(
-        "backup",
-        "a run in one file, whether it works or not; it holds private keys",
+        "policy trust",
+        "show or set the mode (observe, ask or auto) of a service or of one type of fix",
+        "engine.cli.trust",
+        (
+            "policy trust",
+            "policy trust payments ask",
+            "policy trust payments auto --repair restart-service",
+            "policy trust payments auto --force",
+        ),
+    ),
+    Command(
+        "notify status",
+        "show the open notifications and their delivery status",
+        "engine.cli.notify",
+        ("notify status",),
+        "add_status_arguments",
+    ),
+    Command(
+        "notify test",
+        "send a test notification, then update and resolve it",
+        "engine.cli.notify",
+        ("notify test --config prod.toml", "notify test slack --config prod.toml"),
+        "add_test_arguments",
+    ),
+    Command(
+        "notify link",
+        "print a personal link for viewing and acknowledging incidents on a phone",
+        "engine.cli.notify",
+        ("notify link ana", "notify link ana --days 7"),
+        "add_link_arguments",
+    ),
+    Command(
+        "notify authorize",
+        "allow the notifier to record acknowledgements and notes from your notification channels",
+        "engine.cli.notify",
+        ("notify authorize",),
+        "add_authorize_arguments",
+    ),
+    Command(
+        "node add",
+        "print a one-time command that joins another machine as a node",
+        "engine.cli.node",
+        ("node add db1 --listen 192.168.1.5:8700",),
+    ),
+    Command(
+        "node list",
+        "list the nodes with their last contact, version, freeze state and services",
+        "engine.cli.node",
+        ("node list", "node list --json"),
+    ),
+    Command(
+        "node move",
+        "record that a service now runs on another node",
+        "engine.cli.node",
+        ("node move postgres db2",),
+    ),
+    Command(
+        "node permit",
+        "allow a node to restart one of its services while it cannot reach the swarm",
+        "engine.cli.node",
+        ("node permit postgres --times 2 --within 1h",),
+    ),
+    Command(
+        "node spread",
+        "distribute the agents over all nodes; each moved agent gets a new key",
+        "engine.cli.node",
+        ("node spread",),
+    ),
+    Command(
+        "node remove",
+        "remove a node and stop monitoring its services",
+        "engine.cli.node",
+        ("node remove db1",),
+    ),
+    Command(
+        "node token",
+        "create, list and revoke reusable tokens for joining nodes",
+        "engine.cli.node",
+        ("node token create --expires 7d", "node token list"),
+    ),
+    Command(
+        "node bus",
+        "list the message bus servers, or allow a node to run one",
+        "engine.cli.node",
+        ("node bus", "node bus db1"),
+    ),
+    Command(
+        "node join",
+        "join this machine to a swarm as a node",
+        "engine.cli.join",
+        (
+            "node join TOKEN",
+            "node join TOKEN --install",
+            "node join",
+            "node join TOKEN --external-monitor --config monitor.toml",
+        ),
+    ),
+    Command("node leave", "remove this node from its swarm", "engine.cli.leave", ("node leave",)),
+    Command(
+        "access invite",
+        "print a one-time invitation for a new operator",
+        "engine.cli.operator",
+        ("access invite ana", "access invite ana --role admin --listen 192.168.1.5:8700"),
+    ),
+    Command(
+        "access accept",
+        "accept an invitation: create your key on this machine and register it",
+        "engine.cli.operator",
+        ("access accept INVITATION",),
+    ),
+    Command(
+        "access enrol",
+        "become the first operator of a deployment that has none",
+        "engine.cli.operator",
+        ("access enrol",),
+    ),
+    Command(
+        "access list",
+        "list the operators, their roles, open invitations and the engines that you can access",
+        "engine.cli.operator",
+        ("access list",),
+    ),
+    Command(
+        "access revoke",
+        "revoke an invitation, or an operator's key with their open invitations and join tokens",
+        "engine.cli.operator",
+        ("access revoke ana",),
+    ),
+    Command(
+        "access forget",
+        "delete your key for a remote engine from this machine",
+        "engine.cli.operator",
+        ("access forget prod",),
+    ),
+    Command(
+        "access token",
+        "issue, list and revoke expiring tokens for the console and other clients",
+        "engine.cli.token",
+        (
+            "access token issue wall-display",
+            "access token issue alice --scope operator --hours 8 --out alice.token",
+            "access token list",
+            "access token revoke alice",
+        ),
+    ),
+    Command(
+        "admin backup",
+        "back up a running or stopped instance to one file, which contains private keys",
         "engine.cli.backup",
-        ("backup run.backup", "backup --run-dir RUN /mnt/backups/prod.backup"),
+        ("admin backup prod.backup", "admin backup --data-dir DIR /mnt/backups/prod.backup"),
     ),
     Command(
-        "restore",
-        "a new run's folder from a backup: its agents go on and say nothing twice",
+        "admin restore",
+        "restore a backup into a new data directory",
         "engine.cli.restore",
-        ("restore run.backup NEW_FOLDER",),
+        ("admin restore prod.backup NEW_DIR",),
     ),
     Command(
-        "actuator",
-        "the process of a run that carries out what certificates allow",
+        "admin upgrade",
+        "upgrade an instance from an older release to the newest data format",
+        "engine.cli.upgrade",
+        ("admin upgrade", "admin upgrade DIR", "admin upgrade DIR --back"),
+    ),
+    Command(
+        "admin verify",
+        "verify a ledger or a certificate offline, using only public keys",
+        "engine.cli.verify",
+        ("admin verify LEDGER", "admin verify --trust KEYS LEDGER"),
+    ),
+    Command(
+        "admin replace-agent",
+        "replace one agent with a new process that has a new key",
+        "engine.cli.agent",
+        ("admin replace-agent diagnosis-1",),
+        "add_replace_arguments",
+    ),
+    Command(
+        "admin uninstall",
+        "remove what connect --install installed, and list what remains",
+        "engine.cli.disconnect",
+        ("admin uninstall", "admin uninstall shop.toml"),
+    ),
+    Command(
+        "admin llm-usage",
+        "show the LLM costs, compared with using only the fallback model",
+        "engine.cli.llm_usage",
+        ("admin llm-usage", "admin llm-usage --days 7", "admin llm-usage --what-if"),
+    ),
+    Command(
+        "admin mcp",
+        "query the external MCP servers that your settings list",
+        "engine.cli.mcp",
+        ("admin mcp tools --config prod.toml", "admin mcp ask 7"),
+        "add_client_arguments",
+    ),
+    Command(
+        "serve engine",
+        "run the engine (message bus, agents, actuator, ledger and event stream) without a UI",
+        "engine.cli.engine",
+        ("serve engine --config prod.toml", "serve engine --data-dir DIR"),
+    ),
+    Command(
+        "serve agent",
+        "run one agent",
+        "engine.cli.agent",
+        ("serve agent --data-dir DIR --id diagnosis-1",),
+        "add_serve_arguments",
+    ),
+    Command(
+        "serve actuator",
+        "run the actuator, which executes the actions that a quorum of agents has signed",
         "engine.cli.actuator",
-        ("actuator --run-dir DIR",),
+        ("serve actuator --data-dir DIR",),
     ),
     Command(
-        "teller",
-        "the process of a run that tells people; the only one with their tokens",
+        "serve notifier",
+        "run the notifier, the only process that has the credentials of your notification channels",
         "engine.cli.notifier",
-        ("teller --run-dir DIR",),
+        ("serve notifier --data-dir DIR",),
     ),
     Command(
-        "scribe",
-        "the process of a run that has language models write; the only one with their key",
+        "serve llm",
+        "run the LLM worker, the only process that has the LLM API key",
         "engine.cli.llm_worker",
-        ("scribe --run-dir DIR",),
+        ("serve llm --data-dir DIR",),
+    ),
+    Command(
+        "serve bus",
+        "run one message bus server for a swarm that spans several machines",
+        "engine.cli.bus",
+        (
+            "serve bus --data-dir DIR --private-dir OWN --name bus-1 --cluster c --listen HOST:4222 --routes HOST:6222",
+        ),
+    ),
+    Command(
+        "serve mcp",
+        "run a read-only MCP server for your AI assistant, on standard input and output",
+        "engine.cli.mcp",
+        ("serve mcp", "serve mcp --data-dir DIR"),
+        "add_serve_arguments",
     ),
     Command(
         "deploy",
-        "plan, apply, check, roll back and destroy an environment through real CDK",
+        "deploy Incident Commander to AWS with the CDK, and manage the deployment",
         "infra.cli",
         (
             "deploy apply local",
@@ -440,12 +511,128 @@ COMMANDS = (
         ),
     ),
     Command(
-        "doctor",
-        "what works on this machine and what is missing, with the command that mends it",
-        "engine.cli.doctor",
-        ("doctor", "doctor --config prod.toml", "doctor --run-dir RUN"),
+        "lab drill",
+        "inject real faults into a sample fleet and measure the recovery",
+        "lab.cli.drill",
+        (
+            "lab drill kill-payments --seed 1",
+            "lab drill --all --policy swarm --policy runbook --policy restart --policy off --repeat 3 --report comparison",
+            "lab drill bad-deploy --agent-fault kill-primary --repeat 10",
+            "lab drill kill-payments --agent-fault byzantine:conflicting_votes",
+            "lab drill kill-payments --agent-fault kill-30-percent",
+            "lab drill --kill-matrix",
+            "lab drill --poison",
+        ),
+    ),
+    Command(
+        "lab soak",
+        "run restarts, jobs and faults on your own fleet, and report how the agents respond",
+        "lab.cli.day",
+        (
+            "lab soak soak.toml",
+            "lab soak soak.toml --list",
+            "lab soak soak.toml --only restart-nginx disk-full",
+            "lab soak soak.toml --yes --json results.json",
+        ),
+    ),
+    Command(
+        "lab scorecard",
+        "run faults and harmless scenarios on real software, and score each response",
+        "lab.cli.scorecard",
+        (
+            "lab scorecard",
+            "lab scorecard --list",
+            "lab scorecard vps compose --json scorecard.json",
+            "lab scorecard vps --scene certificate --restart",
+        ),
+    ),
+    Command(
+        "lab record",
+        "save recent telemetry as a recording that you can replay as a test",
+        "engine.cli.record",
+        ("lab record incident-7 --last 10m", "lab record last-drill --ledger LEDGER"),
+    ),
+    Command(
+        "lab evaluate",
+        "replay recordings through detection and diagnosis, and save the results",
+        "lab.cli.evaluate",
+        (
+            "lab evaluate DIR --out results.jsonl",
+            "lab evaluate DIR --out diagnosis.jsonl --onsets onsets.json",
+            "lab evaluate DIR --out baseline.jsonl --method robust-floor",
+        ),
+    ),
+    Command(
+        "lab compare",
+        "score the results of lab evaluate against the true causes and against baseline methods",
+        "lab.cli.compare",
+        (
+            "lab compare DIR --own diagnosis.jsonl --with robust-floor.jsonl spans-logs.jsonl",
+            "lab compare DIR --own results.jsonl --with ewma-z.jsonl --for detection",
+        ),
+    ),
+    Command(
+        "lab simulate",
+        "test consensus with simulated faults and attacks, and print violations and coverage",
+        "lab.cli.simulate",
+        (
+            "lab simulate",
+            "lab simulate --seeds 0..2000",
+            "lab simulate --minutes 10 --agents 5",
+            "lab simulate --seeds 7..8 --trace 7.trace",
+            "lab simulate --model-check",
+            "lab simulate --twins --rounds 3",
+        ),
+    ),
+    Command(
+        "lab bench",
+        "run a benchmark and compare the results with their targets",
+        "lab.cli.bench",
+        (
+            "lab bench loop --repeat 5 --json bench.json",
+            "lab bench consensus",
+            "lab bench stream",
+            "lab bench detectors --json detectors.json",
+            "lab bench ablation --only diagnosis --recordings DIR",
+            "lab bench deploy",
+        ),
+    ),
+    Command(
+        "lab screenshots",
+        "render the documentation's screenshots of the 3D window from recordings",
+        "lab.cli.screenshots",
+        ("lab screenshots", "lab screenshots --out DIR"),
     ),
 )
+GROUPS = {
+    "incident": "list, show and export incidents, and search runbooks",
+    "maintenance": "start, end and list maintenance windows",
+    "fleet": "show or change the list of monitored services",
+    "policy": "show or change which actions may run without approval",
+    "notify": "check and test notifications",
+    "node": "add, list and remove the other machines of a swarm",
+    "access": "manage operators and access tokens",
+    "admin": "back up, restore, upgrade, verify or uninstall an instance",
+    "serve": "run one server process, for example under systemd or in a container",
+    "lab": "run drills, soak tests, simulations and benchmarks",
+}
+"""The summary of each first word that several commands share."""
+HEADINGS = {
+    "Get started": ("demo", "connect", "backtest"),
+    "On call": (
+        "console",
+        "window",
+        "ask",
+        "doctor",
+        "incident",
+        "maintenance",
+        "freeze",
+        "unfreeze",
+    ),
+    "Configure": ("fleet", "policy", "notify", "node", "access"),
+    "Advanced": ("admin", "serve", "deploy", "lab"),
+}
+FIRST_EXAMPLES = ("demo --drill demo", "connect", "console", "incident list", "incident --help")
 
 
 class CommandModule(Protocol):
@@ -546,53 +733,198 @@ def chosen_command(arguments: list[str]) -> str | None:
     return next((word for word in arguments if not word.startswith("-")), None)
 
 
-def without_alias(arguments: list[str]) -> list[str]:
-    """Return ``arguments`` with an alias of a command replaced by its name in ``COMMANDS``."""
+class CommandParser(OneLineParser):
+    """The parser of one command. It also accepts the released spellings of its flags."""
+
+    renamed: Mapping[str, str] = {}
+    """The current spelling of each released flag."""
+
+    def subcommands(self) -> "Mapping[str, CommandParser]":
+        """Return the parsers of the subcommands, by name."""
+        for action in self._actions:
+            if action.nargs == argparse.PARSER:
+                return cast("Mapping[str, CommandParser]", action.choices)
+        return {}
+
+    def set_name(self, prog: str, renamed: Mapping[str, str]) -> None:
+        """Set the name in help and errors, and the renamed flags, also for all subcommands."""
+        self.prog, self.renamed = prog, renamed
+        for name, parser in self.subcommands().items():
+            parser.set_name(f"{prog} {name}", renamed)
+
+    def parse_known_args(
+        self,
+        args: Iterable[str] | None = None,
+        namespace: Any = None,  # noqa: ANN401 -- as in argparse
+    ) -> tuple[Any, list[str]]:
+        """Replace released flags with current ones, then parse."""
+        words = list(sys.argv[1:] if args is None else args)
+        for at, word in enumerate(words):
+            if word == "--" or word in self.subcommands():
+                break
+            words[at] = current_flag(word, self._option_string_actions, self.renamed)
+        return super().parse_known_args(words, namespace)
+
+
+def commands_of(group: str) -> dict[str, Command]:
+    """Return the commands of ``group``, by their second word."""
+    prefix = f"{group} "
+    return {it.name.removeprefix(prefix): it for it in COMMANDS if it.name.startswith(prefix)}
+
+
+def find_command(words: Sequence[str]) -> Command | None:
+    """Return the command that ``words`` start with, in its current or its released spelling."""
+    for command in COMMANDS:
+        if command.name in (" ".join(words[:1]), " ".join(words[:2])):
+            return command
+    if not words:
+        return None
+    successors = [it for it in COMMANDS if it.released[0] == words[0]]
+    if words[0] in GROUPS:
+        # A group has a released form only if it worked without a second word, like ``fleet``.
+        wants_help = any(
+            word == "-h" or (len(word) > 2 and "--help".startswith(word)) for word in words[1:2]
+        )
+        if wants_help or all(len(it.released) > 1 for it in successors):
+            return None
+    if not successors:
+        return None
+    summary = f"use the current commands instead: {', '.join(it.name for it in successors)}"
+    return Command(
+        words[0], summary, successors[0].module, tuple(it.examples[0] for it in successors)
+    )
+
+
+def command_parser(command: Command) -> tuple[CommandParser, tuple[str, ...]]:
+    """Import the command's module and build its parser.
+
+    Returns:
+        The parser, and the words that select the command in it if the module has subcommands.
+    """
+    module = importlib.import_module(command.module)
+    parser = CommandParser()
+    getattr(module, command.add_arguments)(parser)
+    with suppress(argparse.ArgumentError):  # The command has its own --connect.
+        parser.add_argument("--connect", type=not_from_afar, help=argparse.SUPPRESS)
+    parser.set_defaults(
+        command=command.released[0],
+        run=cast(CommandModule, module).run,
+        read_recording=read_recording,
+        open_past=open_past,
+        answer_question=answer_question,
+        name_sender=name_sender,
+        ensure=ensure_extras,
+        make_deployer=make_deployer,
+        make_drills=make_drills,
+        measure_deploy=measure_deploy,
+    )
+    path = command.released[1:] if parser.subcommands() else ()
+    shown = parser.subcommands()[path[0]] if path else parser
+    shown.set_name(f"{NAME} {command.name}", renamed_flags(command.released[0]))
+    parser.prog = shown.prog
+    shown.description = _sentence(command.summary)
+    shown.epilog = examples_text(command.examples)
+    shown.formatter_class = argparse.RawDescriptionHelpFormatter
+    return parser, path
+
+
+def _sentence(summary: str) -> str:
+    return f"{summary[0].upper()}{summary[1:]}."
+
+
+def _command_list(heading: str, summaries: Mapping[str, str], width: int) -> str:
+    return "\n".join(
+        [f"{heading}:", *(f"  {name:{width}}  {it}" for name, it in summaries.items())]
+    )
+
+
+def _group_parser(group: str) -> OneLineParser:
+    """Build the parser that prints the help of ``group``, or the error about its second word."""
+    commands = commands_of(group)
+    summaries = {name: it.summary for name, it in commands.items()}
+    listing = _command_list("commands", summaries, max(map(len, commands)))
+    parser = OneLineParser(
+        prog=f"{NAME} {group}",
+        usage="%(prog)s COMMAND ...",
+        description=f"{_sentence(GROUPS[group])}\n\n{listing}",
+        epilog=examples_text(tuple(it.examples[0] for it in commands.values())),
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument(
+        "verb", metavar="|".join(commands), choices=list(commands), help=argparse.SUPPRESS
+    )
+    return parser
+
+
+class ProgramParser(OneLineParser):
+    """The top-level parser. It parses the global options and passes the rest to the command's parser."""
+
+    def parse_known_args(
+        self,
+        args: Iterable[str] | None = None,
+        namespace: Any = None,  # noqa: ANN401 -- as in argparse
+    ) -> tuple[Any, list[str]]:
+        """Parse a whole command line."""
+        options, words = _split_at_command(list(sys.argv[1:] if args is None else args))
+        namespace, unknown = super().parse_known_args(
+            [it for it in options if it != "--"], namespace
+        )
+        if not words:
+            self.error("the following arguments are required: COMMAND")
+        command = find_command(words)
+        if command is None:
+            if words[0] in GROUPS:
+                _group_parser(words[0]).parse_args(words[1:2])  # Exits with help or an error.
+            known = ", ".join(name for names in HEADINGS.values() for name in names)
+            self.error(f"argument COMMAND: invalid choice: {words[0]!r} (choose from {known})")
+        parser, path = command_parser(command)
+        rest = words[len(command.name.split()) :]
+        namespace = parser.parse_args([*path, *rest], namespace)
+        # Read-only commands forward these to a remote engine, which may run an older release.
+        namespace.arguments = [
+            *options,
+            *command.released,
+            *released_flags(command.released[0], rest),
+        ]
+        return namespace, unknown
+
+
+def _split_at_command(arguments: list[str]) -> tuple[list[str], list[str]]:
+    """Return the global options, and the words from the command's name on."""
     chosen = chosen_command(arguments)
-    if chosen is None or chosen not in ALIASES:
-        return arguments
-    at = arguments.index(chosen)
-    return [*arguments[:at], ALIASES[chosen], *arguments[at + 1 :]]
+    at = len(arguments) if chosen is None else arguments.index(chosen)
+    return arguments[:at], arguments[at:]
 
 
 def make_parser(chosen: str | None) -> argparse.ArgumentParser:
-    """Build the parser, with all command names but only the chosen command's arguments."""
-    parser = OneLineParser(
+    """Build the top-level parser. ``chosen`` is unused: parsing imports the command's module."""
+    del chosen
+    summaries = {it.name: it.summary for it in COMMANDS} | GROUPS
+    width = max(len(name) for names in HEADINGS.values() for name in names)
+    lists = (
+        _command_list(
+            heading, {name: summaries[name] for name in names if name in summaries}, width
+        )
+        for heading, names in HEADINGS.items()
+    )
+    about = "Incident Commander monitors your services, finds the cause of an outage and fixes it."
+    parser = ProgramParser(
         prog=NAME,
-        description="Incident Commander: a control room for a swarm of incident-response agents.",
-        epilog=examples_text(tuple(command.examples[0] for command in COMMANDS)),
+        usage="%(prog)s [-h] [--version] [--traceback] COMMAND ...",
+        description="\n\n".join((about, *lists)),
+        epilog=examples_text(FIRST_EXAMPLES),
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("--version", action="version", version=f"incident-commander {VERSION}")
     parser.add_argument(
-        "--traceback", action="store_true", help="show where an internal error came from"
+        "--traceback", action="store_true", help="print the stack trace of an internal error"
     )
-    subparsers = parser.add_subparsers(dest="command", metavar="COMMAND", required=True)
-    for command in COMMANDS:
-        subparser = subparsers.add_parser(
-            command.name,
-            help=command.summary,
-            description=f"{command.summary[0].upper()}{command.summary[1:]}.",
-            epilog=examples_text(command.examples),
-            formatter_class=argparse.RawDescriptionHelpFormatter,
-        )
-        if command.name == chosen:
-            module = cast(CommandModule, importlib.import_module(command.module))
-            module.add_arguments(subparser)
-            with suppress(argparse.ArgumentError):  # The command has its own --connect.
-                subparser.add_argument("--connect", type=not_from_afar, help=argparse.SUPPRESS)
-            subparser.set_defaults(
-                run=module.run,
-                read_recording=read_recording,
-                open_past=open_past,
-                answer_question=answer_question,
-                name_sender=name_sender,
-                ensure=ensure_extras,
-                make_deployer=make_deployer,
-                make_drills=make_drills,
-                measure_deploy=measure_deploy,
-            )
     return parser
+
+
+def first_words() -> set[str]:
+    """Return the first word of every command, in its current and its released spelling."""
+    return {word for it in COMMANDS for word in (it.name.split()[0], it.released[0])}
 
 
 def make_deployer() -> "Deployer":
@@ -628,15 +960,14 @@ def internal_error_line(error: BaseException) -> str:
 
 def main(arguments: list[str]) -> int:
     """Run the command that ``arguments`` name and return its exit code."""
-    arguments = without_alias(arguments)
-    chosen = chosen_command(arguments)
-    why_not = platform_error(sys.platform, sys.version_info[:2], chosen)
+    command = find_command(_split_at_command(arguments)[1])
+    chosen, released = (command.name, command.released[0]) if command else (None, None)
+    why_not = platform_error(sys.platform, sys.version_info[:2], released)
     if why_not and chosen != "doctor":
         complain(chosen, why_not)
         return FAILED
     try:
         args = make_parser(chosen).parse_args(arguments)
-        args.arguments = arguments  # Read-only commands forward these to a remote engine.
         code = int(args.run(args))
         sys.stdout.flush()
     except KeyboardInterrupt:
@@ -670,5 +1001,5 @@ def main(arguments: list[str]) -> int:
 
 
 if __name__ == "__main__":
-    rename_output(command.name for command in COMMANDS)
+    rename_output(first_words())
     sys.exit(main(sys.argv[1:]))

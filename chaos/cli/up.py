@@ -23,6 +23,7 @@ from engine.cli.component import swarm_size
 from engine.cli.doctor import DEMO_PACKAGES, EXTRAS
 from engine.cli.extras import ensure
 from engine.cli.program import INSTALLED
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.consensus.cluster.policy import DRILL_RULES, DRY_RUN_RULES, Rules
 from engine.core.codec import Malformed
 from engine.core.process.parent_watch import die_with_parent_hook
@@ -57,8 +58,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="N",
         help=f"5, 10, 15 … (default 5; {KILL_SHARE_SWARM_SIZE} for {KILL_SHARE})",
     )
-    parser.add_argument(
-        "--against-swarm",
+    add_renamed_flag(
+        parser,
+        "--agent-fault",
+        dest="against_swarm",
         choices=AGENT_FAULTS,
         metavar="KIND",
         help=f"with --drill: harm the swarm too: {', '.join(AGENT_FAULTS)}",
@@ -66,8 +69,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--plain", action="store_true", help="tell the story line by line, also on a terminal"
     )
-    parser.add_argument(
-        "--tell",
+    add_renamed_flag(
+        parser,
+        "--notify",
+        dest="tell",
         metavar="FILE",
         help="also tell people, as [tell] in this TOML file says",
     )

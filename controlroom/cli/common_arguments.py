@@ -17,11 +17,13 @@ def add_engine_arguments(parser: argparse.ArgumentParser) -> None:
         "ws://127.0.0.1:8700",
     )
     parser.add_argument(
-        "--run-dir",
+        "--data-dir",
+        dest="run_dir",
         metavar="DIR",
         type=Path,
         help="folder of the run; the newest run alive on this machine without it",
     )
+    parser.add_argument("--run-dir", type=Path, help=argparse.SUPPRESS)  # The released spelling.
     parser.add_argument(
         "--token-file",
         metavar="FILE",

@@ -11,6 +11,7 @@ from engine.cli.component import (
     paths_of,
     run_component,
 )
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.server.actuator_process import RemoteActuatorAddresses, run_actuator
 from engine.stream import local_instances
 
@@ -20,9 +21,9 @@ __all__ = ["add_arguments", "run"]
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_required_data_dir(parser)
     add_distributed_arguments(parser)
-    parser.add_argument(
+    add_renamed_flag(
+        parser,
         "--freeze-at",
-        "--door",
         dest="door",
         type=address,
         metavar="HOST:PORT",

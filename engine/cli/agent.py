@@ -4,7 +4,14 @@ import argparse
 from pathlib import Path
 
 from engine.cli import CommandError
-from engine.cli.component import add_distributed_arguments, find_instance, paths_of, run_component
+from engine.cli.component import (
+    add_distributed_arguments,
+    add_optional_data_dir,
+    find_instance,
+    paths_of,
+    run_component,
+)
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.replace import TIMEOUT_S, replace_agent
 from engine.consensus.cluster.agent_generations import MAX_GENERATIONS
 from engine.core.paths import DataPaths
@@ -18,8 +25,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "word", nargs="?", choices=["replace"], help="replace: a new key and a new process for ID"
     )
     parser.add_argument("agent", nargs="?", type=agent_id, metavar="ID", help="with replace: whom")
-    parser.add_argument(
-        "--run-dir", type=Path, metavar="DIR", help="which run (replace: the newest live one)"
+    add_renamed_flag(
+        parser,
+        "--data-dir",
+        dest="run_dir",
+        type=Path,
+        metavar="DIR",
+        help="which run (replace: the newest live one)",
     )
     add_distributed_arguments(parser)
     parser.add_argument("--id", type=agent_id, help="which agent to be, for instance diagnosis-1")
@@ -61,6 +73,50 @@ def _replace(paths: DataPaths, agent: AgentId, within_s: float) -> int:
     run_engine_request(lambda: move_agents(paths, {agent: ENGINE_HOST}))
     print("it is on the engine's machine now; for another one: main.py place spread")
     return 0
+
+
+def add_serve_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``serve agent``."""
+    add_renamed_flag(
+        parser,
+        "--data-dir",
+        dest="run_dir",
+        type=Path,
+        required=True,
+        metavar="DIR",
+        help="use the instance in this data directory (required)",
+    )
+    add_distributed_arguments(parser)
+    parser.add_argument(
+        "--id",
+        type=agent_id,
+        required=True,
+        help="run the agent with this ID, such as diagnosis-1 (required)",
+    )
+    parser.add_argument(
+        "--generation",
+        type=int,
+        default=0,
+        metavar="N",
+        help="run the agent's Nth replacement (default: 0, the original agent)",
+    )
+    parser.set_defaults(word=None, agent=None, within=TIMEOUT_S)
+
+
+def add_replace_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``admin replace-agent``."""
+    parser.add_argument(
+        "agent", type=agent_id, metavar="ID", help="replace this agent, such as diagnosis-1"
+    )
+    add_optional_data_dir(parser)
+    parser.add_argument(
+        "--within",
+        type=float,
+        default=TIMEOUT_S,
+        metavar="S",
+        help=f"wait up to S seconds for the replacement to take effect (default: {TIMEOUT_S:.0f})",
+    )
+    parser.set_defaults(word="replace", id=None, generation=0, private_dir=None, bus=())
 
 
 def run(args: argparse.Namespace) -> int:

@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from pathlib import Path
 
 from engine.cli import CommandError
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.consensus.cluster.bootstrap import agent_roster
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
@@ -41,15 +42,26 @@ Runner = Callable[[Coroutine[None, None, None]], None]
 
 def add_required_data_dir(parser: argparse.ArgumentParser) -> None:
     """Add a required ``--run-dir`` option."""
-    parser.add_argument(
-        "--run-dir", type=Path, required=True, metavar="DIR", help="folder of the run it belongs to"
+    add_renamed_flag(
+        parser,
+        "--data-dir",
+        dest="run_dir",
+        type=Path,
+        required=True,
+        metavar="DIR",
+        help="folder of the run it belongs to",
     )
 
 
 def add_optional_data_dir(parser: argparse.ArgumentParser) -> None:
     """Add an optional ``--run-dir`` option, for a command that uses ``find_instance``."""
-    parser.add_argument(
-        "--run-dir", type=Path, metavar="DIR", help="which run (default: the newest live one)"
+    add_renamed_flag(
+        parser,
+        "--data-dir",
+        dest="run_dir",
+        type=Path,
+        metavar="DIR",
+        help="which run (default: the newest live one)",
     )
 
 

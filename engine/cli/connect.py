@@ -14,6 +14,7 @@ import msgspec
 from engine.cli import CommandError
 from engine.cli.edited_settings import validate_settings_text, write_settings_text
 from engine.cli.prompts import TerminalPrompter
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
 from engine.core.io.toml_files import toml_text
 from engine.remediation.orchestrators.registry import ORCHESTRATORS
@@ -48,23 +49,29 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--yes", action="store_true", help="ask nothing: take every default")
     parser.add_argument("--no-start", action="store_true", help="write the file, start nothing")
-    parser.add_argument(
-        "--may",
+    add_renamed_flag(
+        parser,
+        "--mode",
+        dest="may",
         choices=MODES,
         help="observe: it says what it would do (default); ask: it asks first; auto: it repairs",
     )
-    parser.add_argument(
-        "--keep",
+    add_renamed_flag(
+        parser,
+        "--install",
+        dest="keep",
         action="store_true",
         help="install it, so that it outlives logout and reboot; main.py disconnect takes it away",
     )
     parser.add_argument(
         "--image",
         default="",
-        help="with --keep, in a cluster: the image to run there; without it you are told how to build one",
+        help="with --install, in a cluster: the image to run there; without it you are told how to build one",
     )
-    parser.add_argument(
-        "--rights",
+    add_renamed_flag(
+        parser,
+        "--print-permissions",
+        dest="rights",
         action="store_true",
         help="only print the least rights that it needs here, for you to apply",
     )

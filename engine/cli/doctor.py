@@ -18,6 +18,7 @@ from engine.cli import CommandError
 from engine.cli.extras import ensure, install_command, missing
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.cli.program import INSTALLED
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.net.url_passwords import mask_url_passwords
 from engine.core.process import server_binaries
 from engine.incidents.postmortem.escaping import plain as one_line
@@ -58,8 +59,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="FILE",
         help="also ask every door and source that an engine's settings name",
     )
-    parser.add_argument(
-        "--run-dir",
+    add_renamed_flag(
+        parser,
+        "--data-dir",
+        dest="run_dir",
         type=Path,
         metavar="DIR",
         help="also say whether a fault in this run's fleet would be seen and mended now, and what the "

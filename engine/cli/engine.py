@@ -17,6 +17,7 @@ from engine.cli.component import (
     swarm_size,
 )
 from engine.cli.instance_config import data_dir_for, pending_settings
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.config.loader import prepare, settings_of
 from engine.consensus.cluster.bootstrap import agent_roster, publish_key
 from engine.consensus.cluster.genesis import ACTUATOR
@@ -49,8 +50,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="FILE",
         help="TOML file: the fleet, how it is watched, and what acts on it (docs/how-to/operations.md)",
     )
-    parser.add_argument(
-        "--run-dir",
+    add_renamed_flag(
+        parser,
+        "--data-dir",
+        dest="run_dir",
         type=Path,
         metavar="DIR",
         help="folder of the run (with --config: made; default: in your state folder, by the "
@@ -64,8 +67,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="where screens connect (default: loopback, a free port); beyond loopback with TLS, by a "
         "certificate of the engine's own unless you name yours",
     )
-    parser.add_argument(
-        "--let-in",
+    add_renamed_flag(
+        parser,
+        "--remote-listen",
+        dest="let_in",
         type=address,
         metavar="HOST:PORT",
         help="where people with keys of their own come in beside that, by the engine's own certificate",
@@ -79,19 +84,23 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--origin", action="append", default=[], help="an origin whose web pages may connect"
     )
     parser.add_argument("--agents", type=swarm_size, help="5, 10, 15 … (default 5)")
-    parser.add_argument(
-        "--elsewhere",
+    add_renamed_flag(
+        parser,
+        "--external",
+        dest="elsewhere",
         type=lambda text: ACTUATOR if text == ACTUATOR else agent_id(text),
         action="append",
         default=[],
         metavar="ID",
         help="an agent, or 'actuator', whose process is started by somebody else",
     )
-    parser.add_argument(
-        "--hand-to",
+    add_renamed_flag(
+        parser,
+        "--owner",
+        dest="hand_to",
         metavar="USER",
         help="with --config, as root: make the run's folder ready for USER, who then runs "
-        "'engine --run-dir DIR --elsewhere actuator', and end",
+        "'serve engine --data-dir DIR --external actuator', and end",
     )
     parser.add_argument(
         "--operator",

@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 from pathlib import Path
 
 from engine.cli import CommandError
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.consensus.cluster.operator_requests import ReadOnlyCommandRequest, sign_operator_request
 from engine.core.clock import SystemClock
 from engine.core.paths import DataPaths
@@ -27,8 +28,10 @@ REMOTE_READ_TIMEOUT_S = 110.0
 def add_engine_arguments(parser: argparse.ArgumentParser) -> None:
     """Add ``--run-dir`` and ``--connect``, for a command that also works remotely."""
     which = parser.add_mutually_exclusive_group()
-    which.add_argument(
-        "--run-dir",
+    add_renamed_flag(
+        which,
+        "--data-dir",
+        dest="run_dir",
         type=Path,
         metavar="DIR",
         help="which run of this machine (default: the newest live one)",

@@ -70,6 +70,57 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_optional_data_dir(parser)
 
 
+def add_show_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``fleet show``."""
+    add_optional_data_dir(parser)
+    parser.set_defaults(word=None, file=None, name=None, config=None)
+
+
+def add_set_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``fleet set``."""
+    _add_change_arguments(parser, "set", {"FILE": "read the services from this settings file"})
+
+
+def add_alias_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``fleet alias``."""
+    operands = {
+        "SERVICE": "add the alias to this service",
+        "NAME": "match this name in traces and metrics",
+    }
+    config = f"write the alias to this settings file (default: {DEFAULT_SETTINGS_FILE}, else the instance's settings file)"
+    _add_change_arguments(parser, "alias", operands, config)
+
+
+def add_ignore_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``fleet ignore``."""
+    _add_change_arguments(parser, "ignore", {"NAME": "ignore telemetry with this service name"})
+
+
+def add_call_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``fleet call``."""
+    operands = {
+        "CALLER": "name the service that sends the requests",
+        "CALLEE": "name the service that receives them; it may run on another node",
+    }
+    _add_change_arguments(parser, "call", operands)
+
+
+def _add_change_arguments(
+    parser: argparse.ArgumentParser,
+    word: str,
+    operands: dict[str, str],
+    config: str = argparse.SUPPRESS,
+) -> None:
+    """Add ``operands``, given as name and help text. ``run`` reports missing and extra ones."""
+    parser.usage = f"%(prog)s [options] {' '.join(operands)}"
+    shown = [*operands.items(), ("NAME", argparse.SUPPRESS)]
+    for dest, (metavar, text) in zip(("file", "name"), shown, strict=False):
+        parser.add_argument(dest, nargs="?", metavar=metavar, help=text)
+    parser.add_argument("--config", type=Path, metavar="FILE", help=config)
+    add_optional_data_dir(parser)
+    parser.set_defaults(word=word)
+
+
 def run(args: argparse.Namespace) -> int:
     """Show the instance's fleet, or change it.
 

@@ -16,6 +16,7 @@ import platformdirs
 
 from engine.cli import CommandError
 from engine.cli.engine_selection import add_connect, run_remotely
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.report import since_ms
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_text
@@ -102,8 +103,10 @@ def _add_incident(parser: argparse.ArgumentParser) -> None:
 def add_ledger_arguments(parser: argparse.ArgumentParser, *, elsewhere: bool = False) -> None:
     """Add the options that select a ledger. With ``elsewhere``, also add ``--connect``."""
     place = parser.add_mutually_exclusive_group()
-    place.add_argument(
-        "--run-dir",
+    add_renamed_flag(
+        place,
+        "--data-dir",
+        dest="run_dir",
         type=Path,
         metavar="DIR",
         help="which run, ended or not (default: the newest live one, else the newest)",

@@ -9,6 +9,7 @@ from engine.cli import CommandError
 from engine.cli.component import run_component
 from engine.cli.connect import add_discovery_arguments
 from engine.cli.pause import parse_duration_argument
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
 from engine.core.io.bounded_files import read_bounded_text
 from engine.core.paths import DataPaths
@@ -46,12 +47,20 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="TIME",
         help="stop retrying after this time (default 10m)",
     )
-    parser.add_argument(
-        "--look", action="store_true", help="look again what runs here, and tell the swarm"
+    add_renamed_flag(
+        parser,
+        "--rescan",
+        dest="look",
+        action="store_true",
+        help="look again what runs here, and tell the swarm",
     )
     parser.add_argument("--yes", action="store_true", help="ask nothing: take every default")
-    parser.add_argument(
-        "--keep", action="store_true", help="have systemd run it, now and at every boot"
+    add_renamed_flag(
+        parser,
+        "--install",
+        dest="keep",
+        action="store_true",
+        help="have systemd run it, now and at every boot",
     )
     parser.add_argument(
         "--bus",
@@ -59,15 +68,19 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="HOST:PORT",
         help="have a server of the bus here too, which the other machines reach there and at the next port; an operator must allow it (main.py place bus)",
     )
-    parser.add_argument(
-        "--at",
+    add_renamed_flag(
+        parser,
+        "--address",
+        dest="at",
         type=address_of,
         metavar="HOST:PORT",
         help="the swarm's engine has this address now; its certificate is still the one that is known here",
     )
     outside = parser.add_argument_group("from another network")
-    outside.add_argument(
-        "--outside",
+    add_renamed_flag(
+        outside,
+        "--external-monitor",
+        dest="outside",
         action="store_true",
         help="only watch what users get, and tell people when site or swarm are gone (docs/how-to/external-monitor.md)",
     )

@@ -13,6 +13,7 @@ from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.pause import parse_duration_argument
 from engine.cli.program import PACKAGE
 from engine.cli.remote_address import resolve_remote_address
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.revocation import local_time
 from engine.cli.submit import (
     fetch_config_status,
@@ -58,9 +59,9 @@ def add_token_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="TIME",
         help="end the token after this time, at most 90d (default 24h)",
     )
-    create.add_argument(
+    add_renamed_flag(
+        create,
         "--mode",
-        "--may",
         type=Policy,
         choices=list(Policy),
         default=Policy.OBSERVE,
@@ -69,9 +70,9 @@ def add_token_arguments(parser: argparse.ArgumentParser) -> None:
     create.add_argument(
         "--listen", metavar="HOST:PORT", help="accept other hosts there from now on"
     )
-    create.add_argument(
+    add_renamed_flag(
+        create,
         "--address",
-        "--at",
         metavar="ADDRESS",
         help="set the address at which nodes reach the engine (default: where it listens)",
     )

@@ -9,6 +9,7 @@ import msgspec
 
 from engine.cli import CommandError
 from engine.cli.incident import default_data_dir
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
 from engine.core.io.toml_files import read_toml
@@ -31,8 +32,10 @@ PUBLISHED = Path(__file__).resolve().parents[2] / "assets" / "model-results.toml
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "--run-dir",
+    add_renamed_flag(
+        parser,
+        "--data-dir",
+        dest="run_dir",
         type=Path,
         metavar="DIR",
         help="which run, ended or not (default: the newest live one, else the newest)",

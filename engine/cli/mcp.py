@@ -39,6 +39,31 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_ledger_arguments(parser)
 
 
+def add_serve_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``serve mcp``."""
+    add_ledger_arguments(parser)
+    parser.set_defaults(action="serve", incident="", config=None)
+
+
+def add_client_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``admin mcp``."""
+    add_serve_arguments(parser)
+    parser.add_argument(
+        "--config",
+        type=Path,
+        metavar="FILE",
+        help="use this settings file (default: the instance's settings)",
+    )
+    parser.add_argument(
+        "action",
+        choices=("ask", "tools"),
+        help="ask: query the servers in [mcp] about an incident; tools: list their tools and show which ones are used",
+    )
+    parser.add_argument(
+        "incident", nargs="?", metavar="ID", help="ask about this incident (default: the newest)"
+    )
+
+
 def run(args: argparse.Namespace) -> int:
     """Serve MCP until standard input closes, or query external servers. Return 1 if that fails.
 

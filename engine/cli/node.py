@@ -16,6 +16,7 @@ from engine.cli.node_add import add_node
 from engine.cli.node_report import move_warnings, node_table
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.pause import parse_duration_argument
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.submit import (
     fetch_config_status,
     fleet_change,
@@ -62,12 +63,18 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="HOST:PORT",
         help="let other machines in there, from now on; the bus has the next free port",
     )
-    add.add_argument(
-        "--at", metavar="ADDRESS", help="how it reaches the engine, where that is another address"
+    add_renamed_flag(
+        add,
+        "--address",
+        dest="at",
+        metavar="ADDRESS",
+        help="how it reaches the engine, where that is another address",
     )
     add.add_argument("--bus", action="store_true", help="allow the node to run a server of the bus")
-    add.add_argument(
-        "--may",
+    add_renamed_flag(
+        add,
+        "--mode",
+        dest="may",
         type=Policy,
         choices=list(Policy),
         default=Policy.OBSERVE,

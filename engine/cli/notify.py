@@ -12,6 +12,7 @@ import msgspec
 from engine.cli import CommandError
 from engine.cli.component import find_instance
 from engine.cli.operator_client import OperatorClient, run_engine_request
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
 from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.cluster.epoch_config import amendments_of, claim
@@ -82,9 +83,66 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--config", type=Path, metavar="FILE", help="with --test: settings with [tell]"
     )
-    parser.add_argument(
-        "--run-dir", type=Path, metavar="DIR", help="which run (default: the newest live one)"
+    add_renamed_flag(
+        parser,
+        "--data-dir",
+        dest="run_dir",
+        type=Path,
+        metavar="DIR",
+        help="which run (default: the newest live one)",
     )
+
+
+def add_status_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``notify status``."""
+    parser.set_defaults(test=None, appoint=False, link=None, days=30, config=None)
+    add_renamed_flag(
+        parser,
+        "--data-dir",
+        dest="run_dir",
+        type=Path,
+        metavar="DIR",
+        help="use the instance in this data directory (default: the newest running instance)",
+    )
+
+
+def add_test_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``notify test``."""
+    add_status_arguments(parser)
+    parser.add_argument(
+        "test",
+        nargs="?",
+        default="",
+        metavar="CHANNEL",
+        help=f"test only this channel: {', '.join((*CHANNELS, HANDOVER))} (default: all configured channels)",
+    )
+    parser.add_argument(
+        "--config",
+        type=Path,
+        metavar="FILE",
+        help="read [notify] from this settings file (default: the instance's settings)",
+    )
+
+
+def add_link_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``notify link``."""
+    add_status_arguments(parser)
+    parser.add_argument(
+        "link", metavar="NAME", help="record acknowledgements under this person's name"
+    )
+    parser.add_argument(
+        "--days",
+        type=int,
+        choices=range(1, 366),
+        metavar="N",
+        help="keep the link valid for N days, at most 365 (default: 30)",
+    )
+
+
+def add_authorize_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``notify authorize``."""
+    add_status_arguments(parser)
+    parser.set_defaults(appoint=True)
 
 
 def run(args: argparse.Namespace) -> int:

@@ -19,6 +19,7 @@ from engine.cli.first_operator import enrol_first
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.program import PACKAGE
 from engine.cli.remote_address import resolve_remote_address
+from engine.cli.renamed_arguments import RenamedChoice, add_renamed_flag
 from engine.cli.revocation import UNRECORDED, local_time, revoke_operator
 from engine.cli.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
 from engine.consensus.cluster.epoch_config import sign_key_claim
@@ -55,9 +56,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     invite = actions.add_parser("invite", help="print the one line by which somebody gets a key")
     invite.add_argument("name", help="by which the log knows him: ana")
-    invite.add_argument(
-        "--duty",
-        type=OperatorRole,
+    add_renamed_flag(
+        invite,
+        "--role",
+        dest="duty",
+        action=RenamedChoice,
         choices=list(OperatorRole),
         default=OperatorRole.RESPOND,
         help="answer: acknowledge and note; respond (default): approve, undo and freeze too; govern: all, including invitations",
@@ -67,8 +70,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="HOST:PORT",
         help="let other machines in there, from now on; the engine makes its own certificate",
     )
-    invite.add_argument(
-        "--at",
+    add_renamed_flag(
+        invite,
+        "--address",
+        dest="at",
         metavar="ADDRESS",
         help="how he reaches the engine, where that is another address than it listens at; a tunnel: "
         "ws://127.0.0.1:8700",

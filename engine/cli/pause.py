@@ -9,6 +9,7 @@ from datetime import datetime
 from engine.cli import CommandError
 from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.operator_client import OperatorClient, run_engine_request
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.submit import fetch_config_status, submit_and_wait
 from engine.core.codec import Malformed
 from engine.core.durations import parse_duration_s
@@ -48,10 +49,35 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "service", nargs="*", help="services to work on (without: what is paused now)"
     )
+    _add_window_options(parser)
+
+
+def _add_window_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--for", dest="span", type=parse_maintenance_duration, default=3_600, metavar="TIME",
                         help="how long: 30m, 1h, 1h30m (default 1h)")  # fmt: skip
-    parser.add_argument("--why", default="", help="for everybody who looks at a screen meanwhile")
+    add_renamed_flag(
+        parser,
+        "--reason",
+        dest="why",
+        metavar="TEXT",
+        default="",
+        help="for everybody who looks at a screen meanwhile",
+    )
     add_engine_arguments(parser)
+
+
+def add_start_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``maintenance start``."""
+    parser.add_argument(
+        "service", nargs="+", metavar="SERVICE", help="put these services into maintenance"
+    )
+    _add_window_options(parser)
+
+
+def add_list_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``maintenance list``."""
+    add_engine_arguments(parser)
+    parser.set_defaults(service=[], span=3_600, why="")
 
 
 def run(args: argparse.Namespace) -> int:

@@ -70,6 +70,33 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
 
 
+def add_show_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``policy show``."""
+    add_engine_arguments(parser)
+    parser.set_defaults(word=None, file=None, within=TIMEOUT_S)
+
+
+def add_set_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``policy set``."""
+    parser.usage = "%(prog)s [options] FILE"  # ``run`` reports a missing file.
+    parser.add_argument(
+        "file",
+        nargs="?",
+        type=Path,
+        metavar="FILE",
+        help="read the policy from this policy file or settings file",
+    )
+    add_engine_arguments(parser)
+    parser.add_argument(
+        "--within",
+        type=float,
+        default=TIMEOUT_S,
+        metavar="S",
+        help=f"wait up to S seconds for the policy to take effect (default: {TIMEOUT_S:.0f})",
+    )
+    parser.set_defaults(word="set")
+
+
 def run(args: argparse.Namespace) -> int:
     """Show the instance's policy, or change it.
 

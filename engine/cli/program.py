@@ -29,7 +29,7 @@ PORTABLE_COMMANDS = frozenset(
         *("policy", "report", "resume", "runbook", "thaw", "trust", "verify", "window"),
     }
 )
-"""Client commands that also work on macOS and Windows. All others need Linux."""
+"""Client commands that also work on macOS and Windows, by their released names. All others need Linux."""
 
 
 class ProgramNameRewriter(io.TextIOWrapper):

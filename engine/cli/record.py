@@ -6,6 +6,7 @@ from datetime import datetime
 from pathlib import Path
 
 from engine.cli import CommandError
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.core.codec import Malformed
 from engine.core.paths import TELEMETRY_BUFFER_FILE_NAME, DataPaths
@@ -22,8 +23,10 @@ _UNITS = {"s": 1.0, "m": 60.0, "h": 3_600.0}
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("folder", type=Path, help="the new folder of the recording")
     where = parser.add_mutually_exclusive_group()
-    where.add_argument(
-        "--run-dir",
+    add_renamed_flag(
+        where,
+        "--data-dir",
+        dest="run_dir",
         type=Path,
         metavar="DIR",
         help="folder of the run; the newest run alive on this machine without it",

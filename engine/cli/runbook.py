@@ -17,6 +17,7 @@ from engine.cli.incident import (
     default_data_dir,
     terminal_width,
 )
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
 from engine.core.types import FaultKind
 
@@ -61,8 +62,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--kind", choices=[str(kind) for kind in FaultKind], default="", help="of fault"
     )
-    parser.add_argument(
-        "--most",
+    add_renamed_flag(
+        parser,
+        "--limit",
+        dest="most",
         type=_parse_limit,
         default=DEFAULT_LIMIT,
         metavar="N",

@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from engine.cli import CommandError
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
 from engine.core.net.access import AccessScope, Grant
 from engine.stream.issued_tokens import IssuedTokens
@@ -23,8 +24,13 @@ __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "--run-dir", type=Path, metavar="DIR", help="which run (default: the newest live one)"
+    add_renamed_flag(
+        parser,
+        "--data-dir",
+        dest="run_dir",
+        type=Path,
+        metavar="DIR",
+        help="which run (default: the newest live one)",
     )
     actions = parser.add_subparsers(dest="action", metavar="issue|list|revoke", required=True)
     issue = actions.add_parser("issue", help="sign a token and write it to a file of mode 0600")

@@ -9,6 +9,7 @@ from engine.cli import CommandError
 from engine.cli.engine_selection import add_engine_arguments, select_engine
 from engine.cli.fleet import format_fleet
 from engine.cli.operator_client import OperatorClient, run_engine_request
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.submit import (
     fetch_config_status,
     fleet_change,
@@ -38,8 +39,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "mode", nargs="?", type=Policy, choices=list(Policy), help="what the swarm may do there"
     )
     parser.add_argument("--repair", choices=REPAIRS, help="only with this repair (default: all)")
-    parser.add_argument(
-        "--anyway",
+    add_renamed_flag(
+        parser,
+        "--force",
+        dest="anyway",
         action="store_true",
         help="auto although it has not held there yet: you take that on yourself",
     )

@@ -14,6 +14,7 @@ from chaos.drill.environment import EnvironmentFailure
 from engine.cli import CommandError
 from engine.cli.doctor import DEMO_PACKAGES
 from engine.cli.extras import ensure
+from engine.cli.renamed_arguments import RenamedChoice
 from engine.consensus.cluster.fleet_manifest import MAX_SERVICES
 from engine.core.codec import Malformed
 from lab.bench import consensus, stream, under_attack
@@ -82,7 +83,13 @@ METHOD_NOTES = {
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments to ``parser``."""
-    parser.add_argument("subject", nargs="?", choices=(*SUBJECTS, ABLATION), help="what to measure")
+    parser.add_argument(
+        "subject",
+        nargs="?",
+        action=RenamedChoice,
+        choices=(*SUBJECTS, ABLATION),
+        help="what to measure",
+    )
     parser.add_argument("--list", action="store_true", help="print the subjects, one a line")
     parser.add_argument(
         "--repeat",

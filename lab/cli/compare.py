@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from engine.cli import CommandError
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
 from lab.evaluation import ground_truth, nab_score, single_series, strengths, warning_measures
 from lab.evaluation.calibration import HIGH_CONFIDENCE, calibration
@@ -63,8 +64,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="cause: who it was, told when; detection: end to end; warnings: before a limit is"
         " reached (cause)",
     )
-    parser.add_argument(
-        "--signs",
+    add_renamed_flag(
+        parser,
+        "--anomalies",
+        dest="signs",
         type=Path,
         metavar="FILE",
         help="results of evaluate --method signs: how strong a sign has to be to open an incident is"

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from engine.cli import CommandError
 from engine.cli.component import add_optional_data_dir, find_instance
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 
@@ -44,8 +45,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="play nothing; measure what watching takes of the services, by stopping the swarm now and then",
     )
     parser.add_argument("--yes", action="store_true", help="do not ask before the first scene")
-    parser.add_argument(
-        "--anew", action="store_true", help="begin again, where a day that was cut off would go on"
+    add_renamed_flag(
+        parser,
+        "--restart",
+        dest="anew",
+        action="store_true",
+        help="begin again, where a day that was cut off would go on",
     )
     parser.add_argument("--json", type=Path, metavar="FILE", help="write all results there")
     add_optional_data_dir(parser)

@@ -37,6 +37,7 @@ from engine.cli import CommandError
 from engine.cli.component import swarm_size
 from engine.cli.doctor import DEMO_PACKAGES
 from engine.cli.extras import ensure
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.consensus.cluster.policy import DRILL_RULES
 from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
@@ -90,8 +91,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "a liveness supervisor, or nobody; may be given more than once to compare "
         "(default with --report: all but the rulebook)",
     )
-    parser.add_argument(
-        "--against-swarm",
+    add_renamed_flag(
+        parser,
+        "--agent-fault",
+        dest="against_swarm",
         choices=AGENT_FAULTS,
         metavar="KIND",
         help=f"harm the swarm too: {', '.join(AGENT_FAULTS)}",

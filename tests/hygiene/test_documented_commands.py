@@ -13,6 +13,7 @@ import msgspec
 import pytest
 
 import main
+from engine._compat.command_aliases import renamed_values
 from engine.config.loader import read_settings
 from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.consensus.cluster.policy import Rules, read_rules, write_rules
@@ -68,7 +69,11 @@ def pieces(text: str) -> Iterator[Piece]:
             found = PROGRAM.search(code)
             if found:
                 program = code[: found.end()]
-                command = code[found.end() :].split()[:1]
+                command = code[found.end() :].split()[:2]
+                if not command or command[0] not in main.GROUPS:
+                    command = command[:1]
+            elif program and command and code.split()[0] in main.commands_of(command[0]):
+                code = f"{program} {command[0]} {code}"
             elif program:
                 code = " ".join([program, *(command if code.startswith("-") else ()), code])
             yield Piece(first, code)
@@ -123,11 +128,10 @@ def _is_placeholder(word: str) -> bool:
 
 
 @functools.cache
-def parser_of(command: str) -> argparse.ArgumentParser | None:
-    """What takes the options of ``command``; None where there is no such command."""
-    if command not in {known.name for known in main.COMMANDS}:
-        return None
-    return _below(main.make_parser(command))[command]
+def parser_of(command: main.Command) -> argparse.ArgumentParser:
+    """Return the parser that takes the options of ``command``."""
+    parser, path = main.command_parser(command)
+    return parser.subcommands()[path[0]] if path else parser
 
 
 def _actions(parser: argparse.ArgumentParser) -> list[argparse.Action]:
@@ -150,15 +154,23 @@ def objections(words: list[str]) -> Iterator[str]:
         yield from _unknown(parser, words)
         return
     for name in words[0].split("|"):
-        parser_here = parser_of(name)
-        if parser_here is None:
-            yield f"there is no command {name}"
-        else:
-            yield from _unknown(parser_here, words[1:])
+        verbs = words[1].split("|") if name in main.GROUPS and words[1:] else [None]
+        for verb in verbs:
+            yield from _objections_to_one([name, verb, *words[2:]] if verb else [name, *words[1:]])
+
+
+def _objections_to_one(words: list[str]) -> Iterator[str]:
+    command = main.find_command(words)
+    if command is not None:
+        yield from _unknown(parser_of(command), words[len(command.name.split()) :])
+    elif words[0] not in main.GROUPS:
+        yield f"there is no command {words[0]}"
+    elif words[1:] and words[1] != "--help" and not _is_placeholder(words[1]):
+        yield f"main.py {words[0]} has no {words[1]!r}"
 
 
 def _unknown(parser: argparse.ArgumentParser, words: list[str]) -> Iterator[str]:
-    options = {name: it for it in _actions(parser) for name in it.option_strings}
+    options = cast("dict[str, argparse.Action]", vars(parser)["_option_string_actions"])
     places = [it for it in _actions(parser) if not it.option_strings]
     below = _below(parser)
     rest = list(words)
@@ -195,7 +207,8 @@ def _refused(parser: argparse.ArgumentParser, action: argparse.Action, word: str
     """Alternatives in ``word`` that are no choice of ``action``, where it has choices."""
     for value in word.split("|") if action.choices is not None else ():
         # ``byzantine:KIND`` is a placeholder too.
-        known = value in (action.choices or ()) or re.search(r"[A-Z…]", value)
+        current = renamed_values(action.dest).get(value, value)
+        known = current in (action.choices or ()) or re.search(r"[A-Z…]", value)
         if not known:
             name = " ".join([parser.prog, *action.option_strings[:1]])
             yield f"{name} does not take {value!r}"
@@ -283,6 +296,7 @@ def _found(text: str) -> list[str]:
         "| `main.py drill --list` · `--kill-matrix` | two |\n| `main.py freeze` · `thaw` | two |",
         "```\nmain.py token issue wall      viewer, for 12 hours\nmain.py token list  # all\n```",
         "```sh\n.venv/bin/python main.py bench stream \\\n  --json FILE\n```",
+        "`incident-commander node add|remove db1 --data-dir DIR`, `incident-commander lab --help`",
         "`main.py bench loop|stream`, `main.py …`, `main.py --version`, `main.py up </dev/null`",
     ],
 )
@@ -294,6 +308,8 @@ def test_what_exists_is_found_whatever_form_it_is_written_in(text: str) -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
+        ("`incident-commander admin fly`", "main.py admin has no 'fly'"),
+        ("`incident-commander access revoke ana --no`", "main.py access revoke has no option --no"),
         ("`main.py fly`", "there is no command fly"),
         ("see `main.py up\n--no-such-thing`", "main.py up has no option --no-such-thing"),
         ("`main.py freeze` · `defrost`", "there is no command defrost"),

@@ -102,7 +102,7 @@ def test_every_command_has_help_with_examples(
     command: main.Command, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with pytest.raises(SystemExit, match="0"):
-        main.main([command.name, "--help"])
+        main.main([*command.name.split(), "--help"])
 
     assert f"examples:\n  main.py {command.name}" in capsys.readouterr().out
 
@@ -146,7 +146,7 @@ def test_the_consoles_question_is_answered_out_of_a_run_here(
     assert ended.value.value == "judge"
 
 
-def test_node_is_an_alias_of_place(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_subcommand_has_its_own_help(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit) as exit_:
         main.main(["node", "list", "--help"])
 

@@ -34,7 +34,7 @@ def test_what_people_use_works_there_and_the_rest_says_that_it_needs_linux(
         f"freeze --run-dir {tmp_path}",
         "doctor --plain",
         "up",
-        *(f"{it.name} --help" for it in COMMANDS if it.name in PORTABLE_COMMANDS),
+        *(f"{it.name} --help" for it in COMMANDS if it.released[0] in PORTABLE_COMMANDS),
     )
     said = subprocess.run(
         _on(system, *commands),
