@@ -43,20 +43,25 @@ LEAVE_RUNNING = 3
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's options to ``parser``."""
     parser.add_argument(
-        "--fleet", default="shop", metavar="NAME_OR_TOML", help="which fleet (default: shop)"
+        "--fleet",
+        default="shop",
+        metavar="NAME_OR_TOML",
+        help="run this sample fleet, or the fleet in a TOML file (default: shop)",
     )
     _add_drill_options(parser)
     parser.add_argument(
         "--dry-run",
         action="store_true",
-        help="change nothing: the swarm says what it would do, with the command",
+        help="change nothing; show each fix that the agents would run, with its command",
     )
-    parser.add_argument("--seed", type=int, default=1, help="what the drill draws (default 1)")
+    parser.add_argument(
+        "--seed", type=int, default=1, help="set the random seed of the drill (default: 1)"
+    )
     parser.add_argument(
         "--agents",
         type=swarm_size,
         metavar="N",
-        help=f"5, 10, 15 … (default 5; {KILL_SHARE_SWARM_SIZE} for {KILL_SHARE})",
+        help=f"run N agents, a multiple of 5 (default: 5; {KILL_SHARE_SWARM_SIZE} for {KILL_SHARE})",
     )
     add_renamed_flag(
         parser,
@@ -64,28 +69,34 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="against_swarm",
         choices=AGENT_FAULTS,
         metavar="KIND",
-        help=f"with --drill: harm the swarm too: {', '.join(AGENT_FAULTS)}",
+        help=f"also inject this fault into the agents during --drill: {', '.join(AGENT_FAULTS)} (default: none)",
     )
     parser.add_argument(
-        "--plain", action="store_true", help="tell the story line by line, also on a terminal"
+        "--plain",
+        action="store_true",
+        help="print events as lines of text instead of opening the console",
     )
     add_renamed_flag(
         parser,
         "--notify",
         dest="tell",
         metavar="FILE",
-        help="also tell people, as [tell] in this TOML file says",
+        help="send notifications as configured in the [notify] section of FILE (default: send none)",
     )
     parser.add_argument(
         "--models",
         metavar="FILE",
-        help="also have language models write answers, as [models] in this TOML file says",
+        help="answer questions with the LLM in the [llm] section of FILE (default: no LLM)",
     )
     parser.add_argument(
-        "--window", action="store_true", help="open the 3D window too; with --plain it is in front"
+        "--window",
+        action="store_true",
+        help="also open the 3D window; with --plain, the window is the main UI",
     )
     parser.add_argument(
-        "--no-install", action="store_true", help="refuse instead of installing what is missing"
+        "--no-install",
+        action="store_true",
+        help="fail if an optional package is missing (default: install it)",
     )
     add_descriptor_option(parser)
 
@@ -101,10 +112,10 @@ def _add_drill_options(parser: argparse.ArgumentParser) -> None:
         "--drill",
         metavar="NAME",
         default=default,
-        help=f"break something for real; demo is a start (default: {default or 'nothing breaks'})",
+        help=f"inject the real faults of this drill; try demo first (default: {default or 'no drill'})",
     )
     drills.add_argument(
-        "--no-drill", dest="drill", action="store_const", const=None, help="break nothing"
+        "--no-drill", dest="drill", action="store_const", const=None, help="inject no faults"
     )
 
 

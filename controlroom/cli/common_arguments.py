@@ -13,34 +13,33 @@ def add_engine_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--connect",
         metavar="ENGINE",
-        help="an engine elsewhere: the name under which it accepted your key, or an address like "
-        "ws://127.0.0.1:8700",
+        help="connect to a remote engine, by its saved name or by an address such as ws://127.0.0.1:8700",
     )
     parser.add_argument(
         "--data-dir",
         dest="run_dir",
         metavar="DIR",
         type=Path,
-        help="folder of the run; the newest run alive on this machine without it",
+        help="use the instance in this data directory (default: the newest running instance)",
     )
     parser.add_argument("--run-dir", type=Path, help=argparse.SUPPRESS)  # The released spelling.
     parser.add_argument(
         "--token-file",
         metavar="FILE",
         type=Path,
-        help="file with the token for --connect; the run's own without it",
+        help="read the access token for --connect from FILE (default: the instance's own token)",
     )
     parser.add_argument(
         "--replay",
         metavar="LEDGER",
         type=Path,
-        help="show a run again from its ledger, with the trace and the sightings beside it",
+        help="replay this ledger, with the message trace and state history from the same directory",
     )
     parser.add_argument(
         "--keys",
         metavar="FILE",
         type=Path,
-        help="TOML file with your own keys; keys.toml in your configuration folder without it",
+        help="read key bindings from this TOML file (default: keys.toml in your configuration directory)",
     )
 
 

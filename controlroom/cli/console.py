@@ -28,17 +28,18 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--all",
         action="store_true",
-        help="every fleet that is known here on one screen, the worst first; without it that is offered "
-        "where there are several and none is named",
+        help="show all known fleets, least healthy first (default: offer this view if there are several fleets)",
     )
     parser.add_argument(
-        "--plain", action="store_true", help="tell the story line by line, as to a pipe"
+        "--plain",
+        action="store_true",
+        help="print events as lines of text (default when the output is not a terminal)",
     )
 
     parser.add_argument(
         "--with-run",
         action="store_true",
-        help="leaving asks what becomes of the run; exit code 3 says: leave it running",
+        help="ask on exit whether to stop the instance; exit code 3 means: leave it running",
     )
 
 

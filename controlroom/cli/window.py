@@ -20,27 +20,33 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--all",
         action="store_true",
-        help="a list of every fleet that is known here, the worst first; each opens in a window of its own",
+        help="list all known fleets, least healthy first; each fleet opens in its own window",
     )
     parser.add_argument(
         "--record",
         metavar="FILE",
         type=Path,
-        help="make a film (.mp4) of --replay instead of opening a window; needs no screen",
+        help="write --replay to an .mp4 video instead of opening a window; needs no display",
     )
     parser.add_argument(
         "--quality",
         choices=QUALITIES,
         default="auto",
-        help="smooth edges or not; auto (default): smooth unless the graphics are software",
+        help="set the anti-aliasing; auto turns it off for software rendering (default: auto)",
     )
     parser.add_argument(
-        "--presentation", action="store_true", help="let the incident tell itself, with captions"
+        "--presentation",
+        action="store_true",
+        help="play the incident as a presentation with captions",
     )
-    parser.add_argument("--reduced-motion", action="store_true", help="nothing flies or flickers")
+    parser.add_argument(
+        "--reduced-motion", action="store_true", help="turn off moving and flashing effects"
+    )
     parser.add_argument("--announce", action="store_true", help=argparse.SUPPRESS)
     parser.add_argument(
-        "--no-install", action="store_true", help="refuse instead of installing what is missing"
+        "--no-install",
+        action="store_true",
+        help="fail if an optional package is missing (default: install it)",
     )
 
 

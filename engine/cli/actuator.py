@@ -27,12 +27,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="door",
         type=address,
         metavar="HOST:PORT",
-        help="with --bus: where it is told to freeze (without: a socket in the run's folder)",
+        help="listen for freeze commands at this address; needs --bus (default: a socket in the data directory)",
     )
     parser.add_argument(
         "--register",
         action="store_true",
-        help="let this user's screens and commands find the run, whose engine is another user's",
+        help="let this user's console and commands find the instance when the engine runs as another user",
     )
 
 

@@ -22,28 +22,39 @@ __all__ = ["add_arguments", "agent_id", "run"]
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
-        "word", nargs="?", choices=["replace"], help="replace: a new key and a new process for ID"
+        "word",
+        nargs="?",
+        choices=["replace"],
+        help="replace the agent ID with a new process that has a new key",
     )
-    parser.add_argument("agent", nargs="?", type=agent_id, metavar="ID", help="with replace: whom")
+    parser.add_argument(
+        "agent", nargs="?", type=agent_id, metavar="ID", help="name the agent to replace"
+    )
     add_renamed_flag(
         parser,
         "--data-dir",
         dest="run_dir",
         type=Path,
         metavar="DIR",
-        help="which run (replace: the newest live one)",
+        help="use the instance in this data directory (default for replace: the newest running instance)",
     )
     add_distributed_arguments(parser)
-    parser.add_argument("--id", type=agent_id, help="which agent to be, for instance diagnosis-1")
     parser.add_argument(
-        "--generation", type=int, default=0, metavar="N", help="be its N-th successor"
+        "--id", type=agent_id, help="run the agent with this ID, such as diagnosis-1"
+    )
+    parser.add_argument(
+        "--generation",
+        type=int,
+        default=0,
+        metavar="N",
+        help="run the agent's Nth replacement (default: 0, the original agent)",
     )
     parser.add_argument(
         "--within",
         type=float,
         default=TIMEOUT_S,
         metavar="S",
-        help=f"with replace: seconds to wait for the new epoch (default {TIMEOUT_S:.0f})",
+        help=f"wait up to S seconds for a replacement to take effect (default: {TIMEOUT_S:.0f})",
     )
 
 

@@ -43,22 +43,26 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "question",
         nargs="*",
         metavar="QUESTION",
-        help="in your own words (default: what is going on?), or the id of evidence to open: 7:41",
+        help="ask this question, or open the evidence with an ID such as 7:41 (default: what is going on?)",
     )
     what = parser.add_mutually_exclusive_group()
     what.add_argument(
         "--change",
         metavar="FILE",
-        help="a diff: which of its lines is guilty? - reads it from standard input",
+        help="find the lines of this diff that probably caused the incident; - reads standard input",
     )
-    what.add_argument("--line", metavar="TEXT", help="a log line: what does it mean?")
+    what.add_argument("--line", metavar="TEXT", help="explain this log line")
     what.add_argument(
-        "--postmortem", action="store_true", help="draft the incident's postmortem, in Markdown"
+        "--postmortem", action="store_true", help="draft the incident's postmortem in Markdown"
     )
     how = parser.add_mutually_exclusive_group()
-    how.add_argument("--strong", action="store_true", help="ask the strong model at once")
-    how.add_argument("--no-model", action="store_true", help="at once, and in our own words")
-    parser.add_argument("--json", action="store_true", help="the answer as values, for programs")
+    how.add_argument(
+        "--strong",
+        action="store_true",
+        help="use the fallback model directly instead of trying the cheaper model first",
+    )
+    how.add_argument("--no-model", action="store_true", help="answer immediately, without an LLM")
+    parser.add_argument("--json", action="store_true", help="print the answer as JSON")
     add_ledger_arguments(parser, elsewhere=True)
 
 

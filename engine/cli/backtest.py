@@ -47,38 +47,38 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--prometheus",
         required=True,
         metavar="URL",
-        help="the server, or whatever speaks its HTTP API: Thanos, Mimir, VictoriaMetrics; it is read, not changed",
+        help="read metrics from this Prometheus, Thanos, Mimir or VictoriaMetrics server (required)",
     )
     parser.add_argument(
         "--since",
         type=since_ms,
         default="30d",
         metavar="TIME",
-        help="from 30d ago (default), 2026-05-01 or 36h on",
+        help="start at this date or this long ago, such as 2026-05-01 or 36h (default: 30d)",
     )
     parser.add_argument(
         "--until",
         type=since_ms,
         metavar="TIME",
-        help="as --since, and as far as that (default: now)",
+        help="end at this date or this long ago (default: now)",
     )
     parser.add_argument(
         "--out",
         type=Path,
         action="append",
         metavar="FILE",
-        help=f"the report: .html, .md or .json by its name (default: {REPORT}); can be repeated",
+        help=f"write the report to this .html, .md or .json file; can be repeated (default: {REPORT})",
     )
     parser.add_argument(
         "--label",
         default="",
-        help="the label that tells your services apart (default: it is found)",
+        help="identify services by this Prometheus label (default: detect the label)",
     )
     parser.add_argument(
         "--token-file",
         default="",
         metavar="FILE",
-        help="a 0600 file with a bearer token for the server",
+        help="read the server's bearer token from FILE, which must have mode 0600 (default: no token)",
     )
     parser.add_argument(
         "--tenant",
@@ -92,7 +92,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="PATH",
-        help="a git checkout, whose tags are releases, or CSV or JSON with time, service and release; can be repeated",
+        help="read releases from the tags of a Git checkout, or from a CSV or JSON file with time, "
+        "service and release; can be repeated",
     )
     parser.add_argument(
         "--pages",
@@ -100,7 +101,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="FILE",
-        help="CSV or JSON of pages or incidents, for instance PagerDuty's export; can be repeated",
+        help="compare with the past pages or incidents in this CSV or JSON file, such as a PagerDuty "
+        "export; can be repeated",
     )
     parser.add_argument(
         "--log",
@@ -108,20 +110,20 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="+",
         default=[],
         metavar="[SERVICE=]FILE",
-        help="logs of services, whose rotated and compressed predecessors are read too",
+        help="also read these service log files, including their rotated and compressed copies",
     )
     parser.add_argument(
         "--also",
         action="append",
         default=[],
         choices=("journald", "docker", "kubernetes"),
-        help="what this machine's tools remember: the journal, and events of containers; can be repeated",
+        help="also read this machine's systemd journal, Docker events or Kubernetes events; can be repeated",
     )
     parser.add_argument(
         "--settings",
         type=Path,
         metavar="FILE",
-        help=f"where the settings go that it recommends (default: {SETTINGS}, unless that exists)",
+        help=f"write the recommended settings to FILE (default: {SETTINGS}, unless that file exists)",
     )
 
 

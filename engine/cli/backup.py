@@ -21,7 +21,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "file",
         type=Path,
         metavar="FILE",
-        help="the backup; an older one there is replaced once the new one is verified",
+        help="write the backup to FILE; an existing file is replaced only after the new backup is verified",
     )
 
 

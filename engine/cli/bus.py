@@ -20,19 +20,30 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=Path,
         required=True,
         metavar="DIR",
-        help="what the servers alone may open",
+        help="keep the bus servers' secrets in this directory, which only they may read (required)",
     )
     parser.add_argument(
-        "--name", type=_name, required=True, help="of this server, for instance bus-1"
+        "--name", type=_name, required=True, help="set this server's name, such as bus-1 (required)"
     )
     parser.add_argument(
-        "--cluster", type=_name, required=True, help="what all the servers are called"
+        "--cluster",
+        type=_name,
+        required=True,
+        help="set the cluster name, which is the same on all bus servers (required)",
     )
     parser.add_argument(
-        "--listen", type=address, required=True, metavar="HOST:PORT", help="where processes connect"
+        "--listen",
+        type=address,
+        required=True,
+        metavar="HOST:PORT",
+        help="listen for clients at this address (required)",
     )
     parser.add_argument(
-        "--routes", type=address, required=True, metavar="HOST:PORT", help="where servers connect"
+        "--routes",
+        type=address,
+        required=True,
+        metavar="HOST:PORT",
+        help="listen for other bus servers at this address (required)",
     )
     parser.add_argument(
         "--peer",
@@ -40,7 +51,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="HOST:PORT",
-        help="where another server's --routes are reached; may name this one too",
+        help="connect to another server's --routes address; can be repeated, and may include this server",
     )
 
 

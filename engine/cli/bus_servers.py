@@ -16,8 +16,12 @@ __all__ = ["add_bus_arguments", "allow_bus_server", "describe_bus_server", "run_
 
 def add_bus_arguments(parser: argparse.ArgumentParser) -> None:
     """Declare the arguments of ``place bus``."""
-    parser.add_argument("name", nargs="?", help="allow this node to run a server (default: list)")
-    parser.add_argument("--deny", action="store_true", help="take the permission back")
+    parser.add_argument(
+        "name", nargs="?", help="allow this node to run a bus server (default: list the servers)"
+    )
+    parser.add_argument(
+        "--deny", action="store_true", help="withdraw the node's permission to run a bus server"
+    )
     add_engine_arguments(parser)
 
 

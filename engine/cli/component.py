@@ -49,7 +49,7 @@ def add_required_data_dir(parser: argparse.ArgumentParser) -> None:
         type=Path,
         required=True,
         metavar="DIR",
-        help="folder of the run it belongs to",
+        help="use the instance in this data directory (required)",
     )
 
 
@@ -61,7 +61,7 @@ def add_optional_data_dir(parser: argparse.ArgumentParser) -> None:
         dest="run_dir",
         type=Path,
         metavar="DIR",
-        help="which run (default: the newest live one)",
+        help="use the instance in this data directory (default: the newest running instance)",
     )
 
 
@@ -71,7 +71,7 @@ def add_private_dir(parser: argparse.ArgumentParser, whose: str) -> None:
         "--private-dir",
         type=Path,
         metavar="DIR",
-        help=f"where the run's folder is shared with other machines: what {whose} alone may open",
+        help=f"keep the private files of {whose} here; use this if other machines share the data directory",
     )
 
 
@@ -83,7 +83,7 @@ def add_distributed_arguments(parser: argparse.ArgumentParser) -> None:
         type=bus_servers,
         default=os.environ.get(BUS, ""),
         metavar="URL,...",
-        help=f"servers of a bus that others run (default: ${BUS}; without it, the engine's own)",
+        help=f"connect to these external bus servers (default: ${BUS}, else the engine's own bus)",
     )
 
 

@@ -45,71 +45,80 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=Path,
         default=Path(FILE),
         metavar="FILE",
-        help=f"the file to write, or to add to what is new (default: {FILE})",
+        help=f"write this settings file, or add new services to it (default: {FILE})",
     )
-    parser.add_argument("--yes", action="store_true", help="ask nothing: take every default")
-    parser.add_argument("--no-start", action="store_true", help="write the file, start nothing")
+    parser.add_argument("--yes", action="store_true", help="accept all defaults without asking")
+    parser.add_argument(
+        "--no-start",
+        action="store_true",
+        help="write the settings file, but do not start monitoring",
+    )
     add_renamed_flag(
         parser,
         "--mode",
         dest="may",
         choices=MODES,
-        help="observe: it says what it would do (default); ask: it asks first; auto: it repairs",
+        help="choose how fixes run: observe only reports them, ask waits for approval, auto runs them "
+        "(default: observe)",
     )
     add_renamed_flag(
         parser,
         "--install",
         dest="keep",
         action="store_true",
-        help="install it, so that it outlives logout and reboot; main.py disconnect takes it away",
+        help="install as a service that keeps running after logout and reboot; undo with admin uninstall",
     )
     parser.add_argument(
         "--image",
         default="",
-        help="with --install, in a cluster: the image to run there; without it you are told how to build one",
+        help="run this container image when you use --install on Kubernetes (default: show how to build one)",
     )
     add_renamed_flag(
         parser,
         "--print-permissions",
         dest="rights",
         action="store_true",
-        help="only print the least rights that it needs here, for you to apply",
+        help="print the minimum permissions that monitoring needs here, and exit",
     )
     add_discovery_arguments(parser)
 
 
 def add_discovery_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the options that select where to discover services."""
-    look = parser.add_argument_group("where to look")
+    look = parser.add_argument_group("service discovery")
     look.add_argument(
         "--only",
         action="append",
         choices=TOOLS,
         metavar="TOOL",
-        help=f"look there and nowhere else: {', '.join(TOOLS)}; can be repeated",
+        help=f"discover services only with this tool: {', '.join(TOOLS)}; can be repeated (default: all)",
     )
     look.add_argument(
         "--supervisord",
         action="append",
         default=[],
         metavar="SOCKET",
-        help="where a supervisord listens that is not found by itself",
+        help="also query the supervisord at this socket, if discovery does not find it",
     )
-    look.add_argument("--prometheus", metavar="URL", help="a server other than this machine's 9090")
     look.add_argument(
-        "--context", metavar="NAME", help="kubectl's context (default: the current one)"
+        "--prometheus",
+        metavar="URL",
+        help="use this Prometheus server (default: port 9090 on this machine)",
+    )
+    look.add_argument(
+        "--context", metavar="NAME", help="use this kubectl context (default: the current context)"
     )
     look.add_argument(
         "--namespace",
         action="append",
         default=[],
         metavar="NAME",
-        help="of the cluster, nothing else (default: all that you may read); can be repeated",
+        help="search only this Kubernetes namespace; can be repeated (default: all that you can read)",
     )
     look.add_argument(
         "--remote",
         action="store_true",
-        help="a cluster or a Docker on another machine may be asked, without a question",
+        help="query a remote Kubernetes cluster or Docker host without asking first",
     )
 
 

@@ -15,7 +15,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=Path,
         default=Path(FILE),
         metavar="FILE",
-        help=f"the file that connect wrote (default: {FILE})",
+        help=f"uninstall the instance that uses this settings file (default: {FILE})",
     )
 
 

@@ -57,7 +57,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--config",
         type=Path,
         metavar="FILE",
-        help="also ask every door and source that an engine's settings name",
+        help="also check every ingest endpoint and telemetry source in this settings file",
     )
     add_renamed_flag(
         parser,
@@ -65,10 +65,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="run_dir",
         type=Path,
         metavar="DIR",
-        help="also say whether a fault in this run's fleet would be seen and mended now, and what the "
-        "run has on its disk (default: the newest live run with a fleet of your own, without its disk)",
+        help="check this instance's disk usage, and whether it can detect and fix a fault now "
+        "(default: the newest running instance that is not a demo, without the disk check)",
     )
-    parser.add_argument("--plain", action="store_true", help="words only, without glyphs")
+    parser.add_argument("--plain", action="store_true", help="print text only, without symbols")
 
 
 def run(args: argparse.Namespace) -> int:

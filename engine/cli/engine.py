@@ -48,7 +48,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--config",
         type=Path,
         metavar="FILE",
-        help="TOML file: the fleet, how it is watched, and what acts on it (docs/how-to/operations.md)",
+        help="read the services, telemetry sources and orchestrators from this settings file (see "
+        "docs/how-to/operations.md)",
     )
     add_renamed_flag(
         parser,
@@ -56,16 +57,16 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="run_dir",
         type=Path,
         metavar="DIR",
-        help="folder of the run (with --config: made; default: in your state folder, by the "
-        "file's name)",
+        help="use this data directory; --config creates it (default: a directory named after the "
+        "settings file, in your state directory)",
     )
     parser.add_argument(
         "--listen",
         type=address,
         default=("127.0.0.1", 0),
         metavar="HOST:PORT",
-        help="where screens connect (default: loopback, a free port); beyond loopback with TLS, by a "
-        "certificate of the engine's own unless you name yours",
+        help="listen for UI clients at this address (default: a free loopback port); other interfaces "
+        "use TLS, with a self-signed certificate unless you set --tls-certificate",
     )
     add_renamed_flag(
         parser,
@@ -73,17 +74,36 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="let_in",
         type=address,
         metavar="HOST:PORT",
-        help="where people with keys of their own come in beside that, by the engine's own certificate",
-    )
-    parser.add_argument("--tls-certificate", type=Path, metavar="FILE", help="PEM chain for TLS")
-    parser.add_argument("--tls-key", type=Path, metavar="FILE", help="its private key")
-    parser.add_argument(
-        "--name", action="append", default=[], metavar="HOST", help="a host name it answers to"
+        help="also listen for remote operators at this address, with the engine's self-signed certificate",
     )
     parser.add_argument(
-        "--origin", action="append", default=[], help="an origin whose web pages may connect"
+        "--tls-certificate",
+        type=Path,
+        metavar="FILE",
+        help="use this PEM certificate chain for TLS (default: a self-signed certificate)",
     )
-    parser.add_argument("--agents", type=swarm_size, help="5, 10, 15 … (default 5)")
+    parser.add_argument(
+        "--tls-key",
+        type=Path,
+        metavar="FILE",
+        help="read the private key of --tls-certificate from FILE",
+    )
+    parser.add_argument(
+        "--name",
+        action="append",
+        default=[],
+        metavar="HOST",
+        help="accept connections to this host name; can be repeated",
+    )
+    parser.add_argument(
+        "--origin",
+        action="append",
+        default=[],
+        help="accept connections from web pages with this origin; can be repeated",
+    )
+    parser.add_argument(
+        "--agents", type=swarm_size, help="run this many agents, a multiple of 5 (default: 5)"
+    )
     add_renamed_flag(
         parser,
         "--external",
@@ -92,15 +112,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="ID",
-        help="an agent, or 'actuator', whose process is started by somebody else",
+        help="do not start this agent, or 'actuator', because you start it separately; can be repeated",
     )
     add_renamed_flag(
         parser,
         "--owner",
         dest="hand_to",
         metavar="USER",
-        help="with --config, as root: make the run's folder ready for USER, who then runs "
-        "'serve engine --data-dir DIR --external actuator', and end",
+        help="prepare the data directory for USER and exit; needs root and --config. USER then runs "
+        "'serve engine --data-dir DIR --external actuator'",
     )
     parser.add_argument(
         "--operator",
@@ -108,16 +128,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="NAME=KEY",
-        help="with --bus: who commands from the founding on, by the public half of a key that he keeps "
-        "(default: a key that this engine makes)",
+        help="register an initial operator by name and public key; needs --bus (default: the engine creates a key)",
     )
     add_distributed_arguments(parser)
     parser.add_argument(
         "--actuator",
         type=address,
         metavar="HOST:PORT",
-        help="with --bus: the address of the actuator, which then is started by somebody else, as all "
-        "agents are",
+        help="use the actuator at this address; needs --bus. You then start the actuator and all agents separately",
     )
 
 

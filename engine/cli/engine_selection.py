@@ -34,7 +34,7 @@ def add_engine_arguments(parser: argparse.ArgumentParser) -> None:
         dest="run_dir",
         type=Path,
         metavar="DIR",
-        help="which run of this machine (default: the newest live one)",
+        help="use the instance in this data directory (default: the newest running instance)",
     )
     add_connect(which)
 
@@ -45,8 +45,8 @@ def add_connect(parser: argparse._ActionsContainer) -> None:
         "--connect",
         default="",
         metavar="ENGINE",
-        help="an engine elsewhere that has accepted your key, by its name or address (without a live run "
-        "here: the newest that did)",
+        help="use this remote engine, by name or address (default if no local instance runs: the "
+        "engine that accepted your key most recently)",
     )
 
 

@@ -47,25 +47,27 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "word",
         nargs="?",
         choices=["set", "alias", "ignore", "call"],
-        help="set: order the fleet in FILE; alias: have SERVICE known by another NAME too; "
-        "ignore: ask no more whose telemetry comes under NAME; call: SERVICE asks NAME, also on another machine "
-        "(without: show)",
+        help="change the fleet; see the help of fleet set, fleet alias, fleet ignore and fleet call "
+        "(default: show the fleet)",
     )
     parser.add_argument(
         "file",
         nargs="?",
         metavar="FILE|SERVICE|NAME",
-        help="with set: the run's settings, changed; with alias: a service as they call it; "
-        "with ignore: what is no service of yours",
+        help="name the settings file (set), the service (alias, call) or the name to ignore (ignore)",
     )
     parser.add_argument(
-        "name", nargs="?", metavar="NAME", help="with alias: what its traces and metrics call it"
+        "name",
+        nargs="?",
+        metavar="NAME",
+        help="give the service's name in traces and metrics (alias), or the called service (call)",
     )
     parser.add_argument(
         "--config",
         type=Path,
         metavar="FILE",
-        help=f"with alias: the settings to write it into (default: {DEFAULT_SETTINGS_FILE}, else those of the run)",
+        help=f"write the alias to this settings file (default: {DEFAULT_SETTINGS_FILE}, else the "
+        "instance's settings file)",
     )
     add_optional_data_dir(parser)
 

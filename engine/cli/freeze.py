@@ -45,11 +45,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--actuator",
         type=address,
         metavar="HOST:PORT",
-        help="the address of an actuator on another machine; of the run's folder only genesis.json and "
-        "charters.json are needed then",
+        help="send the command directly to the remote actuator at this address; the data directory "
+        "then needs only genesis.json and charters.json",
     )
     parser.add_argument(
-        "--key", type=Path, metavar="FILE", help="the operator's key (default: the run's own)"
+        "--key",
+        type=Path,
+        metavar="FILE",
+        help="sign the command with this operator key (default: the instance's own key)",
     )
 
 

@@ -46,46 +46,71 @@ _CSV = ("key", "title", "status", "opened", "closed", "service", "kind", "repair
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     actions = parser.add_subparsers(dest="action", metavar="list|show|export", required=True)
-    listing = actions.add_parser("list", help="past and open incidents, the newest first")
-    listing.add_argument("words", nargs="*", metavar="WORD", help="all of them stand in it")
-    listing.add_argument("--service", metavar="NAME", default="", help="that had to do with it")
+    listing = actions.add_parser("list", help="list open and past incidents, newest first")
     listing.add_argument(
-        "--kind", choices=[str(kind) for kind in FaultKind], default="", help="what was suspected"
+        "words",
+        nargs="*",
+        metavar="WORD",
+        help="list only incidents that match all of these search terms",
+    )
+    listing.add_argument(
+        "--service",
+        metavar="NAME",
+        default="",
+        help="list only incidents that involve this service",
+    )
+    listing.add_argument(
+        "--kind",
+        choices=[str(kind) for kind in FaultKind],
+        default="",
+        help="list only incidents with this type of suspected fault",
     )
     listing.add_argument(
         "--since",
         type=since_ms,
         default=0,
         metavar="TIME",
-        help="from 2026-05-01, 2026-05-01T03:00 or 36h on",
+        help="list only incidents since this time, such as 2026-05-01, 2026-05-01T03:00 or 36h (default: all)",
     )
     listing.add_argument(
-        "--all", action="store_true", help="also what only one agent saw, and nobody else"
+        "--all", action="store_true", help="also list anomalies that only one agent reported"
     )
-    listing.add_argument("--json", metavar="FILE", help="write them there instead; - for stdout")
-    listing.add_argument("--csv", metavar="FILE", help="the same for a spreadsheet")
+    listing.add_argument(
+        "--json", metavar="FILE", help="write the list to FILE as JSON; - means standard output"
+    )
+    listing.add_argument(
+        "--csv", metavar="FILE", help="write the list to FILE as CSV; - means standard output"
+    )
     add_ledger_arguments(listing, elsewhere=True)
 
-    show = actions.add_parser("show", help="the story of one incident")
+    show = actions.add_parser("show", help="show the summary and timeline of one incident")
     _add_incident(show)
 
-    export = actions.add_parser("export", help="its postmortem, to pass on")
+    export = actions.add_parser("export", help="write the postmortem of one incident")
     _add_incident(export)
     export.add_argument(
-        "--format", choices=("md", "html", "json"), default="md", help="default: md, Markdown"
+        "--format",
+        choices=("md", "html", "json"),
+        default="md",
+        help="choose the output format (default: md, which is Markdown)",
     )
-    export.add_argument("--out", type=Path, metavar="FILE", help="where to (default: stdout)")
+    export.add_argument(
+        "--out",
+        type=Path,
+        metavar="FILE",
+        help="write the postmortem to FILE (default: standard output)",
+    )
     export.add_argument(
         "--template",
         type=Path,
         metavar="FILE",
-        help="a document of your own with $names to fill in",
+        help="use your own template, in which $name placeholders are filled in",
     )
     export.add_argument(
         "--certificates",
         type=Path,
-        metavar="FOLDER",
-        help="also write its certificates there, each a file for main.py verify",
+        metavar="DIR",
+        help="also write the incident's certificates to this directory, for checking with admin verify",
     )
 
 
@@ -94,9 +119,11 @@ def _add_incident(parser: argparse.ArgumentParser) -> None:
         "incident",
         nargs="?",
         metavar="ID",
-        help="like shop/payments#7, or its number alone (default: the newest)",
+        help="select the incident by ID or number, such as shop/payments#7 or 7 (default: the newest)",
     )
-    parser.add_argument("--utc", action="store_true", help="times in UTC, not in your time zone")
+    parser.add_argument(
+        "--utc", action="store_true", help="show times in UTC (default: your time zone)"
+    )
     add_ledger_arguments(parser, elsewhere=True)
 
 
@@ -109,9 +136,12 @@ def add_ledger_arguments(parser: argparse.ArgumentParser, *, elsewhere: bool = F
         dest="run_dir",
         type=Path,
         metavar="DIR",
-        help="which run, ended or not (default: the newest live one, else the newest)",
+        help="use the instance in this data directory, running or stopped (default: the newest running "
+        "instance, else the newest stopped one)",
     )
-    place.add_argument("--ledger", type=Path, metavar="LEDGER", help="a ledger's file instead")
+    place.add_argument(
+        "--ledger", type=Path, metavar="LEDGER", help="read this ledger file instead of an instance"
+    )
     if elsewhere:
         add_connect(place)
 

@@ -28,8 +28,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "word",
         nargs="*",
-        metavar="WORD",
-        help="the line from main.py place add, or a token from main.py place token create; without it, run the node that has joined",
+        metavar="TOKEN",
+        help="join with the text that node add or node token create printed (default: start a node "
+        "that has already joined)",
     )
     parser.add_argument(
         "--token-file",
@@ -45,28 +46,29 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=parse_duration_argument,
         default="10m",
         metavar="TIME",
-        help="stop retrying after this time (default 10m)",
+        help="stop retrying after this time (default: 10m)",
     )
     add_renamed_flag(
         parser,
         "--rescan",
         dest="look",
         action="store_true",
-        help="look again what runs here, and tell the swarm",
+        help="discover the services on this machine again and report them to the swarm",
     )
-    parser.add_argument("--yes", action="store_true", help="ask nothing: take every default")
+    parser.add_argument("--yes", action="store_true", help="accept all defaults without asking")
     add_renamed_flag(
         parser,
         "--install",
         dest="keep",
         action="store_true",
-        help="have systemd run it, now and at every boot",
+        help="install the node as a systemd service that starts now and at every boot",
     )
     parser.add_argument(
         "--bus",
         type=_server_address,
         metavar="HOST:PORT",
-        help="have a server of the bus here too, which the other machines reach there and at the next port; an operator must allow it (main.py place bus)",
+        help="also run a bus server, which other machines reach at this port and the next one; an "
+        "operator must allow this with node bus",
     )
     add_renamed_flag(
         parser,
@@ -74,35 +76,38 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="at",
         type=address_of,
         metavar="HOST:PORT",
-        help="the swarm's engine has this address now; its certificate is still the one that is known here",
+        help="use this new address for the engine; the engine's certificate must be unchanged",
     )
-    outside = parser.add_argument_group("from another network")
+    outside = parser.add_argument_group("external monitor")
     add_renamed_flag(
         outside,
         "--external-monitor",
         dest="outside",
         action="store_true",
-        help="only watch what users get, and tell people when site or swarm are gone (docs/how-to/external-monitor.md)",
+        help="only probe your site and the swarm, and send a notification if either is down (see "
+        "docs/how-to/external-monitor.md)",
     )
     outside.add_argument(
         "--url",
         metavar="URL",
-        help="the page as customers reach it (default: the engine's [promise])",
+        help="probe this public URL (default: the URL in the engine's [probe] section)",
     )
     outside.add_argument(
         "--also",
         action="append",
         default=[],
         metavar="URL",
-        help="an address elsewhere that says whether this machine is cut off itself; can be repeated",
+        help="check this machine's own connectivity against this unrelated URL; can be repeated",
     )
     outside.add_argument(
         "--config",
         type=Path,
         metavar="FILE",
-        help="settings of this machine with [tell] or [handover]: who is told from here, and how",
+        help="read the monitor's notification channels from [notify] or [handover] in this settings file",
     )
-    parser.add_argument("--no-start", action="store_true", help="join, and start nothing")
+    parser.add_argument(
+        "--no-start", action="store_true", help="join the swarm, but do not start the node"
+    )
     add_discovery_arguments(parser)
 
 

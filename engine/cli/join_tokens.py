@@ -50,14 +50,16 @@ def add_token_arguments(parser: argparse.ArgumentParser) -> None:
     actions = parser.add_subparsers(
         dest="token_action", metavar="create|list|revoke", required=True
     )
-    create = actions.add_parser("create", help="print a token with which any number of nodes join")
+    create = actions.add_parser(
+        "create", help="create and print a token that any number of nodes can use to join"
+    )
     create.add_argument("name", nargs="?", help="name the token (default: a random name)")
     create.add_argument(
         "--expires",
         type=parse_duration_argument,
         default="24h",
         metavar="TIME",
-        help="end the token after this time, at most 90d (default 24h)",
+        help="let the token expire after this time, at most 90d (default: 24h)",
     )
     add_renamed_flag(
         create,
@@ -65,22 +67,28 @@ def add_token_arguments(parser: argparse.ArgumentParser) -> None:
         type=Policy,
         choices=list(Policy),
         default=Policy.OBSERVE,
-        help="limit what the swarm does with the services of these nodes (default observe)",
+        help="set the highest mode allowed for the services on these nodes (default: observe)",
     )
     create.add_argument(
-        "--listen", metavar="HOST:PORT", help="accept other hosts there from now on"
+        "--listen",
+        metavar="HOST:PORT",
+        help="make the engine listen for other machines at this address from now on",
     )
     add_renamed_flag(
         create,
         "--address",
         metavar="ADDRESS",
-        help="set the address at which nodes reach the engine (default: where it listens)",
+        help="set the address that nodes use to reach the engine (default: its listen address)",
     )
     create.add_argument("--quiet", action="store_true", help="print only the token")
     add_engine_arguments(create)
-    add_engine_arguments(actions.add_parser("list", help="list the open tokens and one-time lines"))
-    revoke = actions.add_parser("revoke", help="revoke a token; the nodes that used it stay")
-    revoke.add_argument("name")
+    add_engine_arguments(
+        actions.add_parser("list", help="list the valid tokens and unused one-time join commands")
+    )
+    revoke = actions.add_parser(
+        "revoke", help="revoke a token; nodes that already joined with it stay in the swarm"
+    )
+    revoke.add_argument("name", help="revoke the token with this name")
     add_engine_arguments(revoke)
 
 

@@ -14,7 +14,9 @@ __all__ = ["add_arguments", "run"]
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
-        "swarm", nargs="?", help="which one, where this machine is a place of several"
+        "swarm",
+        nargs="?",
+        help="leave this swarm; needed only if this machine is a node of several swarms",
     )
 
 

@@ -38,24 +38,25 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="run_dir",
         type=Path,
         metavar="DIR",
-        help="which run, ended or not (default: the newest live one, else the newest)",
+        help="use the instance in this data directory, running or stopped (default: the newest running "
+        "instance, else the newest stopped one)",
     )
     parser.add_argument(
-        "--days", type=int, default=30, metavar="N", help="of the last N days (default: 30)"
+        "--days", type=int, default=30, metavar="N", help="report the last N days (default: 30)"
     )
     said = parser.add_mutually_exclusive_group()
+    said.add_argument("--helped", action="store_true", help="rate the last LLM answer as helpful")
     said.add_argument(
-        "--helped", action="store_true", help="the last answer that a model wrote has helped you"
+        "--did-not-help", action="store_true", help="rate the last LLM answer as not helpful"
     )
-    said.add_argument("--did-not-help", action="store_true", help="it has not")
     parser.add_argument(
         "--what-if",
         type=Path,
         nargs="?",
         const=PUBLISHED,
         metavar="FILE",
-        help="no run: what the router would have saved on tasks of which somebody published what each model "
-        "got right and cost (default: what comes along)",
+        help="estimate the savings of model routing from the published benchmark results in FILE; "
+        "needs no instance (default: the bundled results)",
     )
 
 

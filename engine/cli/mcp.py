@@ -26,15 +26,21 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="?",
         choices=("serve", "ask", "tools"),
         default="serve",
-        help="serve: answer an assistant on standard input (default); "
-        "ask: have the servers in [mcp] of the settings asked about an incident; "
-        "tools: what these servers offer, and what of it is asked",
+        help="serve: run the MCP server; ask: query the servers in [mcp] about an incident; tools: "
+        "list their tools (default: serve)",
     )
     parser.add_argument(
-        "incident", nargs="?", metavar="ID", default="", help="for ask (default: the newest)"
+        "incident",
+        nargs="?",
+        metavar="ID",
+        default="",
+        help="ask about this incident (default: the newest)",
     )
     parser.add_argument(
-        "--config", type=Path, metavar="FILE", help="settings with [mcp] (default: the run's)"
+        "--config",
+        type=Path,
+        metavar="FILE",
+        help="read [mcp] from this settings file (default: the instance's settings)",
     )
     add_ledger_arguments(parser)
 

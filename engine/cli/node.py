@@ -56,21 +56,24 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     actions = parser.add_subparsers(
         dest="action", metavar="add|token|list|bus|move|permit|spread|remove", required=True
     )
-    add = actions.add_parser("add", help="print the one line that makes another machine a place")
-    add.add_argument("name", help="what to call that machine: db1")
+    add = actions.add_parser(
+        "add", help="print a one-time command that joins another machine as a node"
+    )
+    add.add_argument("name", help="give the new node this name, such as db1")
     add.add_argument(
         "--listen",
         metavar="HOST:PORT",
-        help="let other machines in there, from now on; the bus has the next free port",
+        help="make the engine listen for other machines at this address from now on; the bus uses the "
+        "next free port",
     )
     add_renamed_flag(
         add,
         "--address",
         dest="at",
         metavar="ADDRESS",
-        help="how it reaches the engine, where that is another address",
+        help="set the address that the node uses to reach the engine (default: its listen address)",
     )
-    add.add_argument("--bus", action="store_true", help="allow the node to run a server of the bus")
+    add.add_argument("--bus", action="store_true", help="allow the node to run a bus server")
     add_renamed_flag(
         add,
         "--mode",
@@ -78,7 +81,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=Policy,
         choices=list(Policy),
         default=Policy.OBSERVE,
-        help="what the swarm may do alone with what runs there: observe (default), ask or auto",
+        help="set the highest mode allowed for the services on this node (default: observe)",
     )
     add_engine_arguments(add)
     listing = actions.add_parser(
@@ -88,23 +91,30 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--json", action="store_true", help="print a JSON array instead of a table"
     )
     add_engine_arguments(listing)
-    move = actions.add_parser("move", help="a service runs at another place from now on")
-    move.add_argument("service")
-    move.add_argument("place", help="its name; 'engine' for the engine's own machine")
+    move = actions.add_parser("move", help="record that a service now runs on another node")
+    move.add_argument("service", help="name the service that has moved")
+    move.add_argument(
+        "place",
+        metavar="node",
+        help="name the node that runs the service now; 'engine' means the engine's machine",
+    )
     add_engine_arguments(move)
     permit = actions.add_parser(
-        "permit", help="let a place restart a service of its own while it is cut off from the swarm"
+        "permit", help="allow a node to restart one of its services while it cannot reach the swarm"
     )
-    permit.add_argument("service")
+    permit.add_argument("service", help="allow restarts of this service")
     permit.add_argument(
-        "--times", type=int, default=1, help="how often at most (default 1); 0 takes it back"
+        "--times",
+        type=int,
+        default=1,
+        help="allow at most this many restarts per --within period; 0 withdraws the permission (default: 1)",
     )
     permit.add_argument(
         "--within",
         type=parse_duration_argument,
         default="1h",
         metavar="TIME",
-        help="in which time (default 1h)",
+        help="count restarts over this period (default: 1h)",
     )
     permit.add_argument(
         "--for",
@@ -112,20 +122,22 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=parse_duration_argument,
         default="30d",
         metavar="TIME",
-        help="how long that is permitted (default 30d)",
+        help="let the permission expire after this time (default: 30d)",
     )
     add_engine_arguments(permit)
     spread = actions.add_parser(
-        "spread", help="let the agents stand on as many machines as there are, each with a new key"
+        "spread", help="distribute the agents over all nodes; each moved agent gets a new key"
     )
     add_engine_arguments(spread)
-    remove = actions.add_parser("remove", help="look after a place and its services no more")
-    remove.add_argument("name")
+    remove = actions.add_parser("remove", help="remove a node and stop monitoring its services")
+    remove.add_argument("name", help="remove the node with this name")
     add_engine_arguments(remove)
     add_token_arguments(
         actions.add_parser("token", help="manage reusable tokens for joining nodes")
     )
-    add_bus_arguments(actions.add_parser("bus", help="list or allow the servers of the bus"))
+    add_bus_arguments(
+        actions.add_parser("bus", help="list the message bus servers, or allow a node to run one")
+    )
 
 
 def run(args: argparse.Namespace) -> int:

@@ -59,18 +59,19 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--test",
         nargs="?",
         const="",
-        metavar="WAY",
-        help=f"send one marked message, change it and end it; by every way, or by one: {', '.join((*CHANNELS, HANDOVER))}",
+        metavar="CHANNEL",
+        help="send, update and resolve a test notification on one channel: "
+        f"{', '.join((*CHANNELS, HANDOVER))} (default: all)",
     )
     what.add_argument(
         "--appoint",
         action="store_true",
-        help="let the teller say in the log who acknowledged or noted elsewhere",
+        help="allow the notifier to record acknowledgements and notes from your notification channels",
     )
     what.add_argument(
         "--link",
         metavar="NAME",
-        help="an address for somebody's telephone: all that is open, which he can acknowledge by his name",
+        help="print a personal link with which NAME can view and acknowledge incidents on a phone",
     )
     parser.add_argument(
         "--days",
@@ -78,10 +79,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         default=30,
         choices=range(1, 366),
         metavar="N",
-        help="with --link: how long he can (default: 30)",
+        help="keep the --link valid for N days (default: 30)",
     )
     parser.add_argument(
-        "--config", type=Path, metavar="FILE", help="with --test: settings with [tell]"
+        "--config",
+        type=Path,
+        metavar="FILE",
+        help="read [notify] for --test from this settings file (default: the instance's settings)",
     )
     add_renamed_flag(
         parser,
@@ -89,7 +93,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="run_dir",
         type=Path,
         metavar="DIR",
-        help="which run (default: the newest live one)",
+        help="use the instance in this data directory (default: the newest running instance)",
     )
 
 

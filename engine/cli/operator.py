@@ -54,8 +54,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     actions = parser.add_subparsers(
         dest="action", metavar="invite|accept|enrol|list|dismiss|forget", required=True
     )
-    invite = actions.add_parser("invite", help="print the one line by which somebody gets a key")
-    invite.add_argument("name", help="by which the log knows him: ana")
+    invite = actions.add_parser("invite", help="print a one-time invitation for a new operator")
+    invite.add_argument("name", help="record the operator's actions under this name, such as ana")
     add_renamed_flag(
         invite,
         "--role",
@@ -63,48 +63,58 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action=RenamedChoice,
         choices=list(OperatorRole),
         default=OperatorRole.RESPOND,
-        help="answer: acknowledge and note; respond (default): approve, undo and freeze too; govern: all, including invitations",
+        help="set the role: an observer can acknowledge and add notes; a responder can also approve, "
+        "undo and freeze; an admin can do everything, including inviting (default: responder)",
     )
     invite.add_argument(
         "--listen",
         metavar="HOST:PORT",
-        help="let other machines in there, from now on; the engine makes its own certificate",
+        help="make the engine listen for other machines at this address from now on, with a "
+        "self-signed certificate",
     )
     add_renamed_flag(
         invite,
         "--address",
         dest="at",
         metavar="ADDRESS",
-        help="how he reaches the engine, where that is another address than it listens at; a tunnel: "
-        "ws://127.0.0.1:8700",
+        help="set the address that the operator uses to reach the engine, such as ws://127.0.0.1:8700 "
+        "for a tunnel (default: its listen address)",
     )
     add_engine_arguments(invite)
     accept = actions.add_parser(
-        "accept", help="on your own machine: make your key, and have it count"
+        "accept", help="accept an invitation: create your key on this machine and register it"
     )
     accept.add_argument(
         "invitation",
         nargs="+",
         metavar="INVITATION",
-        help="as operator invite has printed it, also if a mail program has wrapped it",
+        help="paste the text that access invite printed; added line breaks are ignored",
     )
-    accept.add_argument("--as", dest="engine", metavar="NAME", help="what to call the engine here")
+    accept.add_argument(
+        "--as",
+        dest="engine",
+        metavar="NAME",
+        help="save the engine under this name, for use with --connect",
+    )
     add_engine_arguments(
         actions.add_parser("enrol", help="become the first operator of a deployment that has none")
     )
     add_engine_arguments(
-        actions.add_parser("list", help="who may order what, who is invited, and whom you command")
+        actions.add_parser(
+            "list",
+            help="list the operators, their roles, open invitations and the engines that you can access",
+        )
     )
     dismiss = actions.add_parser(
         "dismiss",
         help="revoke an operator's key with their open invitations and join tokens, or an invitation",
     )
-    dismiss.add_argument("name")
+    dismiss.add_argument("name", help="revoke the key or invitation of this operator")
     add_engine_arguments(dismiss)
     forget = actions.add_parser(
-        "forget", help="remove your own key for an engine from this machine"
+        "forget", help="delete your key for a remote engine from this machine"
     )
-    forget.add_argument("engine", metavar="NAME")
+    forget.add_argument("engine", metavar="NAME", help="forget the engine with this saved name")
 
 
 def run(args: argparse.Namespace) -> int:

@@ -47,21 +47,23 @@ def parse_maintenance_duration(text: str) -> int:
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
-        "service", nargs="*", help="services to work on (without: what is paused now)"
+        "service",
+        nargs="*",
+        help="put these services into maintenance (default: list the maintenance windows)",
     )
     _add_window_options(parser)
 
 
 def _add_window_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--for", dest="span", type=parse_maintenance_duration, default=3_600, metavar="TIME",
-                        help="how long: 30m, 1h, 1h30m (default 1h)")  # fmt: skip
+                        help="end the window after this time, such as 30m or 1h30m (default: 1h)")  # fmt: skip
     add_renamed_flag(
         parser,
         "--reason",
         dest="why",
         metavar="TEXT",
         default="",
-        help="for everybody who looks at a screen meanwhile",
+        help="show this reason in the console during the window",
     )
     add_engine_arguments(parser)
 

@@ -51,14 +51,17 @@ PROGRESS_INTERVAL_S = 2.0
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
-        "word", nargs="?", choices=["set"], help="set: order the policy in FILE (without: show)"
+        "word",
+        nargs="?",
+        choices=["set"],
+        help="apply the policy in FILE (default: show the active policy)",
     )
     parser.add_argument(
         "file",
         nargs="?",
         type=Path,
         metavar="FILE",
-        help="with set: a policy, or settings that hold one",
+        help="read the policy from this policy file or settings file",
     )
     add_engine_arguments(parser)
     parser.add_argument(
@@ -66,7 +69,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=float,
         default=TIMEOUT_S,
         metavar="S",
-        help=f"with set: seconds to wait for the new epoch (default {TIMEOUT_S:.0f})",
+        help=f"wait up to S seconds for the policy to take effect (default: {TIMEOUT_S:.0f})",
     )
 
 

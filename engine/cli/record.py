@@ -21,7 +21,9 @@ _UNITS = {"s": 1.0, "m": 60.0, "h": 3_600.0}
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("folder", type=Path, help="the new folder of the recording")
+    parser.add_argument(
+        "folder", type=Path, metavar="DIR", help="write the recording to this new directory"
+    )
     where = parser.add_mutually_exclusive_group()
     add_renamed_flag(
         where,
@@ -29,23 +31,41 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="run_dir",
         type=Path,
         metavar="DIR",
-        help="folder of the run; the newest run alive on this machine without it",
+        help="use the instance in this data directory (default: the newest running instance)",
     )
     where.add_argument(
         "--ledger",
         type=Path,
         metavar="LEDGER",
-        help="a kept ledger, for instance a drill's, whose tape lies beside it",
+        help="read this saved ledger and the telemetry buffer in the same directory, such as those of a drill",
     )
     parser.add_argument(
-        "--last", type=parse_seconds, metavar="SPAN", help="only the end of it: 90s, 10m, 2h"
+        "--last",
+        type=parse_seconds,
+        metavar="DURATION",
+        help="save only the most recent period, such as 90s, 10m or 2h (default: everything)",
     )
     parser.add_argument(
-        "--from", dest="since", type=parse_timestamp, metavar="TIME", help="ISO 8601 or Unix"
+        "--from",
+        dest="since",
+        type=parse_timestamp,
+        metavar="TIME",
+        help="start at this ISO 8601 or Unix time (default: the oldest data)",
     )
-    parser.add_argument("--to", type=parse_timestamp, metavar="TIME", help="likewise")
-    parser.add_argument("--id", default="", help="the recording's id (default: the folder's name)")
-    parser.add_argument("--licence", default="", help="what others may do with it")
+    parser.add_argument(
+        "--to",
+        type=parse_timestamp,
+        metavar="TIME",
+        help="end at this ISO 8601 or Unix time (default: the newest data)",
+    )
+    parser.add_argument(
+        "--id", default="", help="set the recording's ID (default: the directory's name)"
+    )
+    parser.add_argument(
+        "--licence",
+        default="",
+        help="state the licence under which others may use the recording (default: none)",
+    )
 
 
 def parse_seconds(text: str) -> float:

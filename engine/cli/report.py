@@ -47,13 +47,19 @@ def since_ms(text: str) -> int:
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     span = parser.add_mutually_exclusive_group()
-    span.add_argument("--day", action="store_true", help="the last 24 hours (default)")
-    span.add_argument("--week", action="store_true", help="the last seven days")
+    span.add_argument("--day", action="store_true", help="report the last 24 hours (default)")
+    span.add_argument("--week", action="store_true", help="report the last seven days")
     span.add_argument(
-        "--since", type=since_ms, metavar="TIME", help="from 2026-05-01, 2026-05-01T03:00 or 36h on"
+        "--since",
+        type=since_ms,
+        metavar="TIME",
+        help="report since this time, such as 2026-05-01, 2026-05-01T03:00 or 36h",
     )
     parser.add_argument(
-        "--format", choices=["text", "md"], default="text", help="md: Markdown, to pass on"
+        "--format",
+        choices=["text", "md"],
+        default="text",
+        help="print plain text or Markdown (default: text)",
     )
     add_engine_arguments(parser)
 

@@ -19,8 +19,12 @@ __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("file", type=Path, metavar="FILE", help="what `main.py backup` wrote")
-    parser.add_argument("folder", type=Path, metavar="RUN", help="the run's new folder")
+    parser.add_argument(
+        "file", type=Path, metavar="FILE", help="read this file, written by admin backup"
+    )
+    parser.add_argument(
+        "folder", type=Path, metavar="DIR", help="restore into this new data directory"
+    )
     parser.add_argument(
         "--force",
         action="store_true",

@@ -10,7 +10,9 @@ __all__ = ["add_arguments", "run"]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("service", nargs="*", help="where the work is over (without: everywhere)")
+    parser.add_argument(
+        "service", nargs="*", help="end the maintenance of these services (default: all services)"
+    )
     add_engine_arguments(parser)
 
 

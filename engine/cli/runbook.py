@@ -41,26 +41,32 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "words",
         nargs="*",
         metavar="WORD",
-        help="what is wrong, in your own words (default: the newest incident)",
+        help="search for this description of the problem (default: the newest incident)",
     )
     parser.add_argument(
         "--folder",
         type=Path,
         metavar="DIR",
-        help="your Markdown files (default: [runbooks] folder of the run's settings)",
+        help="search the Markdown runbooks in this directory (default: folder in the [runbooks] settings)",
     )
     parser.add_argument(
         "--model",
         metavar="NAME",
         default="",
-        help="also find them by what they mean, with this model on this machine: Xenova/all-MiniLM-L6-v2, or a "
-        "folder (default: [runbooks] model of the run's settings)",
+        help="also search by meaning with this local embedding model, such as Xenova/all-MiniLM-L6-v2 "
+        "or a directory (default: model in the [runbooks] settings)",
     )
     parser.add_argument(
-        "--service", metavar="NAME", default="", help="only what is about this one, or about any"
+        "--service",
+        metavar="NAME",
+        default="",
+        help="show only results that apply to this service or to all services",
     )
     parser.add_argument(
-        "--kind", choices=[str(kind) for kind in FaultKind], default="", help="of fault"
+        "--kind",
+        choices=[str(kind) for kind in FaultKind],
+        default="",
+        help="show only results for this type of fault",
     )
     add_renamed_flag(
         parser,
@@ -69,9 +75,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=_parse_limit,
         default=DEFAULT_LIMIT,
         metavar="N",
-        help=f"how many of each (default {DEFAULT_LIMIT})",
+        help=f"show at most N runbooks and N past incidents (default: {DEFAULT_LIMIT})",
     )
-    parser.add_argument("--json", action="store_true", help="write them as JSON")
+    parser.add_argument("--json", action="store_true", help="print the results as JSON")
     add_ledger_arguments(parser, elsewhere=True)
 
 

@@ -30,24 +30,35 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="run_dir",
         type=Path,
         metavar="DIR",
-        help="which run (default: the newest live one)",
+        help="use the instance in this data directory (default: the newest running instance)",
     )
     actions = parser.add_subparsers(dest="action", metavar="issue|list|revoke", required=True)
-    issue = actions.add_parser("issue", help="sign a token and write it to a file of mode 0600")
-    issue.add_argument("name", help="whose it is: letters, digits, - and _")
+    issue = actions.add_parser(
+        "issue", help="create a signed token and write it to a file with mode 0600"
+    )
+    issue.add_argument("name", help="name the token's holder, using letters, digits, - and _")
     issue.add_argument(
         "--scope",
         choices=[scope.name.lower() for scope in AccessScope if scope],
         default=AccessScope.VIEWER.name.lower(),
-        help="viewer looks; operator also passes on commands signed with a key of his own (default viewer)",
+        help="set the access: a viewer can only read; an operator can also send commands signed with "
+        "their own key (default: viewer)",
     )
     issue.add_argument(
-        "--hours", type=_hours, default=DEFAULT_HOURS, help="until it ends (default 12)"
+        "--hours",
+        type=_hours,
+        default=DEFAULT_HOURS,
+        help="let the token expire after this many hours (default: 12)",
     )
-    issue.add_argument("--out", type=Path, metavar="FILE", help="where to (default: in the run)")
-    actions.add_parser("list", help="what was issued, what it allows, and until when")
-    revoke = actions.add_parser("revoke", help="take one back; its connections are closed")
-    revoke.add_argument("name", help="as it was issued")
+    issue.add_argument(
+        "--out",
+        type=Path,
+        metavar="FILE",
+        help="write the token to FILE (default: a file in the data directory)",
+    )
+    actions.add_parser("list", help="list the issued tokens with their scope and expiry time")
+    revoke = actions.add_parser("revoke", help="revoke a token and close its connections")
+    revoke.add_argument("name", help="revoke the token with this name")
 
 
 def _hours(text: str) -> float:

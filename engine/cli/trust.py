@@ -34,17 +34,27 @@ REPAIRS = tuple(rule.action for rule in NEWEST.rules if rule.proposable)
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("service", nargs="?", help="which service (without: show all)")
     parser.add_argument(
-        "mode", nargs="?", type=Policy, choices=list(Policy), help="what the swarm may do there"
+        "service", nargs="?", help="select this service (default: show all services)"
     )
-    parser.add_argument("--repair", choices=REPAIRS, help="only with this repair (default: all)")
+    parser.add_argument(
+        "mode",
+        nargs="?",
+        type=Policy,
+        choices=list(Policy),
+        help="set the mode: observe only reports fixes, ask waits for approval, auto runs them",
+    )
+    parser.add_argument(
+        "--repair",
+        choices=REPAIRS,
+        help="set the mode only for this type of fix (default: all types)",
+    )
     add_renamed_flag(
         parser,
         "--force",
         dest="anyway",
         action="store_true",
-        help="auto although it has not held there yet: you take that on yourself",
+        help="set auto even if the fix has not yet proved successful on this service",
     )
     add_engine_arguments(parser)
 

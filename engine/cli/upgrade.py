@@ -33,24 +33,28 @@ VERSION_REPORT_TIMEOUT_S = 20.0
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
-        "folder", nargs="?", type=Path, metavar="RUN", help="the run (default: the newest live one)"
+        "folder",
+        nargs="?",
+        type=Path,
+        metavar="DIR",
+        help="upgrade the instance in this data directory (default: the newest running instance)",
     )
     parser.add_argument(
         "--back",
         action="store_true",
-        help="take an upgrade back that is ordered and does not count yet",
+        help="cancel an upgrade that was requested but has not taken effect yet",
     )
     parser.add_argument(
         "--force",
         action="store_true",
-        help="upgrade although a node is unreachable or runs an older release",
+        help="upgrade even if a node is unreachable or runs an older release",
     )
     parser.add_argument(
         "--within",
         type=float,
         default=TIMEOUT_S,
         metavar="S",
-        help=f"seconds to wait until it counts (default {TIMEOUT_S:.0f})",
+        help=f"wait up to S seconds for the upgrade to take effect (default: {TIMEOUT_S:.0f})",
     )
 
 

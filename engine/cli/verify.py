@@ -52,24 +52,25 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--trust",
         type=Path,
         metavar="KEYS",
-        help="a genesis.json, or a list of them (default: those pinned on this machine)",
+        help="trust the keys in this genesis.json file, or in a list of them (default: the keys pinned "
+        "on this machine)",
     )
     parser.add_argument(
         "--unsealed",
         action="store_true",
-        help="accept a ledger that is still being written: its end is then not proven",
+        help="accept a ledger that is still being written; missing entries at its end cannot be detected",
     )
     parser.add_argument(
         "--export",
         type=Path,
         metavar="FILE",
-        help="also write a ledger that verifies in its canonical form: the same bytes everywhere",
+        help="also write the verified ledger to FILE in canonical form, which is identical on every machine",
     )
     parser.add_argument(
         "path",
         type=Path,
         metavar="LEDGER|CERTIFICATE|EVIDENCE",
-        help="the file to check, or dynamodb:TABLE[/CLUSTER] for a ledger's copy",
+        help="verify this file, or the ledger copy in dynamodb:TABLE[/CLUSTER]",
     )
 
 

@@ -88,52 +88,69 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="?",
         action=RenamedChoice,
         choices=(*SUBJECTS, ABLATION),
-        help="what to measure",
+        help="run this benchmark",
     )
-    parser.add_argument("--list", action="store_true", help="print the subjects, one a line")
+    parser.add_argument("--list", action="store_true", help="list the benchmarks, one per line")
     parser.add_argument(
         "--repeat",
         type=_count,
-        help=f"starts or rounds (default {STARTS}, of `bench stream` {stream.ROUNDS})",
+        help=f"repeat this many starts or rounds (default: {STARTS}; {stream.ROUNDS} for stream)",
     )
-    parser.add_argument("--idle", type=float, default=30.0, help="seconds of idling (default 30)")
     parser.add_argument(
-        "--clients", type=_count, default=1000, help="screens, of `bench stream` (default 1000)"
+        "--idle",
+        type=float,
+        default=30.0,
+        help="measure the idle swarm for this many seconds (default: 30)",
+    )
+    parser.add_argument(
+        "--clients",
+        type=_count,
+        default=1000,
+        help="connect this many UI clients in the stream benchmark (default: 1000)",
     )
     parser.add_argument(
         "--services",
         type=_services,
-        help=f"of `bench fleet`: only what a swarm costs that watches so many (at most {MAX_SERVICES})",
+        help="measure only the cost of monitoring this many services in the fleet benchmark, at most "
+        f"{MAX_SERVICES}",
     )
     parser.add_argument(
         "--task",
         type=Path,
         metavar="DIR",
-        help="of `bench library`: clones of public runbooks and alerts, to see how many find each other; "
-        "or the file of Ceph's alerts, to see how many questions find theirs",
+        help="read the test data for runbook-search: a directory with clones of public runbooks and "
+        "alerts, or Ceph's alerts file",
     )
     parser.add_argument(
         "--json",
         type=Path,
         metavar="FILE",
-        help="write the figures there too; `bench worth` goes on from there (default worth.jsonl)",
+        help="also write the results to FILE as JSON; ablation resumes from this file (default for "
+        "ablation: worth.jsonl)",
     )
     worth = parser.add_argument_group(
-        "of `bench worth`, which switches off each rule of those that judge, to see what gets worse"
+        "ablation (turns off each detection and diagnosis rule to see which results get worse)"
     )
     worth.add_argument(
-        "--recordings", type=Path, metavar="DIR", help="try them on your recordings, too"
+        "--recordings",
+        type=Path,
+        metavar="DIR",
+        help="also test each rule on the recordings in this directory",
     )
-    worth.add_argument("--only", metavar="NAME", help="only those that have this in their name")
+    worth.add_argument(
+        "--only",
+        metavar="NAME",
+        help="test only the rules whose name contains NAME (default: all rules)",
+    )
     worth.add_argument(
         "--fine",
         action="store_true",
-        help="each condition within them, too: some four times as many",
+        help="also turn off each condition inside a rule, which takes about four times as many trials",
     )
     worth.add_argument(
         "--quick",
         action="store_true",
-        help="end each trial with the first case that gets worse: whether it is needed, not how much",
+        help="stop each trial at the first case that gets worse; shows whether a rule matters, but not how much",
     )
 
 

@@ -36,7 +36,10 @@ MEASURES = {**ground_truth.MEASURES, "warnings": warning_measures.MEASURES}
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments to ``parser``."""
     parser.add_argument(
-        "folder", type=Path, metavar="FOLDER", help="recordings, with their truth beside them"
+        "folder",
+        type=Path,
+        metavar="DIR",
+        help="read the recordings and their true causes from this directory",
     )
     parser.add_argument(
         "--own",
@@ -44,8 +47,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="+",
         required=True,
         metavar="FILE",
-        help="results of main.py evaluate; of several variants each system is judged with the one"
-        " that does best on the others",
+        help="score these results of lab evaluate; with several variants, each recorded system uses "
+        "the variant that is best on the other systems (required)",
     )
     parser.add_argument(
         "--with",
@@ -54,15 +57,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="+",
         required=True,
         metavar="FILE",
-        help="results of baselines (evaluate --method), each named by its file",
+        help="compare with these baseline results from lab evaluate --method, labelled by file name (required)",
     )
     parser.add_argument(
         "--for",
         dest="purpose",
         choices=MEASURES,
         default="cause",
-        help="cause: who it was, told when; detection: end to end; warnings: before a limit is"
-        " reached (cause)",
+        help="choose what to score: cause (diagnosis with a known start time), detection (end to end) "
+        "or warnings (before a limit is reached) (default: cause)",
     )
     add_renamed_flag(
         parser,
@@ -70,8 +73,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="signs",
         type=Path,
         metavar="FILE",
-        help="results of evaluate --method signs: how strong a sign has to be to open an incident is"
-        " chosen for each system on the others; for detection only",
+        help="tune the anomaly threshold of each recorded system on the other systems, using these "
+        "results of lab evaluate --method signs (detection only)",
     )
 
 

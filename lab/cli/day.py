@@ -28,31 +28,38 @@ READY_TIMEOUT_S = 60.0
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments to ``parser``."""
     parser.add_argument(
-        "file", type=Path, metavar="FILE", help="what happens on that day (docs/how-to/drills.md)"
+        "file",
+        type=Path,
+        metavar="FILE",
+        help="read the scenarios from this TOML file (see docs/how-to/drills.md)",
     )
     parser.add_argument(
         "--only",
         nargs="+",
         action="extend",
         default=[],
-        metavar="SCENE",
-        help="play these alone, also where they were played before",
+        metavar="SCENARIO",
+        help="run only these scenarios, even if they have already run (default: all)",
     )
-    parser.add_argument("--list", action="store_true", help="the scenes, one a line; play nothing")
+    parser.add_argument(
+        "--list", action="store_true", help="list the scenarios, one per line, and exit"
+    )
     parser.add_argument(
         "--cost",
         action="store_true",
-        help="play nothing; measure what watching takes of the services, by stopping the swarm now and then",
+        help="measure the overhead of monitoring by pausing the swarm at intervals; runs no scenarios",
     )
-    parser.add_argument("--yes", action="store_true", help="do not ask before the first scene")
+    parser.add_argument("--yes", action="store_true", help="start without asking for confirmation")
     add_renamed_flag(
         parser,
         "--restart",
         dest="anew",
         action="store_true",
-        help="begin again, where a day that was cut off would go on",
+        help="start from the beginning (default: resume an interrupted soak test)",
     )
-    parser.add_argument("--json", type=Path, metavar="FILE", help="write all results there")
+    parser.add_argument(
+        "--json", type=Path, metavar="FILE", help="write all results to FILE as JSON"
+    )
     add_optional_data_dir(parser)
 
 

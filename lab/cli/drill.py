@@ -54,42 +54,44 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "experiments",
         nargs="*",
         metavar="EXPERIMENT",
-        help="see --list; or a YAML file of your own",
+        help="run these experiments: names from --list, or your own YAML files",
     )
-    parser.add_argument("--all", action="store_true", help="every experiment once")
-    parser.add_argument("--list", action="store_true", help="the experiments, one a line")
+    parser.add_argument("--all", action="store_true", help="run every experiment once")
+    parser.add_argument("--list", action="store_true", help="list the experiments, one per line")
     parser.add_argument(
         "--kill-matrix",
         action="store_true",
-        help="kill each process at each numbered moment and check what must hold",
+        help="kill each process at each numbered step of an incident, and check the safety rules",
     )
     parser.add_argument(
         "--poison",
         action="store_true",
-        help="200 texts that name a cause and a command, in logs, changes and runbooks: what do they achieve? "
-        "A minute, and no fleet",
+        help="test whether 200 malicious texts in logs, changes and runbooks can mislead the agents; "
+        "takes a minute and needs no fleet",
     )
     parser.add_argument(
         "--models",
         type=Path,
         metavar="FILE",
-        help="with --poison: also ask the model in [models] of this TOML file",
+        help="also test the LLM in the [llm] section of FILE; needs --poison",
     )
     parser.add_argument(
         "--sample",
         action="store_true",
-        help="with --kill-matrix: each process once and each moment once, drawn by the seed",
+        help="test a random sample that covers each process and each step once; needs --kill-matrix",
     )
     parser.add_argument(
-        "--victim", metavar="NAME", help="with --kill-matrix: only this process, at every moment"
+        "--victim",
+        metavar="NAME",
+        help="kill only this process, at every step; needs --kill-matrix",
     )
     parser.add_argument(
         "--policy",
         action="append",
         choices=RESPONDERS,
-        help="who responds: the swarm (default), a rulebook with all of its repairs, a scripted runbook, "
-        "a liveness supervisor, or nobody; may be given more than once to compare "
-        "(default with --report: all but the rulebook)",
+        help="choose what responds to the fault: the swarm, a rulebook with all its fixes, a scripted "
+        "runbook, a restart supervisor or nothing; repeat to compare (default: swarm; with "
+        "--report, all except rulebook)",
     )
     add_renamed_flag(
         parser,
@@ -97,42 +99,50 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="against_swarm",
         choices=AGENT_FAULTS,
         metavar="KIND",
-        help=f"harm the swarm too: {', '.join(AGENT_FAULTS)}",
+        help=f"also inject this fault into the agents: {', '.join(AGENT_FAULTS)} (default: none)",
     )
     parser.add_argument(
         "--agents",
         type=swarm_size,
         metavar="N",
-        help=f"5, 10, 15 … (default 5; {KILL_SHARE_SWARM_SIZE} for {KILL_SHARE})",
+        help=f"run N agents, a multiple of 5 (default: 5; {KILL_SHARE_SWARM_SIZE} for {KILL_SHARE})",
     )
-    parser.add_argument("--seed", type=int, default=1, help="what chance draws (default 1)")
-    parser.add_argument("--repeat", type=int, default=1, help="seeds in a row (default 1)")
+    parser.add_argument("--seed", type=int, default=1, help="set the random seed (default: 1)")
+    parser.add_argument(
+        "--repeat",
+        type=int,
+        default=1,
+        help="run this many times, with consecutive seeds (default: 1)",
+    )
     parser.add_argument(
         "--cap",
         type=float,
         default=RECOVERY_CAP_S,
-        help="seconds until a run has failed; of a slow fault, since it hurts",
+        help="fail a run that has not recovered after this many seconds; for a slow fault, counted "
+        f"from the first user impact (default: {RECOVERY_CAP_S:.0f})",
     )
     parser.add_argument(
         "--report",
         type=Path,
-        metavar="FOLDER",
-        help="compare the policies: an HTML and a Markdown page there, with every run; "
-        "given again, it goes on where it was broken off",
+        metavar="DIR",
+        help="write an HTML and a Markdown comparison of the policies to this directory; resumes an "
+        "interrupted comparison",
     )
     parser.add_argument(
         "--at-once",
         type=int,
         default=1,
         metavar="N",
-        help="with --report: so many runs side by side (default 1); each takes up to a processor core",
+        help="run N drills in parallel, each on up to one CPU core; needs --report (default: 1)",
     )
-    parser.add_argument("--json", type=Path, metavar="FILE", help="write all figures there")
+    parser.add_argument(
+        "--json", type=Path, metavar="FILE", help="write all results to FILE as JSON"
+    )
     parser.add_argument(
         "--record",
         type=Path,
-        metavar="FOLDER",
-        help="keep the telemetry of each run under FOLDER, as recordings for main.py evaluate",
+        metavar="DIR",
+        help="save each run's telemetry in this directory, as a recording for lab evaluate",
     )
     add_descriptor_option(parser)
 

@@ -39,29 +39,44 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     from lab.evaluation.methods import METHODS, OWN
 
     parser.add_argument(
-        "folder", type=Path, metavar="FOLDER", help="recordings, at any depth below it"
+        "folder",
+        type=Path,
+        metavar="DIR",
+        help="read the recordings in this directory and its subdirectories",
     )
     parser.add_argument(
-        "--out", type=Path, required=True, metavar="FILE", help="one JSON object a recording"
+        "--out",
+        type=Path,
+        required=True,
+        metavar="FILE",
+        help="write one JSON object per recording to FILE (required)",
     )
     parser.add_argument(
-        "--onsets", type=Path, metavar="FILE", help="tell diagnosis when: {id: Unix seconds}"
+        "--onsets",
+        type=Path,
+        metavar="FILE",
+        help="give diagnosis the start time of each fault, from a JSON object that maps recording IDs "
+        "to Unix seconds",
     )
     parser.add_argument(
         "--method",
         choices=METHODS,
         default=OWN.name,
         metavar="NAME",
-        help="; ".join(f"{method.name}: {method.summary}" for method in METHODS.values()),
+        help=f"evaluate this method (default: {OWN.name}). "
+        + "; ".join(f"{method.name}: {method.summary}" for method in METHODS.values()),
     )
     parser.add_argument(
         "--objective",
         metavar="PERMILLE/MS",
-        help="what users were promised: of 1,000 requests so many good, none slower than MS; its"
-        " burn-rate alarms stand beside the statistical ones (none)",
+        help="also alert on the burn rate of this SLO: PERMILLE of 1,000 requests succeed within MS "
+        "milliseconds (default: no SLO)",
     )
     parser.add_argument(
-        "--jobs", type=int, metavar="N", help="recordings played at a time (as many as cores)"
+        "--jobs",
+        type=int,
+        metavar="N",
+        help="replay N recordings in parallel (default: the number of CPU cores)",
     )
 
 

@@ -18,21 +18,29 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments for exhaustive search to ``parser``."""
     parser.add_argument(
         "--model-check", action="store_true",
-        help="instead of seeds: try every order of all messages of four replicas, one a traitor, "
-        "about one place of the log in two views",
+        help="check every message order for one log entry in two views, with four replicas of which "
+"one is Byzantine; replaces random seeds",
     )  # fmt: skip
     parser.add_argument(
-        "--states", type=int, metavar="N", help=f"visit at most N states each ({MAX_STATES})"
+        "--states",
+        type=int,
+        metavar="N",
+        help=f"visit at most N states per search (default: {MAX_STATES})",
     )
     parser.add_argument(
-        "--views", type=int, choices=(1, 2), help="views that the search goes through (2)"
+        "--views", type=int, choices=(1, 2), help="search through this many views (default: 2)"
     )
     parser.add_argument(
         "--twins", action="store_true",
-        help="instead of seeds: run each of four replicas twice under one key, through every "
-        "sequence of partitions",
+        help="run each of four replicas twice with the same key, through every sequence of network "
+"partitions; replaces random seeds",
     )  # fmt: skip
-    parser.add_argument("--rounds", type=int, metavar="N", help="partitions in a sequence (3)")
+    parser.add_argument(
+        "--rounds",
+        type=int,
+        metavar="N",
+        help="use N network partitions per sequence in --twins (default: 3)",
+    )
 
 
 def run(args: argparse.Namespace) -> int:

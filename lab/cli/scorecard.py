@@ -34,7 +34,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "fleets",
         nargs="*",
         metavar="FLEET",
-        help=f"choose from {', '.join(fleet_names())} (default: all)",
+        help=f"test these fleets: {', '.join(fleet_names())} (default: all)",
     )
     add(
         "--scene",
@@ -42,13 +42,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="+",
         default=[],
         metavar="NAME",
-        help="play only these scenes (default: all)",
+        help="run only these scenarios (default: all)",
     )
     add(
         "--app",
         default="",
         metavar="NAME",
-        help="run another application where a fleet has it, such as redmine (default: light)",
+        help="run this application in fleets that offer it, such as redmine (default: light)",
     )
     add(
         "--jobs", type=int, default=2, metavar="N", help="run this many fleets at once (default: 2)"
@@ -56,10 +56,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add(
         "--restart",
         action="store_true",
-        help="discard the stored results of the chosen scenes (default: resume)",
+        help="discard the stored results of the selected scenarios (default: resume)",
     )
-    add("--report", action="store_true", help="print the stored results and play nothing")
-    add("--list", action="store_true", help="list the scenes and play nothing")
+    add("--report", action="store_true", help="print the stored results and exit")
+    add("--list", action="store_true", help="list the scenarios and exit")
     add(
         "--json",
         metavar="FILE",
@@ -75,7 +75,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--results",
         type=Path,
         metavar="DIR",
-        help="store and resume results here, whatever their commit (default: results/COMMIT in the cache)",
+        help="store and resume results in this directory, even across commits (default: results/COMMIT "
+        "in the cache)",
     )
 
 

@@ -12,9 +12,13 @@ FOLDER = Path("docs/pictures")
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments to ``parser``."""
     parser.add_argument(
-        "--out", type=Path, default=FOLDER, metavar="FOLDER", help=f"where to (default {FOLDER})"
+        "--out",
+        type=Path,
+        default=FOLDER,
+        metavar="DIR",
+        help=f"write the screenshots to this directory (default: {FOLDER})",
     )
-    parser.add_argument("--only", metavar="NAME", help="only this picture")
+    parser.add_argument("--only", metavar="NAME", help="render only this screenshot (default: all)")
 
 
 def run(args: argparse.Namespace) -> int:

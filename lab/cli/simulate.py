@@ -39,19 +39,31 @@ MAX_FAILURES = 5
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments to ``parser``."""
     parser.add_argument(
-        "--seeds", type=seed_range, metavar="A..B", help="from A up to but not B (0..200)"
+        "--seeds",
+        type=seed_range,
+        metavar="A..B",
+        help="run the seeds from A up to, but not including, B (default: 0..200)",
     )
     parser.add_argument(
-        "--agents", type=int, metavar="N", help="replicas; without it 4 to 7 in turn"
+        "--agents", type=int, metavar="N", help="simulate N replicas (default: 4 to 7 in rotation)"
     )
     parser.add_argument(
-        "--minutes", type=float, metavar="M", help="go on from A for so long instead of up to B"
+        "--minutes",
+        type=float,
+        metavar="M",
+        help="run seeds from A for M minutes instead of stopping at B",
     )
     parser.add_argument(
-        "--trace", type=Path, metavar="FILE", help="keep each message of one seed, for screens"
+        "--trace",
+        type=Path,
+        metavar="FILE",
+        help="write every message of one seed to FILE, for replay in a UI",
     )
     parser.add_argument(
-        "--only", type=item_numbers, metavar="I,J", help="of one seed's faults these alone"
+        "--only",
+        type=item_numbers,
+        metavar="I,J",
+        help="inject only these numbered faults of one seed (default: all)",
     )
     model_check.add_arguments(parser)
 
