@@ -190,6 +190,7 @@ check-imports:
 
 check-words:
 	@echo "== codespell" && git ls-files -z | xargs -0 $(BIN)/codespell
+	@echo "== retired words" && $(BIN)/python -m tests.hygiene.retired_words
 
 fmt: $(VENV)/.dev
 	$(BIN)/ruff check --fix-only --quiet $(CHECKED)

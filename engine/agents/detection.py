@@ -83,9 +83,10 @@ _GUARDS = {
 def anomalies(
     window: SlidingWindow, manifest: Manifest, now_ms: int, over_ms: int = 0
 ) -> tuple[Anomaly, ...]:
-    """What is off its habit now, likeliest first; alerts alone while the window cannot say.
+    """Return the current anomalies, most likely first.
 
-    Calls and log lines until ``over_ms`` belong to an incident that is over.
+    While the window has too little data, only alerts count. Calls and log lines up to ``over_ms``
+    belong to a closed incident and are ignored.
     """
     found = fast_anomalies(window, manifest, now_ms, over_ms)
     if _has_enough_data(window, now_ms):

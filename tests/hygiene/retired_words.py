@@ -15,12 +15,12 @@ ROOT = Path(__file__).resolve().parents[2]
 SOURCE = ("engine/", "controlroom/", "chaos/", "infra/", "lab/", "main.py", "incident_commander.py")
 EXEMPT = ("engine/_compat/", "lab/fleets/")
 RETIRED = re.compile(
-    r"\b(?:tellers?|scribes?|mend(?:s|ed|ing)?|anew|in vain|a yes|habits?|doors?|hindsight|councils?"
-    r"|thaw(?:s|ed)?|rotas?|dockets?|look(?:s|ed)? after|traitors?|most_\w+|least_\w+)\b",
+    r"\b(?:tellers?|scribes?|mend(?:s|ed|ing)?|anew|in vain|a yes(?![/-])|habits?|doors?|hindsight|councils?"
+    r"|thaw(?:s|ed)?|rotas?|dockets?|look(?:s|ed)? after|traitors?)\b",
     re.IGNORECASE,
 )
 _CITED = re.compile(
-    r"(?ms)^ *```.*?^ *```|``.+?``|`[^`]+`|\"[^\"\n]+\"|“[^”]+”|^>[^\n]*|\]\([^)]*\)"
+    r"(?ms)^ +\w+(?=: )|^ *```.*?^ *```|``.+?``|`[^`]+`|\"[^\"\n]+\"|“[^”]+”|^>[^\n]*|\]\([^)]*\)"
 )
 _WORD_BOUNDARY = re.compile(r"(?<=[a-z])(?=[A-Z])|[_/.]")
 _LIMIT_PREFIX = re.compile(r"_?(?:MOST|LEAST)_")

@@ -265,16 +265,16 @@ def _objection_to_file(block: str, beside: list[str], folder: Path) -> str:
         keys = set(tomllib.loads(block))
         if "fleet" in keys:
             settings = tomllib.loads(block)
-            fleets = [other for other in beside if "[objective]" in other]
+            fleets = [other for other in beside if "[slo]" in other or "[objective]" in other]
             (folder / settings["fleet"]).write_text(fleets[0] if fleets else SHOP.read_text())
             if settings.get("policy"):
                 write_rules(Rules(), folder / settings["policy"])
             read_settings(file)
         elif "service" in keys:
             read_settings(file)
-        elif keys and keys <= set(Rules.__struct_fields__):
+        elif keys and keys <= {*Rules.__struct_fields__, "timeouts", "plan_ttl"}:
             read_rules(file)
-        elif "objective" in keys:
+        elif keys & {"slo", "objective"}:
             read_manifest(file)
     except (Malformed, tomllib.TOMLDecodeError, msgspec.ValidationError) as error:
         return str(error)
